@@ -24,7 +24,7 @@ class EncryptionKeysError(Exception):
     """ENCRYPTION_KEYS is empty or invalid. The message is shown to users."""
 
 
-def encrypt(value: Any, context: str) -> str:
+def encrypt(value: object, context: str) -> str:
     """Encrypt a JSON-serializable value with the newest key, bound to `context`. Raises EncryptionKeysError."""
     plaintext = json.dumps({"context": context, "value": value}, separators=(",", ":"), ensure_ascii=False)
     return _get_key_ring().encrypt(plaintext.encode()).decode()
@@ -74,7 +74,7 @@ def list_key_fingerprints() -> list[str]:
     return [salted_hmac("known keys", "", secret=key, algorithm="sha256").hexdigest() for key in _get_key_strings()]
 
 
-def looks_encrypted(value: Any) -> bool:
+def looks_encrypted(value: object) -> bool:
     """Return True if the value starts like a Fernet token: the version byte, then zero timestamp bytes."""
     return isinstance(value, str) and value.startswith("gAAAA")
 

@@ -1,12 +1,13 @@
 """Provider connections with encrypted credentials, their runners, and their inbound webhook deliveries."""
 
 from datetime import datetime, timedelta
-from typing import Any
+from uuid import UUID
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.utils import timezone
 
+from apps.accounts.models import Organisation
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 RUNNER_OFFLINE_AFTER = timedelta(seconds=45)
@@ -84,7 +85,7 @@ class Runner(OrganisationRow):
 class ConnectionQuerySet(models.QuerySet["Connection"]):
     """Connections. Removed ones remain, without credentials, because past requests refer to them."""
 
-    def active_in(self, organisation: Any) -> "ConnectionQuerySet":
+    def active_in(self, organisation: Organisation | UUID) -> "ConnectionQuerySet":
         """Return the organisation's connections that have not been removed, ordered by name."""
         return self.filter(organisation=organisation, removed_at=None).order_by("name")
 

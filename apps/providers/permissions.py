@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.accounts.actors import Actor
 from apps.accounts.permission_codes import ADMINISTER, OPERATE, QUERY_DATABASES, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.visibility import get_visibility
 from apps.core.exceptions import ALLOWED, PermissionResult
 from apps.providers.models import Connection
+from apps.timeline.isolation.foreign_keys import OrganisationRow
 
 
 def may_connect(person: Actor) -> PermissionResult:
@@ -22,7 +21,7 @@ def may_check(person: Actor, connection: Connection) -> PermissionResult:
     return ALLOWED if may(person, OPERATE, connection) else may(person, ADMINISTER, connection)
 
 
-def may_ask(person: Actor, connection: Any) -> PermissionResult:
+def may_ask(person: Actor, connection: OrganisationRow) -> PermissionResult:
     """Require a dedicated permission, because query results can contain customer data."""
     return may(person, QUERY_DATABASES, connection)
 

@@ -106,7 +106,7 @@ class SecondFactorAdapter(DefaultMFAAdapter):
     def decrypt(self, encrypted_text: str) -> str:
         return str(credentials.decrypt(encrypted_text, MFA_ENCRYPTION_CONTEXT))
 
-    def generate_authenticator_name(self, user: Any, type: Any) -> str:
+    def generate_authenticator_name(self, user: object, type: object) -> str:
         """Return the default name of a new passkey."""
         number = Authenticator.objects.filter(user=user, type=type).count() + 1
         return "Passkey" if number == 1 else f"Passkey {number}"

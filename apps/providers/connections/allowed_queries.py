@@ -6,7 +6,7 @@ The playbooks app registers the source of these queries.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any
+from uuid import UUID
 
 from apps.accounts.actors import Principal
 from apps.core.hooks import RequiredHook
@@ -14,7 +14,7 @@ from apps.providers import permissions
 from apps.timeline.isolation.foreign_keys import OrganisationRow
 from rollback_portal.sdk.contract import ActionCall, Provider
 
-QuerySource = Callable[[Any], Iterable[str]]
+QuerySource = Callable[[UUID], Iterable[str]]
 _query_source: RequiredHook[QuerySource] = RequiredHook("query source")
 
 

@@ -9,6 +9,7 @@ import logging
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
+from uuid import UUID
 
 from django.db import transaction
 from django.utils.text import Truncator
@@ -108,7 +109,9 @@ def handle_enrolment(connection: Connection, *, by: Actor) -> None:
         withdraw_requests(connection, by=by, reason="the connection's runner was enrolled")
 
 
-def exposes_portal_identity(provider: Provider, access: ConnectionConfig, organisation_id: Any, runner_id: Any) -> bool:
+def exposes_portal_identity(
+    provider: Provider, access: ConnectionConfig, organisation_id: UUID, runner_id: Any
+) -> bool:
     """Return True if the credentials name a portal identity whose tokens would reach an unapproved destination.
 
     Anyone can enter such credentials, as they contain no secret. Only cluster tokens are affected: other adapters
@@ -128,7 +131,7 @@ def exposes_portal_identity(provider: Provider, access: ConnectionConfig, organi
     )
 
 
-def withhold(connection: Connection, credentials: Mapping[str, Any], *, by: Actor) -> None:
+def withhold(connection: Connection, credentials: Mapping[str, object], *, by: Actor) -> None:
     """Treat saved credentials as if they had been moved from the provider's default destination."""
     current = destinations.get_current(connection, credentials)
     bind(connection, replace(current, url="", runner_id=None, enrolled_at=None, token_issuer_id=None))
@@ -146,7 +149,7 @@ def withdraw_requests(connection: Connection, *, by: Actor, reason: str) -> None
     withdraw_pending_changes(connection, RELEASE_ACTION, by=by, reason=reason)
 
 
-def _release(connection: Connection, credentials: Mapping[str, Any], by: Actor) -> None:
+def _release(connection: Connection, credentials: Mapping[str, object], by: Actor) -> None:
     differences = destinations.list_differences(connection, credentials)
     if not differences:
         return
@@ -157,7 +160,7 @@ def _release(connection: Connection, credentials: Mapping[str, Any], by: Actor) 
     record_event(events.CREDENTIALS_RELEASED, connection, by=by, name=connection.name, changes=changes)
 
 
-def _build_change(connection: Connection, credentials: Mapping[str, Any]) -> SensitiveChange:
+def _build_change(connection: Connection, credentials: Mapping[str, object]) -> SensitiveChange:
     differences = destinations.list_differences(connection, credentials)
     # Each difference gets an equal share, so that a long one cannot push another out of the approver's view.
     max_length = MAX_DETAIL_LENGTH // len(differences) - len("; ")
@@ -172,7 +175,7 @@ def _build_change(connection: Connection, credentials: Mapping[str, Any]) -> Sen
     )
 
 
-def _require_credentials(connection: Connection) -> Mapping[str, Any]:
+def _require_credentials(connection: Connection) -> Mapping[str, object]:
     try:
         return read_credentials(connection)
     except (DecryptionError, EncryptionKeysError) as error:

@@ -67,7 +67,7 @@ def read_credentials(connection: Connection) -> Mapping[str, Any]:
     return dict(decrypt(ciphertext, get_encryption_context(connection))) if ciphertext else {}
 
 
-def read_credentials_or_empty(connection: Connection) -> Mapping[str, Any]:
+def read_credentials_or_empty(connection: Connection) -> Mapping[str, object]:
     """Like `read_credentials`, but empty if decryption fails, in which case all must be entered again."""
     try:
         return read_credentials(connection)
@@ -106,14 +106,14 @@ def load_offline_config(connection: Connection) -> ConnectionConfig:
     return build_config(connection, read_credentials(connection))
 
 
-def build_config(connection: Connection, credentials: Mapping[str, Any]) -> ConnectionConfig:
+def build_config(connection: Connection, credentials: Mapping[str, object]) -> ConnectionConfig:
     """Return the connection's configuration with the given credentials."""
     runner = DatabaseChannel(connection) if connection.runner_id else None
     access = ConnectionConfig(connection.base_url, connection.settings, credentials, connection.name, runner)
     return add_identity(access, connection.organisation_id)
 
 
-def _require_bound_destination(connection: Connection, credentials: Mapping[str, Any]) -> None:
+def _require_bound_destination(connection: Connection, credentials: Mapping[str, object]) -> None:
     if differences := destinations.list_differences(connection, credentials):
         raise CredentialsWithheldError(
             f"The credentials for “{connection.name}” are withheld because its destination changed "

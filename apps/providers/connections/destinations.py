@@ -31,13 +31,13 @@ class Destination:
     """
 
     url: str
-    settings: Mapping[str, Any]
+    settings: Mapping[str, object]
     fingerprints: dict[str, str] | None
     runner_id: str | None
     enrolled_at: datetime | None
     token_issuer_id: str | None
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         """Return the stored form. The trigger `bind_connection_credentials` also writes it."""
         return {
             "base_url": self.url,
@@ -59,14 +59,14 @@ class Difference:
     is_enrolment: bool = False
 
 
-def list_secret_names(connection: Connection, credentials: Mapping[str, Any]) -> list[str]:
+def list_secret_names(connection: Connection, credentials: Mapping[str, object]) -> list[str]:
     """Return the names of the credentials that are sent to the destination. An undeclared one counts as sent."""
     fields = registry.get_provider(connection.provider).credentials
     exempt_names = {field.name for field in fields if field.is_inbound_only or field.is_destination}
     return [name for name in credentials if name not in exempt_names]
 
 
-def get_current(connection: Connection, credentials: Mapping[str, Any]) -> Destination:
+def get_current(connection: Connection, credentials: Mapping[str, object]) -> Destination:
     """Return the destination that the connection's configuration points to. Loads its runner."""
     provider, runner = registry.get_provider(connection.provider), connection.runner
     issuer_id = runner.token_issued_by_id if runner and runner.enrolled_at is None else None
@@ -94,7 +94,7 @@ def get_bound(connection: Connection) -> Destination:
     )
 
 
-def list_differences(connection: Connection, credentials: Mapping[str, Any]) -> list[Difference]:
+def list_differences(connection: Connection, credentials: Mapping[str, object]) -> list[Difference]:
     """Return why the connection's secrets must be withheld. Empty if it has none, or has not moved."""
     if not list_secret_names(connection, credentials):
         return []
@@ -135,12 +135,12 @@ def _resolve_url(provider: Provider, base_url: str, settings: Mapping[str, Any])
     return parts._replace(netloc=netloc).geturl()
 
 
-def _select_settings(provider: Provider, settings: Mapping[str, Any]) -> dict[str, Any]:
+def _select_settings(provider: Provider, settings: Mapping[str, object]) -> dict[str, object]:
     names = [field.name for field in provider.settings if field.kind == "url" or field.is_destination]
     return {name: settings[name] for name in names if settings.get(name)}
 
 
-def _fingerprint_credentials(provider: Provider, credentials: Mapping[str, Any]) -> dict[str, str]:
+def _fingerprint_credentials(provider: Provider, credentials: Mapping[str, object]) -> dict[str, str]:
     return {
         field.name: hashlib.sha256(json.dumps(credentials[field.name], sort_keys=True).encode()).hexdigest()
         for field in provider.credentials

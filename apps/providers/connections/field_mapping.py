@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from apps.accounts.actors import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -40,7 +39,7 @@ def find_last_delivery(connection: Connection) -> Receipt | None:
 
 
 def preview(
-    connection: Connection, *, by: Actor, settings: Mapping[str, Any] | None = None, sample: bytes | None = None
+    connection: Connection, *, by: Actor, settings: Mapping[str, object] | None = None, sample: bytes | None = None
 ) -> MappingPreview:
     """Apply `settings` to `sample`. They default to the saved settings and the last delivery.
 

@@ -11,7 +11,7 @@ from rollback_portal.sdk.results import ErrorCategory, Finding
 StoredFindings = Sequence[Mapping[str, Any]]
 
 
-def serialize_findings(findings: Sequence[Finding], *, previous: StoredFindings) -> list[dict[str, Any]]:
+def serialize_findings(findings: Sequence[Finding], *, previous: StoredFindings) -> list[dict[str, object]]:
     """Return the findings as JSON.
 
     A check that fails early learns neither the account's names nor the expiry time. Its first error keeps those of the
@@ -56,7 +56,7 @@ def get_expiry(stored: StoredFindings) -> datetime | None:
     return min(times, default=None)
 
 
-def _serialize_finding(finding: Finding) -> dict[str, Any]:
+def _serialize_finding(finding: Finding) -> dict[str, object]:
     optional_fields = {
         "names": dict(finding.names) or None,
         "category": finding.category,

@@ -99,7 +99,7 @@ def _reencrypt_runners(organisation: Organisation) -> int:
 
 
 @transaction.atomic
-def _reencrypt_authenticator(authenticator_id: Any) -> int:
+def _reencrypt_authenticator(authenticator_id: int) -> int:
     authenticator = ENCRYPTED_AUTHENTICATORS.select_for_update().filter(pk=authenticator_id).first()
     if authenticator is None or _get_worst_key_status(_iter_tokens(authenticator.data)) != OLDER_KEY:
         return 0
@@ -108,7 +108,7 @@ def _reencrypt_authenticator(authenticator_id: Any) -> int:
     return 1
 
 
-def _get_encrypted_connections() -> Any:
+def _get_encrypted_connections() -> QuerySet[Connection]:
     return Connection.objects.exclude(encrypted_credentials="").select_related("organisation").order_by("pk")
 
 
@@ -125,7 +125,7 @@ def _iter_tokens(value: Any) -> Iterator[str]:
         yield value
 
 
-def _rotate_tokens(value: Any) -> Any:
+def _rotate_tokens(value: Any) -> object:
     if isinstance(value, dict):
         return {name: _rotate_tokens(child) for name, child in value.items()}
     if isinstance(value, list):

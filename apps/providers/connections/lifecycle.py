@@ -44,7 +44,7 @@ def connect(
     provider: str,
     base_url: str = "",
     settings: Mapping[str, Any] | None = None,
-    credentials: Mapping[str, Any] | None = None,
+    credentials: Mapping[str, object] | None = None,
     runner: str | UUID | None = None,
     credentials_expire_on: date | None = None,
 ) -> Connection:
@@ -104,7 +104,7 @@ def check(connection: Connection, *, by: Actor) -> Connection:
 
 @transaction.atomic
 def replace_credentials(
-    connection: Connection, *, by: Principal, credentials: Mapping[str, Any], retained_names: Collection[str] = ()
+    connection: Connection, *, by: Principal, credentials: Mapping[str, object], retained_names: Collection[str] = ()
 ) -> Connection:
     """Encrypt and store new credentials, and clear the findings of the last check.
 
@@ -122,9 +122,9 @@ def update(
     by: Actor,
     name: str | None = None,
     base_url: str | None = None,
-    settings: Mapping[str, Any] | None = None,
+    settings: Mapping[str, object] | None = None,
     runner: str | UUID | None = None,
-    credentials: Mapping[str, Any] | None = None,
+    credentials: Mapping[str, object] | None = None,
 ) -> Connection:
     """Update the given fields. `runner` is an ID, or "" to connect directly.
 
@@ -226,7 +226,7 @@ def _save_change(connection: Connection, by: Actor, changes: str, *, is_retarget
 
 
 def _store_credentials(
-    connection: Connection, by: Actor, credentials: Mapping[str, Any], retained_names: Collection[str]
+    connection: Connection, by: Actor, credentials: Mapping[str, object], retained_names: Collection[str]
 ) -> Connection:
     connection = Connection.objects.select_for_update().get(pk=connection.pk)
     permissions.may_connect(by).raise_if_denied()
@@ -274,7 +274,7 @@ def _store_credentials(
     return connection
 
 
-def _validate_identity(adapter: Provider, connection: Connection, credentials: Mapping[str, Any]) -> bool:
+def _validate_identity(adapter: Provider, connection: Connection, credentials: Mapping[str, object]) -> bool:
     """Return whether unsaved credentials need a second user's release. Raises if they name a shared account."""
     access = build_config(connection, credentials)
     validate.reject_shared_account(adapter, access)
@@ -300,7 +300,7 @@ def _validate_base_url(adapter: Provider, base_url: str, *, has_runner: bool) ->
     return clean_url
 
 
-def _encrypt_credentials(connection: Connection, credentials: Mapping[str, Any]) -> str:
+def _encrypt_credentials(connection: Connection, credentials: Mapping[str, object]) -> str:
     try:
         return encrypt(dict(credentials), get_encryption_context(connection))
     except EncryptionKeysError as error:

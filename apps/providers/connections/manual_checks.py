@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from django.db import transaction
 
@@ -21,7 +20,7 @@ from rollback_portal.sdk.contract import ActionCall, CheckResult
 MAX_DESCRIPTION_LENGTH = 500
 
 
-def run_check(connection: Connection, *, by: Principal, check: str, parameters: Mapping[str, Any]) -> CheckResult:
+def run_check(connection: Connection, *, by: Principal, check: str, parameters: Mapping[str, object]) -> CheckResult:
     """Run the check and return its result, which may be "unreadable". Call it outside a transaction.
 
     A database accepts only queries from published playbooks, because an arbitrary query could read every row. Raises

@@ -88,7 +88,7 @@ def clean_runner(provider: Provider, organisation_id: UUID, runner_id: str | UUI
 
 
 def clean_fields(
-    fields: Sequence[Field], raw_values: Mapping[str, Any], group: str, *, has_runner: bool = False
+    fields: Sequence[Field], raw_values: Mapping[str, object], group: str, *, has_runner: bool = False
 ) -> dict[str, Any]:
     """Validate `raw_values` against `fields`. `group` ("settings" or "credentials") is used in errors.
 
@@ -131,7 +131,7 @@ def _validate_url_syntax(url: str, *, schemes: Sequence[str]) -> None:
         )
 
 
-def _clean_value(field: Field, value: Any, field_path: str, has_runner: bool) -> Any:
+def _clean_value(field: Field, value: object, field_path: str, has_runner: bool) -> object:
     """Return the validated value, or None if it is empty."""
     if value is None or value == "" or value == {}:
         return None
@@ -191,7 +191,7 @@ VALIDATORS_BY_KIND: dict[str, Callable[[Field, str, str], None]] = {
 }
 
 
-def _clean_json(value: Any, field_path: str) -> dict[str, str]:
+def _clean_json(value: object, field_path: str) -> dict[str, str]:
     """Require a flat object of strings, such as headers."""
     if not isinstance(value, dict) or not all(
         isinstance(key, str) and isinstance(entry, str) for key, entry in value.items()
@@ -203,17 +203,17 @@ def _clean_json(value: Any, field_path: str) -> dict[str, str]:
     }
 
 
-def _clean_nested_json(value: Any, field_path: str) -> dict[str, Any]:
+def _clean_nested_json(value: object, field_path: str) -> dict[str, object]:
     """Require an object of any JSON values that Postgres can store."""
     if not isinstance(value, dict):
         raise InvalidInputError("Enter a JSON object.", field=field_path)
-    clean_object: dict[str, Any] = _clean_json_node(value, field_path, depth=0)
+    clean_object: dict[str, object] = _clean_json_node(value, field_path, depth=0)
     if len(json.dumps(clean_object, ensure_ascii=False)) > MAX_VALUE_LENGTH:
         raise InvalidInputError(f"The JSON must be at most {MAX_VALUE_LENGTH} characters.", field=field_path)
     return {name.strip(): entry.strip() if isinstance(entry, str) else entry for name, entry in clean_object.items()}
 
 
-def _clean_json_node(node: Any, field_path: str, depth: int) -> Any:
+def _clean_json_node(node: object, field_path: str, depth: int) -> Any:
     if depth > MAX_JSON_DEPTH:
         raise InvalidInputError(f"The JSON must be at most {MAX_JSON_DEPTH} levels deep.", field=field_path)
     if isinstance(node, dict):

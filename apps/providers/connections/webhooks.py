@@ -213,7 +213,11 @@ def _get_decoy_token() -> str:
 
 
 def _process_delivery(
-    connection: Connection, scheme: WebhookScheme, headers: Mapping[str, str], body: bytes, payload: Mapping[str, Any]
+    connection: Connection,
+    scheme: WebhookScheme,
+    headers: Mapping[str, str],
+    body: bytes,
+    payload: Mapping[str, object],
 ) -> DeliveryResult:
     replies = _apply_delivery(connection, scheme, headers, body, payload)
     reply = replies[0] if replies else scheme.reply(payload)
@@ -222,7 +226,11 @@ def _process_delivery(
 
 @transaction.atomic
 def _apply_delivery(
-    connection: Connection, scheme: WebhookScheme, headers: Mapping[str, str], body: bytes, payload: Mapping[str, Any]
+    connection: Connection,
+    scheme: WebhookScheme,
+    headers: Mapping[str, str],
+    body: bytes,
+    payload: Mapping[str, object],
 ) -> list[str | DeferredReply] | None:
     """Record the delivery and notify the receivers. Return their replies, or None for a duplicate."""
     delivery_id = _clean_label(scheme.identity_of(headers, payload)) or f"sha256:{_hash_body(body)}"
@@ -250,7 +258,7 @@ def _apply_delivery(
     return [reply for _, reply in receiver_results if isinstance(reply, str) or callable(reply)]
 
 
-def parse_payload(scheme: WebhookScheme, headers: Mapping[str, str], body: bytes) -> dict[str, Any]:
+def parse_payload(scheme: WebhookScheme, headers: Mapping[str, str], body: bytes) -> dict[str, object]:
     """Parse the body within the scheme's size limits. Raises InvalidPayloadError."""
     try:
         payload = scheme.read(headers, body)

@@ -19,7 +19,7 @@ A fault rule: `{"kind", "slug"?, "method"?, "path"? (regex), "mark"? (regex), "r
 "retry_after"?, "seconds"?, "location"?, "flapping"?, "body"?}`.
 """
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from . import index
 from .faults import UnknownFaultError
@@ -52,83 +52,83 @@ class ControlApi:
             return json_response(404, {"error": "Control API endpoint not found."})
         route, path_params = route_match
         try:
-            return json_response(200, route.handler(self.app, request, **path_params))
+            return route.handler(self.app, request, **path_params)
         except (MalformedRequestError, UnknownFaultError, LookupError, ValueError, TypeError) as error:
             return json_response(422, {"error": str(error)})
 
 
 @ROUTES.add("GET", "/journal")
-def get_journal(app: "SimulatorApp", request: Request) -> Any:
+def get_journal(app: "SimulatorApp", request: Request) -> Response:
     """Return the mutating requests, oldest first."""
-    return app.world.storage.list_journal(
+    entries = app.world.storage.list_journal(
         slug=request.query_param("slug"),
         after=request.int_query_param("after", 0),
         limit=request.int_query_param("limit", 1000),
     )
+    return json_response(200, entries)
 
 
 @ROUTES.add("GET", "/requests")
-def list_recent_requests(app: "SimulatorApp", request: Request) -> Any:
+def list_recent_requests(app: "SimulatorApp", request: Request) -> Response:
     """Return this process's latest requests, including reads."""
     slug = request.query_param("slug")
-    return [entry for entry in app.recent_requests if slug in ("", entry["slug"])]
+    return json_response(200, [entry for entry in app.recent_requests if slug in ("", entry["slug"])])
 
 
 @ROUTES.add("GET", "/state/{slug}")
-def get_state(app: "SimulatorApp", request: Request, slug: str) -> Any:
-    return app.world.state(slug)
+def get_state(app: "SimulatorApp", request: Request, slug: str) -> Response:
+    return json_response(200, app.world.state(slug))
 
 
 @ROUTES.add("GET", "/describe")
-def describe_world(app: "SimulatorApp", request: Request) -> Any:
+def describe_world(app: "SimulatorApp", request: Request) -> Response:
     """Return the simulators' connection details and objects."""
-    return index.describe_simulators(
-        app.world, request.base_url.removesuffix("/_control"), request.query_param("slug") or None
-    )
+    base_url = request.base_url.removesuffix("/_control")
+    return json_response(200, index.describe_simulators(app.world, base_url, request.query_param("slug") or None))
 
 
 @ROUTES.add("POST", "/reset")
-def reset_world(app: "SimulatorApp", request: Request) -> Any:
+def reset_world(app: "SimulatorApp", request: Request) -> Response:
     """Restore the initial state, and clear the faults and the request history."""
     app.faults.clear()
     app.recent_requests.clear()
     app.world.reset()
-    return {"reset": True}
+    return json_response(200, {"reset": True})
 
 
 @ROUTES.add("POST", "/clock")
-def advance_clock(app: "SimulatorApp", request: Request) -> Any:
+def advance_clock(app: "SimulatorApp", request: Request) -> Response:
     app.world.advance(float(request.json_object()["advance_seconds"]))
-    return {"now": app.world.now()}
+    return json_response(200, {"now": app.world.now()})
 
 
 @ROUTES.add("GET", "/faults")
-def list_faults(app: "SimulatorApp", request: Request) -> Any:
+def list_faults(app: "SimulatorApp", request: Request) -> Response:
     """Return the fault rules with their counters."""
     mark = request.query_param("mark")
-    return [fault.as_json() for fault in app.faults.rules if mark in fault.mark]
+    return json_response(200, [fault.as_json() for fault in app.faults.rules if mark in fault.mark])
 
 
 @ROUTES.add("POST", "/faults")
-def add_faults(app: "SimulatorApp", request: Request) -> Any:
+def add_faults(app: "SimulatorApp", request: Request) -> Response:
     """Append one or more fault rules and return all rules."""
     body = request.json_object()
     for rule in body.get("faults", [body]):
         app.faults.add(rule)
-    return [fault.as_json() for fault in app.faults.rules]
+    return json_response(200, [fault.as_json() for fault in app.faults.rules])
 
 
 @ROUTES.add("DELETE", "/faults")
-def clear_faults(app: "SimulatorApp", request: Request) -> Any:
+def clear_faults(app: "SimulatorApp", request: Request) -> Response:
     """Remove all fault rules, or only those matching `mark`, which are then returned with their counters."""
     mark = request.query_param("mark")
     removed_rules = [fault.as_json() for fault in app.faults.rules if mark in fault.mark]
     app.faults.clear(mark)
-    return removed_rules if mark else []
+    return json_response(200, removed_rules if mark else [])
 
 
 @ROUTES.add("POST", "/settings/{slug}")
-def update_settings(app: "SimulatorApp", request: Request, slug: str) -> Any:
+def update_settings(app: "SimulatorApp", request: Request, slug: str) -> Response:
     """Update a provider's settings. Unknown names are rejected."""
     settings = app.world.settings(slug)
     updates = request.json_object()
@@ -138,15 +138,15 @@ def update_settings(app: "SimulatorApp", request: Request, slug: str) -> Any:
         )
     settings.update(updates)
     app.world.save(slug)
-    return settings
+    return json_response(200, settings)
 
 
 @ROUTES.add("POST", "/do/{slug}/{action}")
-def run_control_action(app: "SimulatorApp", request: Request, slug: str, action: str) -> Any:
+def run_control_action(app: "SimulatorApp", request: Request, slug: str, action: str) -> Response:
     """Run a control action and persist the provider's state."""
     actions = app.world.simulators[slug].control_actions
     if action not in actions:
         raise ValueError(f"Unknown control action {action!r} for {slug}. Available actions: {sorted(actions)}.")
     payload = actions[action](app.world, request.json_object())
     app.world.save(slug)
-    return payload
+    return json_response(200, payload)

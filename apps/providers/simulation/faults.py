@@ -84,7 +84,7 @@ class Fault:
         path_and_auth = f"{request.original_path}\n{request.headers.get('authorization', '')}\n"
         return bool(re.search(self.mark, path_and_auth + request.body.decode("utf-8", "replace")))
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         """Serialize the rule and its counters for the control API."""
         return {rule_field.name: getattr(self, rule_field.name) for rule_field in fields(self)} | {
             "past": self.past is not None
@@ -129,7 +129,7 @@ class FaultInjector:
             ):
                 fault.slug, fault.past, fault.past_since = slug, previous_state, time.monotonic()
 
-    def get_stale_state(self, slug: str, request: Request) -> dict[str, Any] | None:
+    def get_stale_state(self, slug: str, request: Request) -> dict[str, object] | None:
         """Return the stale state to serve to this read, or None for the current state. Flapping rules alternate."""
         for fault in self.rules:
             if fault.kind != "stale" or fault.past is None or fault.slug != slug or fault.hits >= fault.times:

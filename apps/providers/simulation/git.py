@@ -12,7 +12,7 @@ Repository = dict[str, Any]
 BOT_AUTHOR = {"name": "rollback-portal", "email": "rollback-portal@users.noreply.example"}
 
 
-def compute_sha(*parts: Any) -> str:
+def compute_sha(*parts: object) -> str:
     """Return a deterministic SHA-1 of the parts."""
     return hashlib.sha1(json.dumps(parts).encode(), usedforsecurity=False).hexdigest()
 

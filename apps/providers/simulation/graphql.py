@@ -23,7 +23,7 @@ from graphql import (
 class FieldError(Exception):
     """A resolver error, reported as an entry in `errors`."""
 
-    def __init__(self, message: str, **extra_fields: Any) -> None:
+    def __init__(self, message: str, **extra_fields: object) -> None:
         super().__init__(message)
         self.error = {"message": message, **extra_fields}
 
@@ -39,8 +39,8 @@ def load_schema(module_file: str) -> GraphQLSchema:
 
 
 def execute_request(
-    body: Mapping[str, Any], schema: GraphQLSchema, roots: Mapping[str, Mapping[str, Any]]
-) -> dict[str, Any]:
+    body: Mapping[str, Any], schema: GraphQLSchema, roots: Mapping[str, Mapping[str, object]]
+) -> dict[str, object]:
     """Execute a request body and return `{"data", "errors"?}`. Raises InvalidQueryError.
 
     `roots` holds the root values for "query" and "mutation".
@@ -74,12 +74,12 @@ def get_operation_type(body: Mapping[str, Any]) -> str:
     return "mutation" if operation and operation.operation is OperationType.MUTATION else "query"
 
 
-def _resolve_field(source: Any, info: Any, **arguments: Any) -> Any:
+def _resolve_field(source: Any, info: Any, **arguments: object) -> object:
     field_value = source.get(info.field_name)
     return field_value(arguments) if callable(field_value) else field_value
 
 
-def _format_error(error: GraphQLError) -> dict[str, Any]:
+def _format_error(error: GraphQLError) -> dict[str, object]:
     """Format an entry of `errors`, including a FieldError's extra fields."""
     original_error = error.original_error
     return {**error.formatted, **(original_error.error if isinstance(original_error, FieldError) else {})}

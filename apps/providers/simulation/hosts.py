@@ -66,7 +66,7 @@ class HostSimulator:
     max_releases: int | None = None  # 2 if a host has only the live release and the one that it replaced
     seed: Callable[[State], None] = lambda state: None
     mutates: Callable[[Request], bool] | None = None
-    control_actions: Mapping[str, Callable[[World, dict[str, Any]], Any]] = field(default_factory=dict)
+    control_actions: Mapping[str, Callable[[World, dict[str, object]], object]] = field(default_factory=dict)
     expected_requests: Mapping[str, ExpectedRequests] = field(default_factory=dict)
 
     def build(self, **hooks: Any) -> BuiltHostSimulator:
@@ -107,7 +107,7 @@ class HostSimulator:
         self.seed(state)
         return state
 
-    def _describe(self, state: State) -> dict[str, Any]:
+    def _describe(self, state: State) -> dict[str, object]:
         objects = {"site": SITE_PATH, "serving": {"path": "/", "header": "x-version"}}
         account = {"settings": dict(self.settings), "credentials": dict(self.credentials), "objects": objects}
         return {**account, "organisations": {organisation.slug: account for organisation in ORGANISATIONS}}
@@ -136,7 +136,7 @@ class HostSimulator:
         headers = {"x_version": release["version"], "x_deployment_id": self.get_reference(app, release)}
         return json_response(500 if release["broken"] else 200, {"version": release["version"]}, **headers)
 
-    def _push(self, world: World, params: dict[str, Any]) -> Any:
+    def _push(self, world: World, params: dict[str, Any]) -> object:
         app = HostedApp(world, self.slug)
         variables = params.get("variables", {})
         release = add_release(app.state, params["version"], app.now, broken=bool(params.get("broken")), **variables)
@@ -145,31 +145,31 @@ class HostSimulator:
             app.start_rollout({release["number"]: 100}, "deploy")
         return self._report(world, params)
 
-    def _switch(self, world: World, params: dict[str, Any]) -> Any:
+    def _switch(self, world: World, params: dict[str, object]) -> object:
         app = HostedApp(world, self.slug)
         app.start_rollout({_find_release(app, params)["number"]: 100})
         return self._report(world, params)
 
-    def _split(self, world: World, params: dict[str, Any]) -> Any:
+    def _split(self, world: World, params: dict[str, Any]) -> object:
         app = HostedApp(world, self.slug)
         shares = {app.serving_rollout["release"]: 100 - params["percent"]}
         number = _find_release(app, params)["number"]
         app.start_rollout({**shares, number: shares.get(number, 0) + params["percent"]}, "deploy")
         return self._report(world, params)
 
-    def _delete_release(self, world: World, params: dict[str, Any]) -> Any:
+    def _delete_release(self, world: World, params: dict[str, object]) -> object:
         _find_release(HostedApp(world, self.slug), params)["available"] = False
         return self._report(world, params)
 
-    def _fail_next_rollout(self, world: World, params: dict[str, Any]) -> Any:
+    def _fail_next_rollout(self, world: World, params: dict[str, object]) -> object:
         world.state(self.slug)["fails_next_rollout"] = True
         return self._report(world, params)
 
-    def _hold(self, world: World, params: dict[str, Any]) -> Any:
+    def _hold(self, world: World, params: dict[str, object]) -> object:
         world.state(self.slug)["held"] = bool(params["held"])
         return self._report(world, params)
 
-    def _report(self, world: World, params: dict[str, Any]) -> Any:
+    def _report(self, world: World, params: dict[str, object]) -> dict[str, object]:
         app = HostedApp(world, self.slug)
         return {
             "serving": {app.get_release(number)["version"]: percent for number, percent in app.serving.items()},
@@ -180,7 +180,7 @@ class HostSimulator:
         }
 
 
-def _find_release(app: HostedApp, params: dict[str, Any]) -> Record:
+def _find_release(app: HostedApp, params: dict[str, object]) -> Record:
     for release in app.releases:
         if release["version"] == params["version"]:
             return release

@@ -54,9 +54,9 @@ def render_index(world: World) -> str:
     )
 
 
-def describe_simulators(world: World, base_url: str, only_slug: str | None = None) -> dict[str, Any]:
+def describe_simulators(world: World, base_url: str, only_slug: str | None = None) -> dict[str, dict[str, Any]]:
     """Return `{slug: {base_url, settings, credentials, objects}}` with the keys of `POST /connections`."""
-    descriptions = {
+    descriptions: dict[str, dict[str, Any]] = {
         slug: {"base_url": f"{base_url}/{slug}", **simulator.describe(world.state(slug))}
         for slug, simulator in world.simulators.items()
         if only_slug in (None, slug)

@@ -72,7 +72,7 @@ class Request:
         scheme, _, token = self.headers.get("authorization", "").partition(" ")
         return token.strip() if scheme.lower() == "bearer" else ""
 
-    def record_effect(self, kind: str, **details: Any) -> None:
+    def record_effect(self, kind: str, **details: object) -> None:
         """Record a state change. This journals it and causes the state to be committed."""
         self.effects.append({"kind": kind, **details})
 
@@ -92,7 +92,7 @@ class Response:
     delay_ms: int = 0  # added to the normal latency
 
 
-def json_response(status: int, payload: Any, **headers: str) -> Response:
+def json_response(status: int, payload: object, **headers: str) -> Response:
     """Build a JSON response. Underscores in header names become hyphens (`retry_after` → `retry-after`)."""
     http_headers = {name.replace("_", "-"): value for name, value in headers.items()}
     return Response(status, json.dumps(payload).encode(), {"content-type": JSON_CONTENT_TYPE, **http_headers})

@@ -149,7 +149,7 @@ def _deterministic_noise(slug: str, start: int, metric: str) -> float:
     return zlib.crc32(f"{slug}:{start // HOUR}:{metric}".encode()) % 1000 / 1000
 
 
-def start_override(world: World, kind: str, params: dict[str, Any], **fields: Any) -> dict[str, Any]:
+def start_override(world: World, kind: str, params: dict[str, Any], **fields: object) -> dict[str, object]:
     """Start an open-ended override at the minute that began `since_minutes` ago (default: now)."""
     slug = _get_organisation(str(params["organisation"])).slug
     since = world.now() - 60 * float(params.get("since_minutes", 0))
@@ -158,7 +158,7 @@ def start_override(world: World, kind: str, params: dict[str, Any], **fields: An
     return override
 
 
-def end_overrides(world: World, kind: str, params: dict[str, Any]) -> dict[str, Any]:
+def end_overrides(world: World, kind: str, params: dict[str, object]) -> dict[str, object]:
     """End all active overrides of this kind at the start of the current minute."""
     active_overrides = [
         override
@@ -170,24 +170,24 @@ def end_overrides(world: World, kind: str, params: dict[str, Any]) -> dict[str, 
     return {"ended": len(active_overrides)}
 
 
-def start_error_spike(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def start_error_spike(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action {organisation, percent, p95_ms?, since_minutes?}: force this error rate."""
     return start_override(
         world, "rises", params, percent=float(params["percent"]), p95_ms=float(params.get("p95_ms", 0))
     )
 
 
-def end_error_spike(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def end_error_spike(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action {organisation}: end all forced error rates."""
     return end_overrides(world, "rises", params)
 
 
-def stop_reporting(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def stop_reporting(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action {organisation, since_minutes?}: report no metrics, as if monitoring were broken."""
     return start_override(world, "silences", params)
 
 
-def resume_reporting(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def resume_reporting(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action {organisation}: resume reporting metrics."""
     return end_overrides(world, "silences", params)
 

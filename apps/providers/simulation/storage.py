@@ -3,6 +3,7 @@
 import json
 import sqlite3
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -47,7 +48,7 @@ class Storage:
         return {row["slug"]: json.loads(row["body"]) for row in rows}
 
     def save_states(
-        self, states: dict[str, Any], journal_id: int | None = None, effects: list[Any] | None = None
+        self, states: dict[str, object], journal_id: int | None = None, effects: Sequence[object] = ()
     ) -> None:
         """Save states, and the effects of the journal entry that caused them, in one transaction."""
         with self._db:
@@ -56,7 +57,7 @@ class Storage:
             if journal_id is not None:
                 self._db.execute(
                     "update journal set effect_at = ?, effects = ? where id = ?",
-                    (time.time(), json.dumps(effects or []), journal_id),
+                    (time.time(), json.dumps(effects), journal_id),
                 )
 
     def record_request(self, **fields: Any) -> int:
@@ -79,7 +80,7 @@ class Storage:
                 (time.time(), status, outcome, journal_id),
             )
 
-    def list_journal(self, *, slug: str = "", after: int = 0, limit: int = 1000) -> list[dict[str, Any]]:
+    def list_journal(self, *, slug: str = "", after: int = 0, limit: int = 1000) -> list[dict[str, object]]:
         """Return the journal entries after an id, oldest first, optionally for one provider."""
         rows = self._db.execute(
             "select * from journal where id > ? and (? = '' or slug = ?) order by id limit ?",
@@ -97,7 +98,7 @@ class Storage:
         self._db.close()
 
 
-def _parse_journal_row(row: sqlite3.Row) -> dict[str, Any]:
+def _parse_journal_row(row: sqlite3.Row) -> dict[str, object]:
     journal_entry = dict(row)
     for column in ("query", "headers", "effects"):
         empty: Any = [] if column == "effects" else {}

@@ -24,7 +24,7 @@ MAX_HANDSHAKE_BYTES = 16_384
 class WebSocketConnection(asyncio.Protocol):
     """One WebSocket connection. Uvicorn creates it for an upgrade request and passes it the request's bytes."""
 
-    def __init__(self, config: Any, server_state: Any, app_state: Any) -> None:
+    def __init__(self, config: Any, server_state: Any, app_state: object) -> None:
         self.app = config.loaded_app
         self.name = ""  # the owner, set by the simulator
         self.slug = ""

@@ -107,7 +107,7 @@ def _build_gzip_bomb() -> bytes:
 def _corrupt_ids(body: bytes) -> bytes:
     """Return the same JSON with every id changed."""
 
-    def replace_ids(value: Any, name: str = "") -> Any:
+    def replace_ids(value: object, name: str = "") -> object:
         if isinstance(value, dict):
             return {key: replace_ids(child, key) for key, child in value.items()}
         if isinstance(value, list):

@@ -2,18 +2,19 @@
 
 import json
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from .messages import Request, Response
 from .routing import Routes
 from .storage import Storage
+from .websocket import WebSocketConnection
 
 State = dict[str, Any]
 
 
-def default_settings(**specific_settings: Any) -> State:
+def default_settings(**specific_settings: object) -> State:
     """Return a simulator's own settings merged with the settings that all simulators have."""
     return {"require_attempt_id": False, "latency_ms": 0, **specific_settings}
 
@@ -34,15 +35,15 @@ class Simulator:
     slug: str
     routes: Routes
     build_initial_state: Callable[[float], State]  # epoch in seconds → state
-    describe: Callable[[State], dict[str, Any]]  # → settings, credentials, objects
+    describe: Callable[[State], dict[str, object]]  # → settings, credentials, objects
     error_response: Callable[[ErrorDetails], Response]
-    control_actions: dict[str, Callable[["World", dict[str, Any]], Any]] = field(default_factory=dict)
+    control_actions: dict[str, Callable[["World", dict[str, Any]], object]] = field(default_factory=dict)
     normalise_path: Callable[[str], str] = lambda path: path
     authorize: Callable[["World", Request], Response | None] = lambda world, request: None
     mutates: Callable[[Request], bool] | None = None  # if method and path are not enough
     finalize_response: Callable[["World", Request, Response], Response] = lambda world, request, response: response
     accept_websocket: Callable[["World", Request], State | None] | None = None  # → {name, hello}, or None to reject
-    on_websocket_message: Callable[["World", Any, State], None] | None = None
+    on_websocket_message: Callable[["World", WebSocketConnection, State], None] | None = None
     secondary_url_setting: str = ""  # the setting that holds the URL of a second system that it also simulates
 
 
@@ -66,7 +67,7 @@ class World:
         self.simulators = simulators
         self.storage = storage
         self._stale_states: dict[str, State] = {}
-        self.websockets: list[Any] = []  # open connections
+        self.websockets: list[WebSocketConnection] = []  # open connections
         self.websocket_messages: list[State] = []  # received, oldest first
         self._load()
 
@@ -107,7 +108,7 @@ class World:
         """Replace a provider's state in memory, without saving it."""
         self._states[slug] = state
 
-    def save(self, *slugs: str, journal_id: int | None = None, effects: list[Any] | None = None) -> None:
+    def save(self, *slugs: str, journal_id: int | None = None, effects: Sequence[object] = ()) -> None:
         """Save the named states and the journal entry's effects in one transaction."""
         self.storage.save_states({slug: self._states[slug] for slug in slugs}, journal_id, effects)
 

@@ -16,7 +16,6 @@ since_minutes?}, `fall` {organisation}, `silence` {organisation, since_minutes?}
 """
 
 from collections.abc import Callable
-from typing import Any
 
 from ..simulation import site_metrics, traffic
 from ..simulation.messages import Request, Response, html_response, json_response
@@ -37,7 +36,7 @@ def build_initial_state(epoch: float) -> State:
     return {"simulation": default_settings(latency_ms=15, slow_ms=320), "probes": 0}
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return the paths to check for each organisation, relative to the base URL."""
     by_organisation = {}
     for organisation in ORGANISATIONS:
@@ -182,7 +181,7 @@ def _build_share_response(world: World, request: Request, current_visit: Visit, 
     return response
 
 
-def add_site(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def add_site(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action: add a site for an organisation that was added to the hosting simulator."""
     world.state("site").setdefault("joined", {})[params["organisation"]] = params
     serving = {"path": "/health", "header": "x-deployment-id"}

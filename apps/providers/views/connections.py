@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from typing import Any
 
 from django.contrib import messages
 from django.db.models import QuerySet
@@ -171,7 +170,7 @@ def remove_connection(request: Request, connection_id: str) -> HttpResponse:
 
 def build_detail_context(
     request: Request, connection: Connection, form: ReplaceCredentialsForm, submitted_form: CheckForm | None = None
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Build the connection page's context. `submitted_form` is the form of the check that was just run."""
     uses = filter_visible_to(connection.uses.select_related("environment__service"), request.person)
     uses = uses.order_by("role", "environment__service__name", "environment__name", "pk")
@@ -199,7 +198,7 @@ def build_detail_context(
     }
 
 
-def _list_labelled_settings(connection: Connection) -> list[tuple[str, Any]]:
+def _list_labelled_settings(connection: Connection) -> list[tuple[str, object]]:
     """Return the connection's settings as (form label, value) pairs."""
     labels = {field.name: field.label for field in get_provider(connection).settings}
     return [

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Mapping
 
 from django import forms
 from django.contrib import messages
@@ -32,7 +32,7 @@ class FieldMappingForm(EditConnectionForm):
         widget=forms.Textarea({"rows": 5, "spellcheck": "false"}),
     )
 
-    def __init__(self, connection: Connection, data: Any = None) -> None:
+    def __init__(self, connection: Connection, data: Mapping[str, object] | None = None) -> None:
         super().__init__(connection, data)
         self.connection = connection
         del self.fields["name"]
@@ -51,7 +51,7 @@ class FieldMappingForm(EditConnectionForm):
             self, lambda: lifecycle.update(self.connection, by=by, settings=self._get_settings())
         )
 
-    def _get_settings(self) -> dict[str, Any]:
+    def _get_settings(self) -> dict[str, object]:
         return self.get_entered_values("settings", self.provider.settings)
 
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from django import forms
+from django.http import QueryDict
 from django.utils.html import format_html_join
 
 from apps.accounts.models import Organisation, Person
@@ -51,7 +52,7 @@ class CredentialsForm(forms.Form):
         for field_spec in provider.credentials:
             self.fields[f"credentials_{field_spec.name}"] = build_connection_field(field_spec, secret=True)
 
-    def get_entered_values(self, prefix: str, field_specs: Iterable[Field]) -> dict[str, Any]:
+    def get_entered_values(self, prefix: str, field_specs: Iterable[Field]) -> dict[str, object]:
         """Return the non-empty values of the fields with `prefix`, keyed by the provider's field names."""
         values_by_name = {field.name: self.cleaned_data.get(f"{prefix}_{field.name}") for field in field_specs}
         return {name: value for name, value in values_by_name.items() if value not in (None, "")}
@@ -160,7 +161,7 @@ def _get_url_help_text(provider: Provider) -> str:
 class EditConnectionForm(ConnectionForm):
     """Edits a connection's name, URL, settings and runner. Credentials are replaced separately."""
 
-    def __init__(self, connection: Connection, data: Any = None) -> None:
+    def __init__(self, connection: Connection, data: Mapping[str, object] | None = None) -> None:
         provider = registry.get_provider(connection.provider)
         initial = {f"settings_{name}": value for name, value in connection.settings.items()}
         initial |= {"name": connection.name, "base_url": connection.base_url, "runner": connection.runner_id}
@@ -193,11 +194,11 @@ class EditConnectionForm(ConnectionForm):
 class JsonObjectField(forms.CharField):
     """A JSON object, such as header names and values."""
 
-    def prepare_value(self, value: Any) -> Any:
+    def prepare_value(self, value: object) -> object:
         """Render a stored object as JSON, and submitted text as it was typed."""
         return json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else value
 
-    def to_python(self, value: Any) -> Any:
+    def to_python(self, value: object) -> Any:
         """Parse the JSON, or return None for empty input."""
         text = super().to_python(value)
         if not text:
@@ -211,7 +212,7 @@ class JsonObjectField(forms.CharField):
 class SecretTextarea(forms.Textarea):
     """Textarea for a multi-line credential. Its value is never rendered, even after an error."""
 
-    def format_value(self, value: Any) -> str:
+    def format_value(self, value: object) -> str:
         """Always render an empty value."""
         return ""
 
@@ -280,7 +281,7 @@ def build_check_forms(provider: Provider, submitted_form: CheckForm | None = Non
     ]
 
 
-def bind_check_form(provider: Provider, post_data: Any) -> CheckForm:
+def bind_check_form(provider: Provider, post_data: QueryDict) -> CheckForm:
     """Return the bound form of the posted check. Raises InvalidInputError if the check is unknown."""
     name = str(post_data.get("check", ""))
     try:
@@ -295,7 +296,7 @@ YES_NO_CHOICES = (("", "Not set"), ("true", "Yes"), ("false", "No"))
 class NumberField(forms.FloatField):
     """A float field that returns whole numbers as ints."""
 
-    def clean(self, value: Any) -> Any:
+    def clean(self, value: object) -> object:
         number = super().clean(value)
         return int(number) if isinstance(number, float) and number.is_integer() else number
 
@@ -305,11 +306,11 @@ class LinesField(forms.CharField):
 
     widget = forms.Textarea
 
-    def prepare_value(self, value: Any) -> Any:
+    def prepare_value(self, value: object) -> object:
         """Show a list as lines."""
         return "\n".join(value) if isinstance(value, (list, tuple)) else value
 
-    def clean(self, value: Any) -> Any:
+    def clean(self, value: object) -> object:
         """Return the stripped non-blank lines, or None if there are none."""
         return [line.strip() for line in super().clean(value).splitlines() if line.strip()] or None
 
@@ -319,7 +320,7 @@ class JsonField(forms.CharField):
 
     widget = forms.Textarea
 
-    def to_python(self, value: Any) -> Any:
+    def to_python(self, value: object) -> Any:
         """Parse the JSON, or return None for empty input."""
         text = super().to_python(value)
         if not text:
@@ -330,7 +331,7 @@ class JsonField(forms.CharField):
             raise forms.ValidationError('Invalid JSON. Example: {"name": "value"}.')
 
 
-def build_parameter_field(parameter: Parameter, initial: Any = None) -> forms.Field:
+def build_parameter_field(parameter: Parameter, initial: object = None) -> forms.Field:
     """Return the form field for `parameter`. Empty input cleans to None or an empty string."""
     field_kwargs: dict[str, Any] = {
         "label": parameter.title,

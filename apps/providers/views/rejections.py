@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django import forms
-from django.http import HttpResponse
+from django.http import HttpResponse, QueryDict
 from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
+from apps.accounts.models import Organisation
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import paginate_history
 from apps.providers import permissions, registry
@@ -22,7 +21,7 @@ class RejectionFilterForm(forms.Form):
     connection = forms.ModelChoiceField(Connection.objects.none(), required=False, empty_label="All connections")
     reason = forms.ChoiceField(choices=[("", "All reasons"), *RejectionReason.choices], required=False)
 
-    def __init__(self, data: Any, *, organisation: Any) -> None:
+    def __init__(self, data: QueryDict | None, *, organisation: Organisation) -> None:
         super().__init__(data)
         field = self.fields["connection"]
         assert isinstance(field, forms.ModelChoiceField)

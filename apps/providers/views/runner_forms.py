@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from uuid import UUID
 
 from django import forms
 from django.db.models import Q
@@ -31,7 +31,7 @@ class RunnerForm(forms.Form):
         return str(self.cleaned_data["environments"]).replace(",", " ").split()
 
 
-def list_selectable_runners(organisation_id: Any, current_id: Any = None) -> list[Runner]:
+def list_selectable_runners(organisation_id: UUID, current_id: UUID | None = None) -> list[Runner]:
     """Return the organisation's runners that are not revoked, and the current one even if it is."""
     runners = Runner.objects.filter(Q(revoked_at=None) | Q(pk=current_id), organisation_id=organisation_id)
     return list(runners.order_by("name", "pk"))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -148,7 +147,7 @@ def _list_reported_kinds(runner: Runner) -> list[JobKind]:
     return [kind for kind in summaries.KIND_LABELS if runner.inventory.get(kind)]
 
 
-def _build_status_context(request: Request, runner: Runner) -> dict[str, Any]:
+def _build_status_context(request: Request, runner: Runner) -> dict[str, object]:
     sees_all = permissions.sees_all_services(request.person)
     expires_at = runner.enrolment_expires_at
     return {

@@ -264,8 +264,8 @@ def _seed(state: State) -> None:
     state.update(copies=[], moved_tags={}, controller="ECS", reverts=True, history_seconds=90 * DAY)
 
 
-def _flag_release(flag: str) -> Callable[[World, dict[str, Any]], None]:
-    def set_flag(world: World, params: dict[str, Any]) -> None:
+def _flag_release(flag: str) -> Callable[[World, dict[str, object]], None]:
+    def set_flag(world: World, params: dict[str, object]) -> None:
         for release in world.state(SLUG)["releases"]:
             if release["version"] == params["version"]:
                 release[flag] = True
@@ -278,7 +278,7 @@ def _move_tag(world: World, params: dict[str, Any]) -> None:
     app.state["moved_tags"][params["version"]] = app.get_tags()[params["to"]]
 
 
-def _redeploy(world: World, params: dict[str, Any]) -> None:
+def _redeploy(world: World, params: dict[str, object]) -> None:
     _update_service(EcsApp(world, SLUG), {"service": APP_NAME, "forceNewDeployment": True})
 
 

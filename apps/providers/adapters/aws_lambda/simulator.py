@@ -6,8 +6,6 @@ Settings: `page_size` (50). Control action: `set_version_state` {version, state,
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.simulation import aws
 from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, format_time
 from apps.providers.simulation.hosts import HostSimulator
@@ -108,7 +106,7 @@ def get_provisioned_concurrency(world: World, request: Request, function: str) -
     return json_response(200, {"RequestedProvisionedConcurrentExecutions": 5, "Status": status, **reason})
 
 
-def set_version_state(world: World, params: dict[str, Any]) -> Any:
+def set_version_state(world: World, params: dict[str, object]) -> object:
     """Control action: set the state of a version, such as Inactive with the reason code Idle."""
     release = next(release for release in HostedApp(world, SLUG).releases if release["version"] == params["version"])
     release["status"] = {"State": params["state"], "StateReasonCode": params["reason_code"]}

@@ -6,6 +6,7 @@ A swap is a toggle here too. `push` deploys to the slot and swaps, `stage` {vers
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, add_release, format_time
@@ -184,7 +185,7 @@ def get_operation_result(world: World, request: Request, operation_id: str) -> R
     return _build_site_error(400, "BadRequest", f"The worker process for '{SLOT}' slot could not be started.")
 
 
-def stage(world: World, params: dict[str, Any]) -> Any:
+def stage(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Deploy a new release to the slot without swapping, which overwrites the previous one."""
     app = HostedApp(world, SLUG)
     release = add_release(app.state, params["version"], app.now)
@@ -236,7 +237,7 @@ def _get_operation_id(rollout: Record) -> str:
     return f"44444444-4444-4444-8444-{rollout['number']:012}"
 
 
-def _render_site(app: HostedApp, *, is_slot: bool) -> dict[str, Any]:
+def _render_site(app: HostedApp, *, is_slot: bool) -> dict[str, object]:
     swapped_at = app.serving_rollout["ends"]
     modified_at = max(swapped_at, _get_release(app, is_slot=is_slot).get("created", 0))
     properties = {
@@ -259,7 +260,7 @@ def _render_site(app: HostedApp, *, is_slot: bool) -> dict[str, Any]:
     return {"id": path, "name": name, "location": "West Europe", "properties": properties}
 
 
-def _render_list(*items: dict[str, Any]) -> Response:
+def _render_list(*items: Mapping[str, object]) -> Response:
     return json_response(200, {"value": items})
 
 

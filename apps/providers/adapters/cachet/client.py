@@ -47,10 +47,10 @@ def get_json(
     return body
 
 
-def paginate(access: ConnectionConfig, path: str, subject: str) -> Iterator[dict[str, Any]]:
+def paginate(access: ConnectionConfig, path: str, subject: str) -> Iterator[dict[str, object]]:
     """Yield the resources of a list endpoint, following its next-page links. Raises ProviderError."""
 
-    def fetch_page(number: int) -> Page[dict[str, Any], int]:
+    def fetch_page(number: int) -> Page[dict[str, object], int]:
         body = get_json(access, path, {"page": number, "per_page": PAGE_SIZE}, subject)
         resources = body["data"]
         if not isinstance(resources, list):
@@ -61,7 +61,7 @@ def paginate(access: ConnectionConfig, path: str, subject: str) -> Iterator[dict
     return iter_items(fetch_page, start=1, max_pages=MAX_PAGES)
 
 
-def get_component(access: ConnectionConfig, id_or_name: str) -> dict[str, Any]:
+def get_component(access: ConnectionConfig, id_or_name: str) -> dict[str, object]:
     """Return the component with this ID or exact name.
 
     Raises ProviderError (AccessDeniedError unless exactly one matches).
@@ -79,7 +79,7 @@ def get_component(access: ConnectionConfig, id_or_name: str) -> dict[str, Any]:
     raise AccessDeniedError(f"Cachet has {count_text} named “{sanitise_text(id_or_name)}”. {advice}")
 
 
-def get_state_name(resource: Any, state_numbers: dict[str, int]) -> str:
+def get_state_name(resource: object, state_numbers: dict[str, int]) -> str:
     """Return the state name of a component or incident, or an empty string if Cachet reports none."""
     status_number = dig(resource, "attributes", "status", "value")
     return next((name for name, value in state_numbers.items() if value == status_number), "")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import (
@@ -17,7 +15,7 @@ from rollback_portal.sdk.outcomes import (
 
 
 def classify_response(
-    response: Response, error_text: str, operation: str, success_message: str, expected: dict[str, Any]
+    response: Response, error_text: str, operation: str, success_message: str, expected: dict[str, object]
 ) -> Outcome:
     """Return the outcome of a write. To succeed, the response must echo every attribute in `expected`."""
     if response.status == 401:
@@ -54,6 +52,6 @@ def format_state(state: str) -> str:
     return state.replace("_", " ") or "in an unrecognised state"
 
 
-def _unwrap_attribute(attribute: Any) -> Any:
+def _unwrap_attribute(attribute: object) -> object:
     """Return the attribute's value. Cachet wraps enums such as the status in an object with name and value."""
     return attribute.get("value") if isinstance(attribute, dict) else attribute

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from apps.providers.adapters.cachet import outcomes, preflight
 from apps.providers.adapters.cachet.actions import COMPONENT_STATUS, CREATE, RESOLVE, UPDATE
@@ -107,7 +106,7 @@ class Cachet(StatusPageProvider):
     def _create_incident(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         parameters = call.parameters
         state = INCIDENT_STATES[parameters.get("status") or "investigating"]
-        body: dict[str, Any] = {
+        body: dict[str, object] = {
             "name": parameters["name"],
             "message": append_marker(parameters["body"], attempt.marker),
             "status": state,
@@ -128,7 +127,7 @@ class Cachet(StatusPageProvider):
         )
 
     def _add_incident_update(
-        self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, incident: dict[str, Any]
+        self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, incident: dict[str, object]
     ) -> Outcome:
         name = sanitise_text(get_name(incident))
         if call.action == "resolve":
@@ -137,7 +136,7 @@ class Cachet(StatusPageProvider):
             status = call.parameters.get("status") or get_state_name(incident, INCIDENT_STATES) or "investigating"
             operation, success_message = f"update “{name}”", f"Posted an update to “{name}” in Cachet."
         message = append_marker(call.parameters["body"], attempt.marker)
-        body: dict[str, Any] = {"status": INCIDENT_STATES[status], "message": message}
+        body: dict[str, object] = {"status": INCIDENT_STATES[status], "message": message}
         response = API.mutate(access, attempt, "POST", f"/api/incidents/{incident['id']}/updates", body=body)
         return outcomes.classify_response(
             response, API.extract_error_text(access, response), operation, success_message, {"status": body["status"]}

@@ -6,8 +6,6 @@ and in emails. It works in every version, whereas `meta` exists only in newer ve
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.cachet.client import INCIDENT_STATES, get_json, get_state_name, paginate
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import ConnectionConfig
@@ -21,17 +19,17 @@ def append_marker(text: str, marker: str) -> str:
     return f"{text.strip()}\n\n[//]: # ({marker})"
 
 
-def has_marker(resource: Any, marker: str) -> bool:
+def has_marker(resource: object, marker: str) -> bool:
     """Return True if the incident or update contains the marker."""
     return f"[//]: # ({marker})" in str(dig(resource, "attributes", "message") or "")
 
 
-def get_name(resource: Any) -> str:
+def get_name(resource: object) -> str:
     """Return the name of an incident or component."""
     return str(dig(resource, "attributes", "name") or "")
 
 
-def find_incident_by_marker(access: ConnectionConfig, marker: str) -> dict[str, Any] | None:
+def find_incident_by_marker(access: ConnectionConfig, marker: str) -> dict[str, object] | None:
     """Return the incident that contains the marker, or None. Raises ProviderError."""
     return next(
         (
@@ -43,7 +41,9 @@ def find_incident_by_marker(access: ConnectionConfig, marker: str) -> dict[str, 
     )
 
 
-def find_update_by_marker(access: ConnectionConfig, incident: dict[str, Any], marker: str) -> dict[str, Any] | None:
+def find_update_by_marker(
+    access: ConnectionConfig, incident: dict[str, object], marker: str
+) -> dict[str, object] | None:
     """Return the incident's update that contains the marker, or None. Raises ProviderError."""
     path = f"/incidents/{incident['id']}/updates"
     return next(
@@ -51,7 +51,7 @@ def find_update_by_marker(access: ConnectionConfig, incident: dict[str, Any], ma
     )
 
 
-def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, Any] | None:
+def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, object] | None:
     """Return the incident with this ID or exact name, or None. Unresolved incidents take precedence.
 
     Raises ProviderError (AccessDeniedError if several unresolved incidents have the name).
@@ -75,6 +75,6 @@ def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, Any] |
     return _if_valid_id(candidates[0] if candidates else None)
 
 
-def _if_valid_id(incident: dict[str, Any] | None) -> dict[str, Any] | None:
+def _if_valid_id(incident: dict[str, object] | None) -> dict[str, object] | None:
     """Return the incident if its ID is numeric, otherwise None."""
     return incident if incident and str(incident.get("id")).isdigit() else None

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from rollback_portal.sdk.api_client import ApiClient, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.http_client import Response
@@ -33,7 +31,7 @@ API = ClerkClient(
 )
 
 
-def get_json(access: ConnectionConfig, path: str, subject: str) -> Any:
+def get_json(access: ConnectionConfig, path: str, subject: str) -> object:
     """GET a path under `/v1` and return the body. Raises ProviderError."""
     response = API.read(access, f"/v1{path}")
     if not response.ok:

@@ -33,7 +33,7 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
     return _evaluate(check, parameters, percentage, window, requests)
 
 
-def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Return the p95 latency over the whole window, in milliseconds."""
     source, dimensions = sources.get_resource(access)
     query = MetricQuery(source.namespace, source.latency, dimensions, "p95")
@@ -77,7 +77,7 @@ def _measure(
 
 
 def _evaluate(
-    check: Check, parameters: Mapping[str, Any], value: float | None, window: Window, samples: Series
+    check: Check, parameters: Mapping[str, object], value: float | None, window: Window, samples: Series
 ) -> CheckResult:
     """Compare the value with the thresholds, unless its samples are missing or stale."""
     last_minute = max((minute for minute, count in samples.items() if count), default=None)

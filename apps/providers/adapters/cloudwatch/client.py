@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from rollback_portal.sdk.check_support import parse_finite
 from rollback_portal.sdk.contract import ConnectionConfig
@@ -46,7 +45,7 @@ class MetricQuery:
     statistic: str = "Sum"
     period_seconds: int = MINUTE
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         """Return the query as a `MetricStat`."""
         dimensions = [{"Name": name, "Value": value} for name, value in self.dimensions.items()]
         metric = {"Namespace": self.namespace, "MetricName": self.metric, "Dimensions": dimensions}
@@ -72,7 +71,7 @@ def fetch_series(access: ConnectionConfig, window: Window, queries: Sequence[Met
     return [_parse_series(results_by_id.get(query_id)) for query_id in metric_stats]
 
 
-def fetch_alarms(access: ConnectionConfig, names: Sequence[str] = ()) -> dict[str, Any]:
+def fetch_alarms(access: ConnectionConfig, names: Sequence[str] = ()) -> dict[str, object]:
     """Return up to 100 metric and composite alarms by name. Raises ProviderError."""
     body = {"AlarmTypes": ALARM_TYPES, "MaxRecords": 100, **({"AlarmNames": names} if names else {})}
     response = API.call(access, "DescribeAlarms", body, "The alarms")
@@ -82,7 +81,7 @@ def fetch_alarms(access: ConnectionConfig, names: Sequence[str] = ()) -> dict[st
     return {dig(alarm, "AlarmName"): alarm for alarms in alarm_lists for alarm in alarms or ()}
 
 
-def _parse_series(result: Any) -> Series:
+def _parse_series(result: object) -> Series:
     if (status := dig(result, "StatusCode")) != "Complete":
         raise InvalidResponseError(f"CloudWatch did not return complete data ({sanitise_text(status) or 'no result'}).")
     timestamps, values = dig(result, "Timestamps") or [], dig(result, "Values") or []

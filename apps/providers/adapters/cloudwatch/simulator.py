@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from typing import Any
 
 from apps.providers.simulation import aws
 from apps.providers.simulation.messages import Request, Response, json_response
@@ -31,7 +30,7 @@ STATISTICS: dict[tuple[str, str], Callable[[Sequence[MinuteStats]], float]] = {
 ROUTES = Routes()
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return each organisation's connection details, with the first organisation's at the top level."""
     accounts = {
         organisation.slug: {

@@ -6,7 +6,7 @@ The connection's secret authenticates a delivery. An SNS signature would prove o
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
@@ -41,7 +41,7 @@ class CloudWatchWebhookScheme(TokenWebhookScheme):
         has_credentials = headers.get(self.header) or query.get(TOKEN_PARAMETER)
         return 'Basic realm="Rollback Portal"' if headers.get(SNS_HEADER) and not has_credentials else ""
 
-    def normalise(self, payload: Mapping[str, Any], settings: Mapping[str, Any]) -> Mapping[str, Any]:
+    def normalise(self, payload: Mapping[str, object], settings: Mapping[str, object]) -> Mapping[str, object]:
         """Unwrap and parse the alarm. Raises PayloadError."""
         message_type = payload.get("Type")
         if message_type in (CONFIRMATION_EVENT, "UnsubscribeConfirmation"):
@@ -55,7 +55,7 @@ class CloudWatchWebhookScheme(TokenWebhookScheme):
         alert = _parse_event(message) if dig(message, "detail-type") == ALARM_EVENT_TYPE else _parse_alarm(message)
         return {"event": alert.labels["alarm_state"], "alerts": [alert]}
 
-    def completed(self, payload: Mapping[str, Any], access: Callable[[], Any]) -> Mapping[str, Any]:
+    def completed(self, payload: Mapping[str, object], access: Callable[[], object]) -> Mapping[str, object]:
         """Confirm a new subscription. Only authenticated deliveries get here. Raises PayloadError."""
         if payload["event"] == CONFIRMATION_EVENT:
             _confirm_subscription(str(payload["topic"]), str(payload["token"] or ""))
@@ -81,14 +81,14 @@ def _confirm_subscription(topic_arn: str, token: str) -> None:
         ) from None
 
 
-def _unwrap(message: Any) -> Any:
+def _unwrap(message: Any) -> object:
     try:
         return parse_strict_json(message)
     except (ValueError, TypeError, RecursionError):
         raise PayloadError(NOT_AN_ALARM_MESSAGE) from None
 
 
-def _parse_alarm(message: Any) -> Alert:
+def _parse_alarm(message: object) -> Alert:
     """Parse the notification that an alarm action publishes to SNS."""
     trigger = dig(message, "Trigger")
     dimensions = dig(trigger, "Dimensions")
@@ -99,7 +99,7 @@ def _parse_alarm(message: Any) -> Alert:
     )
 
 
-def _parse_event(event: Any) -> Alert:
+def _parse_event(event: object) -> Alert:
     """Parse an EventBridge event. As in SNS, an alarm with metric math gets no metric labels."""
     metrics = dig(event, "detail", "configuration", "metrics")
     metric = dig(metrics, 0, "metricStat", "metric") if dig(metrics, 1) is None else None
@@ -111,7 +111,7 @@ def _parse_event(event: Any) -> Alert:
     return _build_alert(dig(event, "resources", 0), dig(change, "value"), changed_at, labels)
 
 
-def _build_alert(arn: Any, alarm_state: Any, changed_at: Any, labels: list[tuple[Any, Any]]) -> Alert:
+def _build_alert(arn: Any, alarm_state: object, changed_at: object, labels: Sequence[tuple[object, object]]) -> Alert:
     alarm = ALARM_ARN_RE.fullmatch(arn) if isinstance(arn, str) else None
     if not alarm or alarm_state not in ALARM_STATES:
         raise PayloadError(NOT_AN_ALARM_MESSAGE)

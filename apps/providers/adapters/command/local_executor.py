@@ -15,7 +15,6 @@ import tomllib
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 from apps.providers.adapters.command.executor import (
     CommandExecutor,
@@ -107,7 +106,7 @@ class LocalExecutor(CommandExecutor):
         return self._execute(call.parameters["command"], get_arguments(call), seconds, attempt)
 
     def _execute(
-        self, name: str, arguments: Mapping[str, Any], seconds: float, attempt: AttemptContext | None
+        self, name: str, arguments: Mapping[str, object], seconds: float, attempt: AttemptContext | None
     ) -> CommandResult | Outcome:
         with _convert_errors():
             command = self.group.get_command(name)
@@ -172,7 +171,7 @@ def _convert_errors() -> Iterator[None]:
         raise CommandNotAllowedError(str(error)) from None
 
 
-def _load_group_table(access: ConnectionConfig) -> dict[str, Any]:
+def _load_group_table(access: ConnectionConfig) -> dict[str, object]:
     """Return the connection's table. An unknown group and a wrong key raise the same CommandNotAllowedError."""
     if not commands_enabled():
         raise CommandNotAllowedError(COMMANDS_DISABLED_MESSAGE)
@@ -184,7 +183,7 @@ def _load_group_table(access: ConnectionConfig) -> dict[str, Any]:
     return table
 
 
-def _load_allowlist(path: Path) -> dict[str, Any]:
+def _load_allowlist(path: Path) -> dict[str, object]:
     """Parse the file. Raises CommandNotAllowedError if it is unreadable or group- or world-writable."""
     try:
         if not path.is_absolute():

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping
 from dataclasses import fields, replace
-from typing import Any
 
 from apps.providers.adapters.command.executor import (
     CommandExecutor,
@@ -37,7 +36,7 @@ class RunnerExecutor(CommandExecutor):
         super().__init__(access)
         self.runner = runner_jobs.get_runner(access)
         commands = runner_jobs.describe_target(access, JobKind.COMMAND, self.group_name).get("commands")
-        self.commands: Mapping[str, Any] = commands if isinstance(commands, dict) else {}
+        self.commands: Mapping[str, object] = commands if isinstance(commands, dict) else {}
         self.backup_receipt = ""
 
     def summarise(self, name: str) -> CommandSummary:
@@ -109,7 +108,7 @@ def _parse_result(title: str, result: JobResult, seconds: float) -> CommandResul
     return CommandResult(result.exit_code, result.output, seconds, OutcomeKind(str(exit_kind)), meaning)
 
 
-def _parse_summary(values: Any) -> CommandSummary:
+def _parse_summary(values: object) -> CommandSummary:
     """Validate an entry of the inventory. Raises InvalidResponseError."""
     entry = values if isinstance(values, dict) else {}
     title, argv, seconds, read_only, backup, fingerprint = (entry.get(field.name) for field in fields(CommandSummary))

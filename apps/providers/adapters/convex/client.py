@@ -13,7 +13,6 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
-from typing import Any
 
 from rollback_portal.sdk.api_client import ApiClient, require_credential, require_timestamp
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
@@ -64,7 +63,7 @@ def get_deployment_url(access: ConnectionConfig) -> str:
     return f"https://{name}.convex.cloud"
 
 
-def run_query(api: ApiClient, access: ConnectionConfig, path: str, args: Mapping[str, Any] | None = None) -> Any:
+def run_query(api: ApiClient, access: ConnectionConfig, path: str, args: Mapping[str, object] | None = None) -> object:
     """Return the value of a query function.
 
     Raises FunctionFailedError, or another ProviderError if the result is unknown.
@@ -76,7 +75,7 @@ def run_query(api: ApiClient, access: ConnectionConfig, path: str, args: Mapping
     return parse_function_result(api, access, response, path)
 
 
-def parse_function_result(api: ApiClient, access: ConnectionConfig, response: Response, path: str) -> Any:
+def parse_function_result(api: ApiClient, access: ConnectionConfig, response: Response, path: str) -> object:
     """Return the value in a 200 or 560 response. Raises FunctionFailedError or ProviderError."""
     if not response.ok and response.status != UDF_FAILED_STATUS:
         raise api.build_read_error(access, response, f"Function {path}")
@@ -92,12 +91,12 @@ def parse_function_result(api: ApiClient, access: ConnectionConfig, response: Re
     )
 
 
-def run_system_query(access: ConnectionConfig, path: str, args: Mapping[str, Any] | None = None) -> Any:
+def run_system_query(access: ConnectionConfig, path: str, args: Mapping[str, object] | None = None) -> object:
     """Return the value of a Convex system function, authenticating with the deploy key."""
     return run_query(API, access, path, args)
 
 
-def parse_int64(value: Any) -> int | None:
+def parse_int64(value: object) -> int | None:
     """Parse a Convex 64-bit integer (a number, a digit string or eight base64 bytes), or return None."""
     if isinstance(value, dict) and isinstance(value.get("$integer"), str):
         try:

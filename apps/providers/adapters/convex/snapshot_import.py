@@ -177,8 +177,8 @@ def _upload_snapshot(
 
 
 def _post_upload_step(
-    access: ConnectionConfig, attempt: AttemptContext, step: str, deadline: float, body: Any, **query: Any
-) -> Any:
+    access: ConnectionConfig, attempt: AttemptContext, step: str, deadline: float, body: Any, **query: str | int
+) -> object:
     """Send one upload step and return its JSON. Raises ImportAbortedError, NotSentError or ProviderError."""
     path = f"/api/import/{step}"
     is_binary = isinstance(body, bytes)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
 from apps.providers.adapters.convex import client
 from apps.providers.adapters.convex.client import API
@@ -109,7 +108,7 @@ def describe_export(export: Export) -> str:
     return f"Snapshot {export.timestamp_ns} ({export.created_at:%Y-%m-%d %H:%M} UTC)"
 
 
-def get_import_state(access: ConnectionConfig, import_id: str) -> dict[str, Any]:
+def get_import_state(access: ConnectionConfig, import_id: str) -> dict[str, object]:
     """Return the state of one import. Raises ProviderError."""
     return _parse_import_state(client.run_system_query(access, "_system/cli/queryImport", {"importId": import_id}))
 
@@ -135,14 +134,14 @@ def verify_latest_import(access: ConnectionConfig) -> Verification:
     return Verification(VerificationStatus.NOT_YET, message, (("running", message),))
 
 
-def _parse_json_or_none(response: Response) -> Any:
+def _parse_json_or_none(response: Response) -> object:
     try:
         return response.json()
     except ProviderError:
         return None
 
 
-def _parse_import_state(payload: Any) -> dict[str, Any]:
+def _parse_import_state(payload: object) -> dict[str, object]:
     state = dig(payload, "state")
     if not isinstance(state, dict) or not isinstance(state.get("state"), str):
         raise ProviderError("Convex returned an import without a state.")

@@ -8,7 +8,6 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any
 
 from rollback_portal.sdk.api_client import ApiClient, Query, require_credential
 from rollback_portal.sdk.check_support import parse_finite
@@ -87,7 +86,7 @@ def query_points(
     ]
 
 
-def get_json(access: ConnectionConfig, path: str, query: Query | None, subject: str, **kwargs: Any) -> Any:
+def get_json(access: ConnectionConfig, path: str, query: Query | None, subject: str, **kwargs: object) -> object:
     """Return the parsed response body. Raises ProviderError (AccessDeniedError for a definitive rejection)."""
     response = API.read(access, path, query, **kwargs)
     if not response.ok:
@@ -101,7 +100,7 @@ def get_json(access: ConnectionConfig, path: str, query: Query | None, subject: 
     return body
 
 
-def iter_events(access: ConnectionConfig, tag: str) -> Iterator[Any]:
+def iter_events(access: ConnectionConfig, tag: str) -> Iterator[object]:
     """Yield the last day's events with this tag, until a page has no new ones. Raises ProviderError."""
     seen_ids: set[str] = set()
     now = int(time.time())

@@ -99,7 +99,7 @@ def _is_stale(time_window: QueryWindow, series: Points) -> bool:
 
 def _build_result(
     check: Check,
-    parameters: Mapping[str, Any],
+    parameters: Mapping[str, object],
     measured_value: float,
     time_window: QueryWindow,
     series: Points,
@@ -113,7 +113,7 @@ def _build_result(
 
 
 def _build_no_data_result(
-    check: Check, parameters: Mapping[str, Any], time_window: QueryWindow, series: Points
+    check: Check, parameters: Mapping[str, object], time_window: QueryWindow, series: Points
 ) -> CheckResult:
     """Return an unknown result for missing or stale data."""
     if not series:

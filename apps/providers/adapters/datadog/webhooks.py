@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from rollback_portal.sdk.alerts import Alert, build_alert, clean_text
 from rollback_portal.sdk.webhook_signatures import SharedSecretScheme
@@ -16,11 +15,14 @@ RECOVERED_TRANSITION = "recovered"
 class DatadogWebhookScheme(SharedSecretScheme):
     """Monitor notifications. The `cycle` key stays the same from trigger to recovery."""
 
-    def alerts(self, payload: Mapping[str, Any]) -> Sequence[Alert]:
+    def alerts(self, payload: Mapping[str, object]) -> Sequence[Alert]:
         """Return the monitor's alert, with its scope tags as labels."""
         transition = clean_text(payload.get("transition")).lower().removeprefix("re-")  # Re-Warn repeats Warn
         scope_tags = (tag.strip().partition(":") for tag in clean_text(payload.get("scope"), 1000).split(","))
-        labels: list[tuple[str, Any]] = [*((name, value) for name, _, value in scope_tags), ("transition", transition)]
+        labels: list[tuple[str, object]] = [
+            *((name, value) for name, _, value in scope_tags),
+            ("transition", transition),
+        ]
         labels += [(name, payload.get(name)) for name in ("priority", "metric")]
         return build_alert(
             payload.get("cycle"),

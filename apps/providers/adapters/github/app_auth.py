@@ -12,7 +12,6 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import Any
 
 from apps.providers.adapters.github.client import API, build_read_error, detect_move, get_repository_path, require_text
 from rollback_portal.sdk.api_client import AccessDeniedError, require_credential
@@ -69,7 +68,7 @@ def _request_installation_token(access: ConnectionConfig) -> tuple[str, float, T
     jwt_access = _with_token(access, _build_app_jwt(access))
     repository_path = get_repository_path(access)
     installation_response = API.read(jwt_access, f"{repository_path}/installation")
-    body: dict[str, Any] = {"repositories": [repository_path.rpartition("/")[2]]}
+    body: dict[str, object] = {"repositories": [repository_path.rpartition("/")[2]]}
     if redirect := detect_move(installation_response):
         installation_response = API.read(jwt_access, f"/repositories/{redirect.repository_id}/installation")
         body = {"repository_ids": [int(redirect.repository_id)]}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Any
 
 from apps.providers.adapters.github import outcomes, refs
 from apps.providers.adapters.github.client import API, extract_error_text, get_json, get_repository_path, paginate
@@ -18,6 +17,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     ProviderError,
 )
+from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 from rollback_portal.sdk.shared.partial_changes import mark_partial
@@ -87,7 +87,7 @@ def _unfreeze_branch(access: ConnectionConfig, call: ActionCall, attempt: Attemp
     return outcome
 
 
-def _delete_ruleset(access: ConnectionConfig, attempt: AttemptContext, branch: str, ruleset_id: Any) -> Outcome:
+def _delete_ruleset(access: ConnectionConfig, attempt: AttemptContext, branch: str, ruleset_id: object) -> Outcome:
     """Delete one ruleset. A 404 counts as success."""
     response = API.mutate(access, attempt, "DELETE", f"{get_repository_path(access)}/rulesets/{ruleset_id}")
     if response.status == 404:
@@ -99,7 +99,7 @@ def _delete_ruleset(access: ConnectionConfig, attempt: AttemptContext, branch: s
     return outcomes.confirmed(response, f"Lifted the freeze on {branch}.", evidence={"ruleset": ruleset_id})
 
 
-def _classify_freeze_failure(access: ConnectionConfig, response: Any, branch: str) -> Outcome:
+def _classify_freeze_failure(access: ConnectionConfig, response: Response, branch: str) -> Outcome:
     error_text = extract_error_text(access, response)
     if response.status == 403 and "upgrade" in error_text.lower():
         message = (
@@ -115,7 +115,7 @@ def _classify_freeze_failure(access: ConnectionConfig, response: Any, branch: st
     return outcomes.classify_failure(access, response, f"freeze {branch}")
 
 
-def _build_ruleset(access: ConnectionConfig, branch: str) -> dict[str, Any]:
+def _build_ruleset(access: ConnectionConfig, branch: str) -> dict[str, object]:
     """Return the ruleset payload. The app is on the bypass list so that the portal is not locked out."""
     app_id = access.settings.get("app_id", "").strip()
     bypass_actors = (
@@ -131,7 +131,7 @@ def _build_ruleset(access: ConnectionConfig, branch: str) -> dict[str, Any]:
     }
 
 
-def _list_freeze_rulesets(access: ConnectionConfig, branch: str) -> list[Any]:
+def _list_freeze_rulesets(access: ConnectionConfig, branch: str) -> list[object]:
     """Return the portal's rulesets for a branch, active ones first. Raises ProviderError.
 
     Every list entry must have a name, or the response is rejected. An entry without `enforcement` is fetched in full.

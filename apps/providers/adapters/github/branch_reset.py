@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.github import outcomes, refs
@@ -108,7 +107,7 @@ def list_blockers(access: ConnectionConfig, branch: str) -> list[str]:
     return list(dict.fromkeys(blockers))
 
 
-def _list_branch_rules(access: ConnectionConfig, branch: str) -> list[Any]:
+def _list_branch_rules(access: ConnectionConfig, branch: str) -> list[object]:
     """Return the branch's rules. An Enterprise Server without rulesets responds with 404."""
     try:
         return list(paginate(access, f"/rules/branches/{quote(branch)}", {}, subject=f"The rules for {branch}"))
@@ -116,7 +115,7 @@ def _list_branch_rules(access: ConnectionConfig, branch: str) -> list[Any]:
         return []  # GitHub still enforces them
 
 
-def _can_bypass(access: ConnectionConfig, rule: Any) -> bool:
+def _can_bypass(access: ConnectionConfig, rule: object) -> bool:
     """Return True if the token may bypass the rule. An unreadable ruleset is assumed to apply."""
     try:
         ruleset = get_json(access, f"/rulesets/{int(dig(rule, 'ruleset_id'))}", {"includes_parents": "true"})

@@ -45,7 +45,7 @@ def get_repository_path(access: ConnectionConfig) -> str:
     return f"/repos/{full_name}"
 
 
-def get_ref_name_error(name: Any) -> str:
+def get_ref_name_error(name: object) -> str:
     """Return an error message for an invalid branch or tag name (git check-ref-format), or an empty string."""
     ref_name = str(name)
     if re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9._/+=@-]{0,199}", ref_name) and not _INVALID_REF_RE.search(ref_name):
@@ -53,7 +53,7 @@ def get_ref_name_error(name: Any) -> str:
     return f"Invalid branch or tag name “{sanitise_text(ref_name)}”: use letters, digits, “/”, “.”, “_” and “-”."
 
 
-def get_sha_error(sha: Any, min_length: int = 7) -> str:
+def get_sha_error(sha: object, min_length: int = 7) -> str:
     """Return an error message for an invalid commit SHA, or an empty string."""
     if re.fullmatch(rf"[0-9a-f]{{{min_length},40}}", str(sha)):
         return ""
@@ -149,7 +149,7 @@ def get_json(access: ConnectionConfig, path: str, query: Query | None = None, su
     return response.json()
 
 
-def get_json_or_none(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> Any:
+def get_json_or_none(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> object:
     """Like `get_json`, but return None for a 404."""
     response = API.read(access, get_repository_path(access) + path, query)
     if response.status == 404:
@@ -159,13 +159,13 @@ def get_json_or_none(access: ConnectionConfig, path: str, query: Query | None = 
     return response.json()
 
 
-def paginate(access: ConnectionConfig, path: str, query: Query, key: str = "", subject: str = "") -> Iterator[Any]:
+def paginate(access: ConnectionConfig, path: str, query: Query, key: str = "", subject: str = "") -> Iterator[object]:
     """Yield a list's entries in GitHub's order (newest first), up to three pages. Raises ProviderError.
 
     Pages are requested by number; the URL in the Link header is never followed.
     """
 
-    def fetch_page(number: int) -> Page[Any, int]:
+    def fetch_page(number: int) -> Page[object, int]:
         response = API.read(access, get_repository_path(access) + path, {**query, "per_page": PER_PAGE, "page": number})
         if not response.ok:
             raise build_read_error(access, response, subject or path)
@@ -184,7 +184,7 @@ def get_graphql_config(access: ConnectionConfig) -> ConnectionConfig:
     return replace(access, base_url=base_url or access.base_url)
 
 
-def require_text(body: Any, *path: str | int, expected: str = "a non-empty value") -> str:
+def require_text(body: object, *path: str | int, expected: str = "a non-empty value") -> str:
     """Return the non-empty string at `path`. Raises ProviderError, so a missing value never passes as valid."""
     text = dig(body, *path)
     if not isinstance(text, str) or not text:

@@ -5,6 +5,7 @@ Sources: github/rest-api-description, `repos/compare-commits`; octokit/graphql-s
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from apps.providers.adapters.github.client import (
@@ -41,11 +42,11 @@ def compare_commits(access: ConnectionConfig, live: str, target: str) -> CommitC
     return CommitComparison(removed=_build_range(access, comparison), added=added)
 
 
-def _fetch_comparison(access: ConnectionConfig, base: str, head: str) -> dict[str, Any]:
+def _fetch_comparison(access: ConnectionConfig, base: str, head: str) -> dict[str, object]:
     """Return the comparison. Without paging parameters, GitHub lists up to 250 commits and ends with the newest."""
     path = f"/compare/{quote_path_segment(base, 'a commit')}...{quote_path_segment(head, 'a commit')}"
     try:
-        body: dict[str, Any] = get_json(access, path, subject="The commit comparison")
+        body: dict[str, object] = get_json(access, path, subject="The commit comparison")
     except AccessDeniedError as error:
         if error.cause and error.cause.status in (404, 422):
             _require_commits(access, base, head)
@@ -78,7 +79,7 @@ def _build_range(access: ConnectionConfig, comparison: dict[str, Any]) -> Commit
     return CommitRange(comparison["ahead_by"], commits, pull_requests, pull_request_error, url)
 
 
-def _parse_commit(payload: Any) -> Commit:
+def _parse_commit(payload: object) -> Commit:
     return Commit(
         sha=require_text(payload, "sha", expected="a commit"),
         title=str(dig(payload, "commit", "message") or "").partition("\n")[0],
@@ -87,7 +88,7 @@ def _parse_commit(payload: Any) -> Commit:
     )
 
 
-def _fetch_pull_requests(access: ConnectionConfig, commit_payloads: list[Any]) -> tuple[PullRequest, ...]:
+def _fetch_pull_requests(access: ConnectionConfig, commit_payloads: Sequence[object]) -> tuple[PullRequest, ...]:
     """Return the merged pull requests that introduced the commits, in the commits' order. Raises ProviderError."""
     if not commit_payloads:
         return ()
@@ -110,7 +111,7 @@ def _fetch_pull_requests(access: ConnectionConfig, commit_payloads: list[Any]) -
     return tuple(dict.fromkeys(pull_requests))
 
 
-def _parse_pull_request(node: Any) -> PullRequest:
+def _parse_pull_request(node: object) -> PullRequest:
     return PullRequest(
         reference=f"#{dig(node, 'number')}",
         title=str(dig(node, "title") or ""),

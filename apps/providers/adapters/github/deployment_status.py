@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Any
 
 from apps.providers.adapters.github import outcomes, refs
 from apps.providers.adapters.github.client import API, get_repository_path, paginate
@@ -23,7 +22,7 @@ from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prereq
 MAX_DESCRIPTION_LENGTH = 140
 
 
-def get_latest_deployment(access: ConnectionConfig, environment: str, commit: str = "") -> Any:
+def get_latest_deployment(access: ConnectionConfig, environment: str, commit: str = "") -> object:
     """Return the latest deployment to an environment, optionally of one commit. Raises ProviderError.
 
     GitHub does not document the list order, so the highest ID wins. The commit filter is applied locally.
@@ -38,7 +37,7 @@ def get_latest_deployment(access: ConnectionConfig, environment: str, commit: st
     return max(matches, key=lambda deployment: dig(deployment, "id"))
 
 
-def get_latest_state(access: ConnectionConfig, deployment: Any) -> str:
+def get_latest_state(access: ConnectionConfig, deployment: object) -> str:
     """Return the state of a deployment's latest status, or “none”. Raises ProviderError."""
     path = f"/deployments/{dig(deployment, 'id')}/statuses"
     statuses = list(paginate(access, path, {}, subject="The deployment statuses"))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import ConnectionConfig
@@ -41,7 +40,7 @@ STATE_BY_STATUS_NAME = {
 _ISSUE_URL_RE = re.compile(r"https?://.+?/([^/]+/[^/]+)/issues/([1-9][0-9]{0,9})\Z")
 
 
-def get_status_error(status: Any) -> str:
+def get_status_error(status: object) -> str:
     """Return an error message if the status name is unknown, otherwise an empty string."""
     if _normalize_status(status) in STATE_BY_STATUS_NAME:
         return ""
@@ -51,14 +50,14 @@ def get_status_error(status: Any) -> str:
     )
 
 
-def parse_status(status: Any) -> IssueState:
+def parse_status(status: object) -> IssueState:
     """Return the state for a status name. Raises AccessDeniedError if it is unknown."""
     if error := get_status_error(status):
         raise AccessDeniedError(error)
     return STATE_BY_STATUS_NAME[_normalize_status(status)]
 
 
-def get_state(issue: Any) -> IssueState:
+def get_state(issue: object) -> IssueState:
     """Return the state of an issue payload. Closed without a reason counts as done, as for older issues."""
     if dig(issue, "state") != "closed":
         return OPEN
@@ -71,7 +70,7 @@ def parse_issue_url(access: ConnectionConfig, url: str) -> str:
     return f"{repository_name}#{match[2]}" if match and match[1].lower() == repository_name else ""
 
 
-def build_issue_status(repository: Any, issue: Any) -> IssueStatus:
+def build_issue_status(repository: object, issue: object) -> IssueStatus:
     """Return the tracker status of an issue payload."""
     state, closed_text = get_state(issue), dig(issue, "closed_at")
     closed_at = parse_timestamp(closed_text) if isinstance(closed_text, str) else None
@@ -79,7 +78,7 @@ def build_issue_status(repository: Any, issue: Any) -> IssueStatus:
     return IssueStatus(reference, state.label, state.is_closed, state == DONE, closed_at)
 
 
-def parse_webhook(payload: Mapping[str, Any]) -> tuple[IssueStatus, ...]:
+def parse_webhook(payload: Mapping[str, object]) -> tuple[IssueStatus, ...]:
     """Return the status of the issue in a webhook payload, if any. Pull requests are ignored."""
     issue, repository = payload.get("issue"), dig(payload.get("repository"), "full_name")
     if not isinstance(dig(issue, "number"), int) or not isinstance(repository, str) or dig(issue, "pull_request"):
@@ -87,5 +86,5 @@ def parse_webhook(payload: Mapping[str, Any]) -> tuple[IssueStatus, ...]:
     return (build_issue_status(repository, issue),)
 
 
-def _normalize_status(status: Any) -> str:
+def _normalize_status(status: object) -> str:
     return " ".join(str(status).replace("_", " ").replace("-", " ").replace("’", "'").casefold().split())

@@ -10,7 +10,6 @@ import re
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import Any
 
 from apps.providers.adapters.github import issue_states, outcomes
 from apps.providers.adapters.github.client import (
@@ -57,7 +56,7 @@ RETRY_WINDOW = timedelta(days=2)  # how far back to search for the portal's comm
 _ISSUE_REFERENCE_RE = re.compile(r"(?:https?://[^/]+/)?(?:([\w.-]+/[\w.-]+)(?:/issues/|#)|#)?([1-9][0-9]{0,9})\Z")
 
 
-def validate_parameters(parameters: Mapping[str, Any]) -> Sequence[str]:
+def validate_parameters(parameters: Mapping[str, object]) -> Sequence[str]:
     """Return errors for an invalid issue reference, status or URL."""
     errors = [get_reference_error(parameters["issue"])] if "issue" in parameters else []
     errors += [issue_states.get_status_error(parameters["status"])] if parameters.get("status") else []
@@ -73,14 +72,14 @@ def validate_parameters(parameters: Mapping[str, Any]) -> Sequence[str]:
     return [error for error in errors if error]
 
 
-def get_reference_error(reference: Any) -> str:
+def get_reference_error(reference: object) -> str:
     """Return an error message if the value is not an issue reference, otherwise an empty string."""
     if _ISSUE_REFERENCE_RE.match(str(reference).strip()):
         return ""
     return f"Invalid GitHub issue “{sanitise_text(reference)}”: expected an issue number, such as 12, or a URL."
 
 
-def parse_issue_number(access: ConnectionConfig, reference: Any) -> int:
+def parse_issue_number(access: ConnectionConfig, reference: object) -> int:
     """Return the issue number. Raises AccessDeniedError if the issue is in another repository."""
     match = _ISSUE_REFERENCE_RE.match(str(reference).strip())
     if match is None:
@@ -94,7 +93,7 @@ def parse_issue_number(access: ConnectionConfig, reference: Any) -> int:
     return int(match[2])
 
 
-def get_issue(access: ConnectionConfig, name: Any) -> Any:
+def get_issue(access: ConnectionConfig, name: object) -> object:
     """Fetch an issue. Raises AccessDeniedError if it does not exist or was transferred."""
     issue_number = parse_issue_number(access, name)
     response = API.read(access, f"{get_repository_path(access)}/issues/{issue_number}")
@@ -120,7 +119,7 @@ def _observe_created(access: ConnectionConfig, call: ActionCall, attempt: Attemp
     return Observation(ObservedState.DESIRED, summary, {"issue": "made"}, {"page": str(dig(issue, "html_url") or "")})
 
 
-def _find_issue_by_marker(access: ConnectionConfig, marker: str) -> Any:
+def _find_issue_by_marker(access: ConnectionConfig, marker: str) -> object:
     """Return the latest issue that contains the marker, or None. GitHub's list includes pull requests."""
     query = {"state": "all", "sort": "created", "direction": "desc"}
     issues = paginate(access, "/issues", query, subject="The issue list")
@@ -138,7 +137,7 @@ def _create_issue(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
         paragraphs.append(f"Assignee: {assignee}")
     description = escape_code_host_text("\n\n".join(filter(None, paragraphs)))
     title, description = fit_title(escape_code_host_text(parameters["title"]), description, MAX_TITLE_LENGTH)
-    body: dict[str, Any] = {"title": title, "body": _append_marker(description, attempt, verbatim=True)}
+    body: dict[str, object] = {"title": title, "body": _append_marker(description, attempt, verbatim=True)}
     if parameters.get("labels"):
         body["labels"] = list(parameters["labels"])
     if assignee and "@" not in assignee:

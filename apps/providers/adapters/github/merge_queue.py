@@ -9,7 +9,6 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.github import outcomes
@@ -37,7 +36,7 @@ class QueueStatus:
     removal_reason: str = ""
 
 
-def list_branch_rules(access: ConnectionConfig, branch: str) -> Sequence[Any]:
+def list_branch_rules(access: ConnectionConfig, branch: str) -> Sequence[object]:
     """Return the active rules of a branch, or an empty list if they cannot be read."""
     try:
         return list(paginate(access, f"/rules/branches/{quote(branch)}", {}, subject=f"The rules for {branch}"))
@@ -45,12 +44,12 @@ def list_branch_rules(access: ConnectionConfig, branch: str) -> Sequence[Any]:
         return []  # older Enterprise Servers lack this endpoint; the merge reports any blockers
 
 
-def is_required(rules: Sequence[Any]) -> bool:
+def is_required(rules: Sequence[object]) -> bool:
     """Return True if the rules require a merge queue."""
     return any(dig(rule, "type") == "merge_queue" for rule in rules)
 
 
-def choose_merge_method(rules: Sequence[Any]) -> str:
+def choose_merge_method(rules: Sequence[object]) -> str:
     """Return the first merge method that the rules allow: merge, squash or rebase."""
     methods = list(MERGE_METHODS)
     for rule in rules:
@@ -62,7 +61,7 @@ def choose_merge_method(rules: Sequence[Any]) -> str:
     return methods[0] if methods else MERGE_METHODS[0]
 
 
-def enqueue(access: ConnectionConfig, attempt: AttemptContext, pull: Any) -> Outcome:
+def enqueue(access: ConnectionConfig, attempt: AttemptContext, pull: object) -> Outcome:
     """Enqueue the pull request at the observed head commit. Success means queued, not merged."""
     number = dig(pull, "number")
     path = f"{get_repository_path(access)}/pulls/{number}/merge-async"
@@ -113,7 +112,7 @@ def get_queue_status(access: ConnectionConfig, number: int) -> QueueStatus:
     return QueueStatus()
 
 
-def _poll_merge_result(access: ConnectionConfig, path: str, response: Response) -> Any:
+def _poll_merge_result(access: ConnectionConfig, path: str, response: Response) -> object:
     """Poll for a few seconds and return the latest result of the asynchronous merge."""
     merge_result = response.json()
     merge_id = dig(merge_result, "details", "uuid")

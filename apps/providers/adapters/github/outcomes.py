@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.github.client import (
     detect_move,
     extract_error_text,
@@ -53,7 +51,7 @@ def classify_failure(access: ConnectionConfig, response: Response, operation: st
 
 
 def confirmed(
-    response: Response, message: str, *, evidence: dict[str, Any] | None = None, html_url: str = ""
+    response: Response, message: str, *, evidence: dict[str, object] | None = None, html_url: str = ""
 ) -> Outcome:
     """Return the outcome of a write that GitHub confirmed."""
     return Outcome(
@@ -85,7 +83,7 @@ def classify_ref_response(
     return confirmed(response, success_message, evidence={"branch": branch, "sha": sha})
 
 
-def classify_pull_response(access: ConnectionConfig, response: Response, pull: Any, operation: str) -> Outcome:
+def classify_pull_response(access: ConnectionConfig, response: Response, pull: object, operation: str) -> Outcome:
     """Return the outcome of opening a pull request. `pull` is the pull request in the response."""
     if not response.ok:
         return classify_failure(access, response, operation)
@@ -97,6 +95,6 @@ def classify_pull_response(access: ConnectionConfig, response: Response, pull: A
     return confirmed(response, message, evidence={"pull_request": number}, html_url=html_url)
 
 
-def already_applied(message: str, evidence: dict[str, Any]) -> Outcome:
+def already_applied(message: str, evidence: dict[str, object]) -> Outcome:
     """Return a successful outcome for a change that was already in effect."""
     return Outcome(OutcomeKind.SUCCEEDED, message, evidence=evidence)

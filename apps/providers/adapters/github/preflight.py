@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from datetime import UTC
-from typing import Any
 
 from apps.providers.adapters.github import app_auth, merge_queue, refs
 from apps.providers.adapters.github.branch_freeze import get_ruleset_name
@@ -110,7 +109,7 @@ def _check_rate_limit(response: Response) -> list[Finding]:
     return [Finding("warning", f"Only {remaining} of {limit} API requests remain this hour.{reset_note}", "rate-limit")]
 
 
-def _check_scopes(response: Response, body: Any) -> list[Finding]:
+def _check_scopes(response: Response, body: object) -> list[Finding]:
     """Check the scopes, which only classic and OAuth tokens have."""
     if "x-oauth-scopes" not in response.headers:
         message = "Write permissions cannot be checked in advance for this token type."
@@ -122,7 +121,7 @@ def _check_scopes(response: Response, body: Any) -> list[Finding]:
     return [Finding("error", message, "scopes", may_write=False)]
 
 
-def _check_user_permissions(body: Any) -> list[Finding]:
+def _check_user_permissions(body: object) -> list[Finding]:
     if dig(body, "archived"):
         return [Finding("error", "The repository is archived and read-only.", "rights", may_write=False)]
     permissions = dig(body, "permissions") or {}
@@ -150,7 +149,7 @@ def _is_app(access: ConnectionConfig) -> bool:
     return bool(access.credentials.get("private_key")) or str(access.credentials.get("token")).startswith("ghs_")
 
 
-def _check_app_permissions(access: ConnectionConfig, body: Any) -> list[Finding]:
+def _check_app_permissions(access: ConnectionConfig, body: object) -> list[Finding]:
     """Check the permissions issued with the app's token. They are unknown for a token created elsewhere."""
     if dig(body, "archived"):
         return _check_user_permissions(body)
@@ -209,7 +208,7 @@ def _check_production_branch(access: ConnectionConfig) -> list[Finding]:
         return [Finding("warning", str(error), "branch")]
 
 
-def _check_merge_rules(rules: Sequence[Any], branch: str) -> list[Finding]:
+def _check_merge_rules(rules: Sequence[object], branch: str) -> list[Finding]:
     """Return warnings about rules that a pull request must satisfy before “merge_pull_request” works."""
     findings = []
     for rule in rules:

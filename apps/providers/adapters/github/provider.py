@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from apps.providers.adapters.github import actions as code_host_actions
 from apps.providers.adapters.github import (
@@ -276,12 +276,12 @@ class GitHub(Provider):
             access, lambda current_access: _read_authenticated(current_access, issues.get_issue_status, name)
         )
 
-    def parse_issue_statuses(self, access: ConnectionConfig, payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+    def parse_issue_statuses(self, access: ConnectionConfig, payload: Mapping[str, object]) -> Sequence[IssueStatus]:
         """Return the status of the issue in a webhook payload."""
         return issue_states.parse_webhook(payload)
 
 
-def _read_authenticated(access: ConnectionConfig, reader: Callable[..., T], *args: Any) -> T:
+def _read_authenticated(access: ConnectionConfig, reader: Callable[..., T], *args: object) -> T:
     """Call `reader` with a current token, evicting an app token that GitHub rejects. Raises ProviderError."""
     with app_auth.evict_token_on_denial(access):
         return reader(app_auth.authenticate(access), *args)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from functools import partial
-from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.github import merge_queue, outcomes, refs
@@ -31,6 +30,7 @@ from rollback_portal.sdk.contract import (
     Verification,
     VerificationStatus,
 )
+from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, rejected_outcome, sanitise_text
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
@@ -82,7 +82,7 @@ def _open_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
     return outcomes.classify_pull_response(access, response, new_pull, operation)
 
 
-def _classify_revert_error(access: ConnectionConfig, response: Any, errors: Any, number: int) -> Outcome:
+def _classify_revert_error(access: ConnectionConfig, response: Response, errors: object, number: int) -> Outcome:
     """Classify a GraphQL error. Errors, including rate limits, arrive with status 200."""
     error_text = extract_error_text(access, response)
     is_rate_limited = response.headers.get("x-ratelimit-remaining") == "0" or "rate limit" in error_text.lower()
@@ -202,7 +202,7 @@ def _merge_pull_request(access: ConnectionConfig, call: ActionCall, attempt: Att
     return outcomes.classify_failure(access, response, f"merge pull request #{number}")
 
 
-def _find_target_pull(access: ConnectionConfig, call: ActionCall) -> Any:
+def _find_target_pull(access: ConnectionConfig, call: ActionCall) -> object:
     """Return the pull request named by `pull_request`, `branch` or `reverts`, or None."""
     if call.parameters.get("pull_request") is not None:
         return _get_pull(access, _get_pull_number(call, "pull_request"))
@@ -218,7 +218,7 @@ def _describe_target(call: ActionCall) -> str:
     )
 
 
-def _find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext | None) -> Any:
+def _find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext | None) -> object:
     """Return the latest pull request that reverts `number`, found by marker or reference, or None.
 
     Pull requests that were closed without merging are ignored.
@@ -236,7 +236,7 @@ def _find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext 
     return None
 
 
-def _find_by_branch(access: ConnectionConfig, branch: str, state: str = "open") -> Any:
+def _find_by_branch(access: ConnectionConfig, branch: str, state: str = "open") -> object:
     """Return the latest pull request from a branch of this repository, or None."""
     owner = get_repository_path(access).split("/")[2]
     query = {"state": state, "head": f"{owner}:{branch}", "sort": "created", "direction": "desc"}
@@ -245,7 +245,7 @@ def _find_by_branch(access: ConnectionConfig, branch: str, state: str = "open") 
     return next((pull for pull in pulls if dig(pull, "head", "ref") == branch), None)
 
 
-def _get_pull(access: ConnectionConfig, number: int) -> Any:
+def _get_pull(access: ConnectionConfig, number: int) -> object:
     body = get_json(access, f"/pulls/{quote(str(number))}", subject=f"Pull request #{number}")
     if dig(body, "number") != number:
         raise ProviderError(f"Unexpected response from GitHub: expected pull request #{number}.")
@@ -260,7 +260,7 @@ def _format_revert_reference(access: ConnectionConfig, number: int) -> str:
     return f"Reverts {get_repository_path(access).removeprefix('/repos/')}#{number}"
 
 
-def _get_state_label(pull: Any) -> str:
+def _get_state_label(pull: object) -> str:
     return "merged" if dig(pull, "merged_at") else str(dig(pull, "state"))
 
 

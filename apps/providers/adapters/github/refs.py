@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.github.client import (
@@ -85,7 +84,7 @@ def expand_sha(access: ConnectionConfig, source: str) -> str:
     return require_text(payload, "sha", expected="a commit")
 
 
-def find_commit(access: ConnectionConfig, source: str) -> Any:
+def find_commit(access: ConnectionConfig, source: str) -> object:
     """Return the commit payload, or None. GitHub responds with 422 to an unknown SHA."""
     try:
         return get_json_or_none(access, f"/commits/{quote(source)}", subject=f"Commit {source}")

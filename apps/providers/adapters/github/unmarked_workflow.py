@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import OrderedDict
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any
 
 from apps.providers.adapters.github.client import get_json_or_none
 from apps.providers.adapters.github.workflow_run import (
@@ -41,7 +40,7 @@ MAX_TRACKED_DISPATCHES = 1000
 class Dispatch:
     """A dispatch that was sent: the run ID that GitHub returned, and the runs that existed before it."""
 
-    prior_run_ids: frozenset[Any] | None  # None if the runs could not be listed
+    prior_run_ids: frozenset[object] | None  # None if the runs could not be listed
     run_id: int | None = None
 
 
@@ -91,7 +90,7 @@ def _dispatch_workflow(access: ConnectionConfig, call: ActionCall, attempt: Atte
     return outcome
 
 
-def _snapshot_run_ids(access: ConnectionConfig, call: ActionCall) -> frozenset[Any] | None:
+def _snapshot_run_ids(access: ConnectionConfig, call: ActionCall) -> frozenset[object] | None:
     try:
         return frozenset(dig(run, "id") for run in list_dispatched_runs(access, call))
     except AccessDeniedError as error:
@@ -100,7 +99,7 @@ def _snapshot_run_ids(access: ConnectionConfig, call: ActionCall) -> frozenset[A
         return None  # the dispatch response reports the error or the run ID
 
 
-def _find_dispatched_run(access: ConnectionConfig, call: ActionCall, dispatch: Dispatch) -> Any:
+def _find_dispatched_run(access: ConnectionConfig, call: ActionCall, dispatch: Dispatch) -> object:
     """Return the dispatch's run. Raises ProviderError, also if several new runs make it ambiguous."""
     if dispatch.run_id is not None:
         # A new run may return 404 at first.

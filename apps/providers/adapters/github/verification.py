@@ -14,7 +14,7 @@ from rollback_portal.sdk.contract import CheckResult, ConnectionConfig, Provider
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 
-def run_check(access: ConnectionConfig, name: str, parameters: Mapping[str, Any]) -> CheckResult:
+def run_check(access: ConnectionConfig, name: str, parameters: Mapping[str, object]) -> CheckResult:
     """Run the named check. Raises ProviderError."""
     handlers = {
         "workflow_run": check_workflow_run,
@@ -24,7 +24,7 @@ def run_check(access: ConnectionConfig, name: str, parameters: Mapping[str, Any]
     return handlers[name](access, parameters)
 
 
-def check_workflow_run(access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+def check_workflow_run(access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Check the workflow's latest run for this exact commit; an older commit's success does not count."""
     workflow = quote_path_segment(parameters["workflow"], "a workflow file name or ID", 100)
     branch, sha = _resolve_branch_and_sha(access, parameters)
@@ -45,7 +45,7 @@ def check_workflow_run(access: ConnectionConfig, parameters: Mapping[str, Any]) 
     )
 
 
-def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Check both the combined status and the check runs, because Actions report only check runs.
 
     A commit without statuses stays “pending” forever. With no check runs either, the check fails.
@@ -98,5 +98,5 @@ def _build_result(passed: bool, message: str) -> CheckResult:
     return CheckResult(passed, message, (("done" if passed else "failed", message),), is_transient=not passed)
 
 
-def _get_reading_mark(state: Any) -> str:
+def _get_reading_mark(state: object) -> str:
     return "done" if state in PASSING_CONCLUSIONS else "failed"

@@ -10,7 +10,6 @@ import base64
 import binascii
 import re
 from functools import partial
-from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.github import outcomes, refs
@@ -46,7 +45,7 @@ def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
     return build_run_observation(call, run)
 
 
-def build_run_observation(call: ActionCall, run: Any) -> Observation:
+def build_run_observation(call: ActionCall, run: object) -> Observation:
     """Describe a workflow run. Only a run that completed successfully is the desired state."""
     status, conclusion = refs.require_text(run, "status", expected="a run"), str(dig(run, "conclusion"))
     readings = {"page": str(dig(run, "html_url") or ""), "run": dig(run, "id")}
@@ -79,7 +78,7 @@ def send_dispatch(
     Raises NotSentError or ResponseLostError, or fails before sending if the ref cannot be read.
     """
     ref = resolve_ref(access, call)
-    body: dict[str, Any] = {"ref": ref, "inputs": inputs}
+    body: dict[str, object] = {"ref": ref, "inputs": inputs}
     if not access.base_url.rstrip("/").endswith("/v3"):  # Enterprise Server rejects this field
         body["return_run_details"] = True
     path = f"{get_repository_path(access)}{get_workflow_path(call)}/dispatches"
@@ -111,7 +110,7 @@ def verify(
     return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
 
 
-def list_dispatched_runs(access: ConnectionConfig, call: ActionCall) -> list[Any]:
+def list_dispatched_runs(access: ConnectionConfig, call: ActionCall) -> list[object]:
     """Return the workflow's `workflow_dispatch` runs, newest first. Raises ProviderError."""
     query = {"event": "workflow_dispatch"}
     return list(paginate(access, f"{get_workflow_path(call)}/runs", query, "workflow_runs", "The workflow run list"))
@@ -169,7 +168,7 @@ def _get_workflow_file(access: ConnectionConfig, call: ActionCall) -> str:
     return refs.require_text(body, "path", expected="a workflow").partition("@")[0]
 
 
-def _find_run_by_marker(access: ConnectionConfig, call: ActionCall, marker: str) -> Any:
+def _find_run_by_marker(access: ConnectionConfig, call: ActionCall, marker: str) -> object:
     matches = (
         run
         for run in list_dispatched_runs(access, call)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.gitlab import outcomes, refs, revert_actions
@@ -92,7 +91,7 @@ def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     )
 
 
-def _build_noop_action(access: ConnectionConfig, commit: str) -> dict[str, Any]:
+def _build_noop_action(access: ConnectionConfig, commit: str) -> dict[str, object]:
     """Return an action that rewrites one file unchanged, because GitLab rejects a commit without actions."""
     if not (path := _find_regular_file(access, commit)):
         raise AccessDeniedError(f"{_describe_missing_file(commit)} Nothing was changed.")

@@ -63,7 +63,7 @@ def get_project_path(access: ConnectionConfig) -> str:
     return f"/api/v4/projects/{quote(project, safe='')}"
 
 
-def validate_ref_name(name: Any) -> str:
+def validate_ref_name(name: object) -> str:
     """Return an error message if `name` is not a valid branch or tag name (git check-ref-format), or ""."""
     ref_name = str(name)
     if re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9._/+=@#-]{0,199}", ref_name) and not _INVALID_REF_RE.search(ref_name):
@@ -82,7 +82,7 @@ def extract_error_text(access: ConnectionConfig, response: Response) -> str:
     return sanitise_text(redact(error_text, extract_secrets(access.credentials)))
 
 
-def _flatten_messages(value: Any) -> Iterator[str]:
+def _flatten_messages(value: object) -> Iterator[str]:
     if isinstance(value, str) and value:
         yield value
     elif isinstance(value, list):
@@ -146,7 +146,7 @@ def get_json_or_none(access: ConnectionConfig, path: str, query: Query | None = 
     return response.json()
 
 
-def get_project(access: ConnectionConfig) -> Any:
+def get_project(access: ConnectionConfig) -> object:
     """Return the project with its settings. Raises ProviderError."""
     return get_json(access, "", subject="The project")
 
@@ -154,7 +154,7 @@ def get_project(access: ConnectionConfig) -> Any:
 def paginate(access: ConnectionConfig, path: str, query: Query, subject: str) -> Iterator[Any]:
     """Yield the items of a list endpoint in GitLab's order, up to `MAX_PAGES` pages. Raises ProviderError."""
 
-    def fetch_page(number: str) -> Page[Any, str]:
+    def fetch_page(number: str) -> Page[object, str]:
         response = API.read(access, get_project_path(access) + path, {**query, "per_page": PER_PAGE, "page": number})
         if not response.ok:
             raise build_read_error(access, response, subject)
@@ -167,12 +167,14 @@ def paginate(access: ConnectionConfig, path: str, query: Query, subject: str) ->
     return iter_items(fetch_page, start="1", max_pages=MAX_PAGES)
 
 
-def send_write(access: ConnectionConfig, attempt: AttemptContext, method: str, path: str, body: Any = None) -> Response:
+def send_write(
+    access: ConnectionConfig, attempt: AttemptContext, method: str, path: str, body: object = None
+) -> Response:
     """Send one write request under the project. Raises NotSentError or ResponseLostError."""
     return API.mutate(access, attempt, method, get_project_path(access) + path, body=body)
 
 
-def require_text(body: Any, *path: str | int, expected: str = "a non-empty value") -> str:
+def require_text(body: object, *path: str | int, expected: str = "a non-empty value") -> str:
     """Return the non-empty string at `path`. Raises ProviderError, so a missing value is never taken as valid."""
     text = dig(body, *path)
     if not isinstance(text, str) or not text:

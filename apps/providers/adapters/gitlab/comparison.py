@@ -8,6 +8,7 @@ merge_request_basic.rb).
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import UTC, timedelta
 from typing import Any
 
@@ -63,7 +64,7 @@ def _require_commits(access: ConnectionConfig, *shas: str) -> None:
             raise UnknownCommitError(f"Commit {sha[:12]} was not found in the GitLab project.")
 
 
-def _parse_commit(payload: Any) -> Commit:
+def _parse_commit(payload: object) -> Commit:
     return Commit(
         sha=require_text(payload, "id", expected="a commit"),
         title=str(dig(payload, "title") or ""),
@@ -89,20 +90,20 @@ def _fetch_merge_requests(access: ConnectionConfig, commit_payloads: list[Any]) 
     return merge_requests, f"Only the {MAX_MERGE_REQUESTS} most recently updated merge requests were searched."
 
 
-def _get_earliest_merge_time(commit_payloads: list[Any]) -> str | None:
+def _get_earliest_merge_time(commit_payloads: Sequence[object]) -> str | None:
     timestamps = (parse_timestamp(str(dig(commit, "committed_date"))) for commit in commit_payloads)
     oldest = min(filter(None, timestamps), default=None)
     return f"{oldest.astimezone(UTC) - MAX_CLOCK_SKEW:%Y-%m-%dT%H:%M:%SZ}" if oldest else None
 
 
-def _get_merged_sha(merge_request: Any) -> Any:
+def _get_merged_sha(merge_request: object) -> object:
     """Return the merge commit, the squashed commit or, after a fast-forward merge, the head of the source branch."""
     return (
         dig(merge_request, "merge_commit_sha") or dig(merge_request, "squash_commit_sha") or dig(merge_request, "sha")
     )
 
 
-def _parse_merge_request(payload: Any) -> PullRequest:
+def _parse_merge_request(payload: object) -> PullRequest:
     return PullRequest(
         reference=f"!{dig(payload, 'iid')}",
         title=str(dig(payload, "title") or ""),

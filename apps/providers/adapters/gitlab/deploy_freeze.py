@@ -10,7 +10,6 @@ freeze”.
 from __future__ import annotations
 
 from functools import partial
-from typing import Any
 
 from apps.providers.adapters.gitlab import outcomes
 from apps.providers.adapters.gitlab.client import paginate, send_write
@@ -31,7 +30,7 @@ from rollback_portal.sdk.shared.partial_changes import mark_partial
 PORTAL_FREEZE_PERIOD = {"freeze_start": "0 0 1 1 *", "freeze_end": "59 23 31 12 *", "cron_timezone": "UTC"}
 
 
-def list_periods(access: ConnectionConfig) -> list[Any]:
+def list_periods(access: ConnectionConfig) -> list[object]:
     """Return all freeze periods of the project. Raises ProviderError."""
     periods = list(paginate(access, "/freeze_periods", {}, "The freeze periods"))
     if any(not isinstance(dig(period, "freeze_start"), str) for period in periods):
@@ -39,7 +38,7 @@ def list_periods(access: ConnectionConfig) -> list[Any]:
     return periods
 
 
-def list_portal_periods(access: ConnectionConfig) -> list[Any]:
+def list_portal_periods(access: ConnectionConfig) -> list[object]:
     """Return the freeze periods that the portal created. Raises ProviderError."""
     return [
         period

@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
 
 from apps.providers.adapters.gitlab import outcomes
 from apps.providers.adapters.gitlab.client import paginate, require_text, send_write
@@ -49,7 +48,7 @@ class Deployment:
     sha: str
     status: str
     job_id: int | None
-    job_key: tuple[Any, Any]
+    job_key: tuple[object, object]
     job_url: str
 
 

@@ -38,7 +38,7 @@ MAX_TITLE_LENGTH = 255
 REVERT_CONFLICT_STATUS = 400
 
 
-def get_merge_request(access: ConnectionConfig, number: int) -> Any:
+def get_merge_request(access: ConnectionConfig, number: int) -> object:
     """Return a merge request by its `iid`. Raises ProviderError."""
     body = get_json(access, f"/merge_requests/{number}", subject=f"Merge request !{number}")
     if dig(body, "iid") != number:
@@ -46,7 +46,7 @@ def get_merge_request(access: ConnectionConfig, number: int) -> Any:
     return body
 
 
-def find_for_branch(access: ConnectionConfig, branch: str, state: str = "opened") -> Any:
+def find_for_branch(access: ConnectionConfig, branch: str, state: str = "opened") -> object:
     """Return the latest merge request with this source branch, or None. Raises ProviderError."""
     query = {"source_branch": branch, "state": state, "order_by": "created_at", "sort": "desc"}
     merge_requests = paginate(access, "/merge_requests", query, "The merge request list")
@@ -55,7 +55,7 @@ def find_for_branch(access: ConnectionConfig, branch: str, state: str = "opened"
     )
 
 
-def find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext | None) -> Any:
+def find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext | None) -> object:
     """Return the latest merge request that reverts `number`, matched by marker or reference, or None.
 
     Merge requests that were closed without merging are ignored.
@@ -71,7 +71,7 @@ def find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext |
     return None
 
 
-def get_merged_sha(access: ConnectionConfig, merge_request: Any) -> str:
+def get_merged_sha(access: ConnectionConfig, merge_request: object) -> str:
     """Return the SHA of the single commit that merged a merge request.
 
     Raises AccessDeniedError if it was merged as several commits without a merge commit.
@@ -163,7 +163,7 @@ def _commit_revert(access: ConnectionConfig, attempt: AttemptContext, branch: st
     return outcomes.build_failure(access, response, f"revert {sha[:7]} on branch {branch}")
 
 
-def _is_revert_commit(commit: Any, sha: str, number: int) -> bool:
+def _is_revert_commit(commit: object, sha: str, number: int) -> bool:
     """Return True if the commit message names `sha` or its merge request as reverted."""
     match = re.search(r"This reverts (?:commit|merge request) (\S+)", str(dig(commit, "message") or ""))
     return match is not None and (match[1].startswith(sha) or match[1].endswith(f"!{number}"))

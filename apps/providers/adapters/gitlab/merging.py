@@ -6,7 +6,6 @@ Sources: GitLab's OpenAPI document (merge_requests/{iid}/merge), gitlabhq/gitlab
 from __future__ import annotations
 
 from functools import partial
-from typing import Any
 
 from apps.providers.adapters.gitlab import merge_requests, outcomes, refs
 from apps.providers.adapters.gitlab.client import extract_error_text, get_project, send_write
@@ -88,7 +87,7 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
         )
     number = int(dig(merge_request, "iid"))
     details = read_prerequisite(partial(merge_requests.get_merge_request, access, number))  # lists omit the pipeline
-    body: dict[str, Any] = {"sha": dig(details, "sha")}
+    body: dict[str, object] = {"sha": dig(details, "sha")}
     if method := call.parameters.get("method"):
         body["squash"] = method == "squash"
     if dig(read_prerequisite(partial(get_project, access)), "merge_trains_enabled"):
@@ -108,7 +107,7 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
 
 
 def _add_to_merge_train(
-    access: ConnectionConfig, attempt: AttemptContext, merge_request: Any, body: dict[str, Any]
+    access: ConnectionConfig, attempt: AttemptContext, merge_request: object, body: dict[str, object]
 ) -> Outcome:
     """Add the merge request to the merge train, immediately or when its own pipeline passes."""
     number = dig(merge_request, "iid")
@@ -121,7 +120,7 @@ def _add_to_merge_train(
     return outcomes.build_success(response, message, url=dig(merge_request, "web_url"))
 
 
-def _build_merge_failure(access: ConnectionConfig, response: Response, merge_request: Any) -> Outcome:
+def _build_merge_failure(access: ConnectionConfig, response: Response, merge_request: object) -> Outcome:
     """Return the outcome of a rejected merge, using `detailed_merge_status` to explain it."""
     number, merge_status = dig(merge_request, "iid"), str(dig(merge_request, "detailed_merge_status") or "")
     error_text = extract_error_text(access, response)
@@ -144,7 +143,7 @@ def _build_merge_failure(access: ConnectionConfig, response: Response, merge_req
     return outcomes.build_failure(access, response, f"merge !{number}")
 
 
-def _find_merge_request(access: ConnectionConfig, call: ActionCall) -> Any:
+def _find_merge_request(access: ConnectionConfig, call: ActionCall) -> object:
     """Return the merge request identified by `pull_request`, `branch` or `reverts`, or None."""
     params = call.parameters
     if params.get("pull_request") is not None:

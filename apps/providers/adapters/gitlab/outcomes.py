@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.gitlab.client import (
     ProjectMovedError,
     build_read_error,
@@ -38,7 +36,7 @@ def build_failure(access: ConnectionConfig, response: Response, operation: str) 
 
 
 def build_success(
-    response: Response, message: str, *, evidence: dict[str, Any] | None = None, url: Any = ""
+    response: Response, message: str, *, evidence: dict[str, object] | None = None, url: object = ""
 ) -> Outcome:
     """Return the outcome of a confirmed write. `url` is the web page that shows it."""
     return Outcome(
@@ -54,6 +52,6 @@ def build_unconfirmed(response: Response, expected: str) -> Outcome:
     )
 
 
-def build_already_applied(message: str, evidence: dict[str, Any] | None = None, url: Any = "") -> Outcome:
+def build_already_applied(message: str, evidence: dict[str, object] | None = None, url: object = "") -> Outcome:
     """Return a successful outcome for a change that was already in effect."""
     return Outcome(OutcomeKind.SUCCEEDED, message, evidence=evidence or {}, external_url=str(url or ""))

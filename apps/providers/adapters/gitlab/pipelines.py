@@ -9,7 +9,6 @@ Source: GitLab's OpenAPI document (pipeline, pipelines/{id}/variables).
 from __future__ import annotations
 
 from functools import partial
-from typing import Any
 
 from apps.providers.adapters.gitlab import ci_settings, outcomes, refs
 from apps.providers.adapters.gitlab.client import (
@@ -106,7 +105,7 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     return outcomes.build_success(response, message, evidence={"run": pipeline_id}, url=dig(response.json(), "web_url"))
 
 
-def _find_by_marker(access: ConnectionConfig, call: ActionCall, ref: str, marker: str) -> Any:
+def _find_by_marker(access: ConnectionConfig, call: ActionCall, ref: str, marker: str) -> object:
     """Return the pipeline whose marker variable equals `marker`, or None."""
     query = {"source": "api", "ref": ref, "order_by": "id", "sort": "desc"}
     pipelines = paginate(access, "/pipelines", query, "The pipeline list")
@@ -133,7 +132,7 @@ def _describe_pipeline(call: ActionCall) -> str:
     return f"pipeline for {call.parameters['workflow']}"
 
 
-def _format_variable(value: Any) -> str:
+def _format_variable(value: object) -> str:
     return {True: "true", False: "false"}[value] if isinstance(value, bool) else str(value)
 
 

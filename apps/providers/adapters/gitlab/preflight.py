@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import binascii
 from datetime import UTC, date, datetime, time
-from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.gitlab import branch_reset, ci_settings, deploy_freeze, refs
@@ -76,7 +75,7 @@ def _check_token(access: ConnectionConfig) -> list[Finding]:
     return [*findings, build_expiry_finding("token", expires_at)]
 
 
-def _check_permissions(project_data: Any) -> list[Finding]:
+def _check_permissions(project_data: object) -> list[Finding]:
     if dig(project_data, "archived"):
         return [Finding("error", "The project is archived and read-only.", "rights", may_write=False)]
     access_level = ci_settings.get_access_level(project_data)
@@ -121,7 +120,7 @@ def _check_branch(access: ConnectionConfig) -> list[Finding]:
         return [Finding("warning", str(error), "branch")]
 
 
-def _check_merge_rules(project_data: Any) -> list[Finding]:
+def _check_merge_rules(project_data: object) -> list[Finding]:
     """Warn about the rules that “merge_pull_request” has to wait for."""
     findings = []
     if dig(project_data, "merge_trains_enabled"):
@@ -139,7 +138,7 @@ def _check_merge_rules(project_data: Any) -> list[Finding]:
     return findings
 
 
-def _check_ci_settings(project_data: Any) -> list[Finding]:
+def _check_ci_settings(project_data: object) -> list[Finding]:
     blockers = {
         "variables": ci_settings.get_variables_blocker(project_data),
         "rollback": ci_settings.get_rollback_blocker(project_data),
@@ -147,7 +146,7 @@ def _check_ci_settings(project_data: Any) -> list[Finding]:
     return [Finding("warning", blocker, code) for code, blocker in blockers.items() if blocker]
 
 
-def _check_freeze(access: ConnectionConfig, project_data: Any) -> list[Finding]:
+def _check_freeze(access: ConnectionConfig, project_data: object) -> list[Finding]:
     """Check that the CI configuration respects a deploy freeze, and report existing freeze periods."""
     config_path = str(dig(project_data, "ci_config_path") or ".gitlab-ci.yml")
     try:

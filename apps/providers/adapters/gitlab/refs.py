@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.gitlab.client import (
@@ -64,7 +63,7 @@ def resolve_sha(access: ConnectionConfig, source: str) -> str:
     return sha
 
 
-def get_commit(access: ConnectionConfig, source: str) -> Any:
+def get_commit(access: ConnectionConfig, source: str) -> object:
     """Return a commit's API representation. Raises AccessDeniedError if it does not exist."""
     path = f"/repository/commits/{quote(source, safe='')}"
     if (commit := get_json_or_none(access, path, subject=f"Commit {source}")) is None:
@@ -72,7 +71,7 @@ def get_commit(access: ConnectionConfig, source: str) -> Any:
     return commit
 
 
-def compare(access: ConnectionConfig, base: str, tip: str, *, straight: bool = False) -> Any:
+def compare(access: ConnectionConfig, base: str, tip: str, *, straight: bool = False) -> object:
     """Return the commits and diffs in `tip` but not in `base`. Raises ProviderError.
 
     With `straight`, the two trees are compared directly instead of from their merge base. If

@@ -6,7 +6,6 @@ The API cannot write trees, so each changed file is read at the earlier commit a
 from __future__ import annotations
 
 import base64
-from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.gitlab import refs
@@ -22,7 +21,7 @@ SUPPORTED_MODES = ("100644", EXECUTABLE_MODE, "0", None)  # regular files, and t
 LFS_POINTER_PREFIX = base64.b64encode(b"version https://git-lfs.github.com/spec").decode()
 
 
-def build_actions(access: ConnectionConfig, head_sha: str, commit: str) -> list[dict[str, Any]]:
+def build_actions(access: ConnectionConfig, head_sha: str, commit: str) -> list[dict[str, object]]:
     """Return the actions that turn the files of `head_sha` into those of `commit`; empty if identical.
 
     Raises AccessDeniedError for too many changes, and for symlinks, submodules and deleted Git LFS files, which the API
@@ -38,7 +37,7 @@ def build_actions(access: ConnectionConfig, head_sha: str, commit: str) -> list[
     return [action for diff in diffs for action in _build_file_actions(access, diff, commit)]
 
 
-def _build_file_actions(access: ConnectionConfig, diff: Any, commit: str) -> list[dict[str, Any]]:
+def _build_file_actions(access: ConnectionConfig, diff: object, commit: str) -> list[dict[str, object]]:
     """Return the commit actions (delete, create or update, chmod) that restore one file to its state at `commit`."""
     old_path = require_text(diff, "old_path", expected="a changed file")
     new_path = require_text(diff, "new_path", expected="a changed file")
@@ -47,25 +46,21 @@ def _build_file_actions(access: ConnectionConfig, diff: Any, commit: str) -> lis
         raise _build_restore_error(reason, commit)
     if dig(diff, "deleted_file"):
         return [{"action": "delete", "file_path": old_path}]
-    delete_actions = (
-        [{"action": "delete", "file_path": old_path}] if dig(diff, "renamed_file") and old_path != new_path else []
-    )
-    is_new = bool(delete_actions or dig(diff, "new_file"))
-    write_action = {"action": "create" if is_new else "update", "file_path": new_path, "encoding": "base64"}
-    write_action["content"] = get_file_content(access, new_path, commit)
-    if is_new and write_action["content"].startswith(LFS_POINTER_PREFIX):
+    is_renamed = dig(diff, "renamed_file") and old_path != new_path
+    is_new = is_renamed or dig(diff, "new_file")
+    content = get_file_content(access, new_path, commit)
+    if is_new and content.startswith(LFS_POINTER_PREFIX):
         # GitLab would store the pointer itself as the file's content (Lfs::FileTransformer). It leaves updates alone.
         reason = f"{sanitise_text(new_path)} is stored in Git LFS, and the portal cannot recreate it through the API."
         raise _build_restore_error(reason, commit)
+    actions: list[dict[str, object]] = [{"action": "delete", "file_path": old_path}] if is_renamed else []
+    write_action = "create" if is_new else "update"
+    actions.append({"action": write_action, "file_path": new_path, "encoding": "base64", "content": content})
     is_executable = dig(diff, "b_mode") == EXECUTABLE_MODE
     is_executable_after_write = dig(diff, "a_mode") == EXECUTABLE_MODE and not is_new
-    if is_executable == is_executable_after_write:
-        return [*delete_actions, write_action]
-    return [
-        *delete_actions,
-        write_action,
-        {"action": "chmod", "file_path": new_path, "execute_filemode": is_executable},
-    ]
+    if is_executable != is_executable_after_write:
+        actions.append({"action": "chmod", "file_path": new_path, "execute_filemode": is_executable})
+    return actions
 
 
 def _build_restore_error(reason: str, commit: str) -> AccessDeniedError:

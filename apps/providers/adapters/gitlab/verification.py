@@ -15,13 +15,13 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 AUTOMATED_SOURCES = ("api", "trigger", "pipeline", "parent_pipeline")
 
 
-def run_check(access: ConnectionConfig, name: str, params: Mapping[str, Any]) -> CheckResult:
+def run_check(access: ConnectionConfig, name: str, params: Mapping[str, object]) -> CheckResult:
     """Run the named check. Raises ProviderError."""
     checks = {"workflow_run": check_pipeline, "commit_status": check_commit_status, "deployment": check_deployment}
     return checks[name](access, params)
 
 
-def check_pipeline(access: ConnectionConfig, params: Mapping[str, Any]) -> CheckResult:
+def check_pipeline(access: ConnectionConfig, params: Mapping[str, object]) -> CheckResult:
     """Check the latest pipeline for the commit. API-triggered ones are ignored: they may run another workflow."""
     branch, sha = _resolve_branch_and_sha(access, params)
     query = {"sha": sha, "ref": branch, "order_by": "id", "sort": "desc"}
@@ -42,7 +42,7 @@ def check_pipeline(access: ConnectionConfig, params: Mapping[str, Any]) -> Check
     return _build_result(status == "success", f"The pipeline for {sha[:7]} on {branch} finished: {status} ({url}).")
 
 
-def check_commit_status(access: ConnectionConfig, params: Mapping[str, Any]) -> CheckResult:
+def check_commit_status(access: ConnectionConfig, params: Mapping[str, object]) -> CheckResult:
     """Check the latest status of each job and external system. Jobs that are allowed to fail count as passed."""
     branch, sha = _resolve_branch_and_sha(access, params)
     statuses = list(paginate(access, f"/repository/commits/{sha}/statuses", {"ref": branch}, "The commit statuses"))
@@ -82,6 +82,6 @@ def _build_result(passed: bool, message: str) -> CheckResult:
     return CheckResult(passed, message, (("done" if passed else "failed", message),), is_transient=not passed)
 
 
-def _get_reading_state(status: Any) -> str:
+def _get_reading_state(status: object) -> str:
     passed = dig(status, "status") in ("success", "skipped", "manual") or dig(status, "allow_failure") is True
     return "done" if passed else "failed"

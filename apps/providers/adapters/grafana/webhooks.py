@@ -11,7 +11,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from rollback_portal.sdk.alert_groups import MAX_BODY_BYTES, MAX_JSON_NODES, get_deduplication_key, parse_alerts
 from rollback_portal.sdk.alerts import Alert
@@ -46,10 +45,10 @@ class GrafanaHook(TimestampHeaderScheme):
             return super().accepts(headers, body, secret, now)
         return not re.match(rb"\s*[0-9]+:", body) and self.signs(headers.get(self.header, ""), body, secret)
 
-    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         """Return the deduplication identity, derived from the notification's alert group."""
         return get_deduplication_key(payload)
 
-    def alerts(self, payload: Mapping[str, Any]) -> Sequence[Alert]:
+    def alerts(self, payload: Mapping[str, object]) -> Sequence[Alert]:
         """Parse the alerts in the notification."""
         return parse_alerts(payload)

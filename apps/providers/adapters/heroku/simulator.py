@@ -121,14 +121,14 @@ def _get_app(world: World, name: str) -> HostedApp:
     return HostedApp(world, SLUG)
 
 
-def _find_rollout(app: HostedApp, identity: Any) -> Record:
+def _find_rollout(app: HostedApp, identity: object) -> Record:
     for rollout in app.rollouts:
         if identity in (_get_release_id(rollout), str(rollout["number"])):
             return rollout
     raise HttpError(_build_error(ErrorDetails(404, "Couldn't find that release.")))
 
 
-def _find_build(app: HostedApp, slug_id: Any) -> Record:
+def _find_build(app: HostedApp, slug_id: object) -> Record:
     for release in app.releases:
         if slug_id == _build_id(BUILD, release["number"]):
             return release
@@ -186,7 +186,7 @@ def _serialize_release(app: HostedApp, rollout: Record) -> Record:
     }
 
 
-def _set_config(world: World, params: dict[str, Any]) -> Any:
+def _set_config(world: World, params: dict[str, Any]) -> object:
     app = HostedApp(world, SLUG)
     live, variables = app.get_release(app.serving_rollout["release"]), params["variables"]
     release = add_release(app.state, f"{live['version']}+config", app.now, broken=live["broken"], **variables)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from typing import Any
 
 from rollback_portal.sdk.api_client import ApiClient
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
@@ -29,7 +28,7 @@ def get_secret_headers(access: ConnectionConfig) -> Mapping[str, str]:
 API = ApiClient("The endpoint", "", get_secret_headers, self_hosted=True)
 
 
-def validate_path(path: Any) -> str:
+def validate_path(path: object) -> str:
     """Return an error message if the path could escape the connection's base URL, or ""."""
     if not isinstance(path, str):
         return "The path must be a string."

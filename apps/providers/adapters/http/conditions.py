@@ -17,7 +17,7 @@ Reading = tuple[str, str]
 
 
 def validate_condition(
-    condition: Any, name: str, *, extra_keys: tuple[str, ...] = (), require_any: bool = False
+    condition: object, name: str, *, extra_keys: tuple[str, ...] = (), require_any: bool = False
 ) -> str:
     """Return an error message if the condition is malformed, or "". `extra_keys` are also allowed."""
     if not isinstance(condition, Mapping):
@@ -39,7 +39,7 @@ def validate_condition(
     return ""
 
 
-def get_expected_statuses(condition: Mapping[str, Any]) -> list[Any]:
+def get_expected_statuses(condition: Mapping[str, object]) -> list[object]:
     """Return the declared status codes. An empty list means any 2xx."""
     expected = condition.get("status")
     return [] if expected is None else list(expected) if isinstance(expected, list | tuple) else [expected]
@@ -67,21 +67,21 @@ def evaluate(response: Response, condition: Mapping[str, Any]) -> list[Reading]:
     return readings
 
 
-def is_met(response: Response, condition: Mapping[str, Any]) -> bool:
+def is_met(response: Response, condition: Mapping[str, object]) -> bool:
     """Return True if the response meets the condition."""
     return all(state == "done" for state, _ in evaluate(response, condition))
 
 
-def describe_failures(response: Response, condition: Mapping[str, Any]) -> str:
+def describe_failures(response: Response, condition: Mapping[str, object]) -> str:
     return "; ".join(text for state, text in evaluate(response, condition) if state == "failed")
 
 
-def extract_facts(response: Response, condition: Mapping[str, Any]) -> dict[str, Any]:
+def extract_facts(response: Response, condition: Mapping[str, Any]) -> dict[str, object]:
     """Return the response's values for the declared criteria only. A change in them counts as drift.
 
     Raises ProviderError if JSON is expected and the body is not JSON or lacks a declared member.
     """
-    facts: dict[str, Any] = {}
+    facts: dict[str, object] = {}
     if get_expected_statuses(condition) or response.status in NOT_FOUND_STATUSES:
         facts["status"] = response.status
     if condition.get("contains"):
@@ -91,7 +91,7 @@ def extract_facts(response: Response, condition: Mapping[str, Any]) -> dict[str,
     return facts
 
 
-def json_contains(actual: Any, expected: Any) -> bool:
+def json_contains(actual: object, expected: object) -> bool:
     """Return True if `actual` matches `expected`: objects by recursive subset, other values by equality."""
     if isinstance(expected, Mapping):
         if not isinstance(actual, Mapping):
@@ -103,7 +103,7 @@ def json_contains(actual: Any, expected: Any) -> bool:
     return isinstance(actual, bool) == isinstance(expected, bool) and bool(actual == expected)
 
 
-def _extract_leaves(actual: Any, expected: Any, path: str) -> dict[str, Any]:
+def _extract_leaves(actual: object, expected: object, path: str) -> dict[str, object]:
     """Return the values at the paths named in `expected`. Raises ProviderError if a path is missing."""
     if not isinstance(expected, Mapping):
         return {path or "/": _compact_value(actual)}
@@ -111,7 +111,7 @@ def _extract_leaves(actual: Any, expected: Any, path: str) -> dict[str, Any]:
         raise ProviderError(
             f"Could not determine the state: the response has no object at “{sanitise_text(path or '/')}”."
         )
-    leaves: dict[str, Any] = {}
+    leaves: dict[str, object] = {}
     for name, expected_value in expected.items():
         child_path = f"{path}/{name}"
         if name not in actual and expected_value is not None:
@@ -122,7 +122,7 @@ def _extract_leaves(actual: Any, expected: Any, path: str) -> dict[str, Any]:
     return leaves
 
 
-def _compact_value(value: Any) -> Any:
+def _compact_value(value: object) -> object:
     """Return a storable value: short scalars unchanged, anything else as its SHA-256 digest."""
     if value is None or isinstance(value, bool | int | float):
         return value
@@ -130,7 +130,7 @@ def _compact_value(value: Any) -> Any:
     return text if isinstance(value, str) and len(text) <= 100 else hashlib.sha256(text.encode()).hexdigest()
 
 
-def _evaluate_json(response: Response, expected: Any) -> Reading:
+def _evaluate_json(response: Response, expected: object) -> Reading:
     expected_text = sanitise_text(json.dumps(expected, ensure_ascii=False))
     try:
         actual = response.json()
@@ -145,7 +145,7 @@ def _body_contains(response: Response, text: str) -> bool:
     return text in response.body.decode("utf-8", "replace")
 
 
-def _is_valid_status(value: Any) -> bool:
+def _is_valid_status(value: object) -> bool:
     return isinstance(value, int) and not isinstance(value, bool) and 200 <= value <= 499
 
 

@@ -8,13 +8,17 @@ from typing import Any
 from apps.providers.adapters.http import conditions
 from apps.providers.adapters.http.client import API, validate_path
 from rollback_portal.sdk.contract import ConnectionConfig, Observation, ObservedState
+from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.redaction import extract_secrets, redact
 
 
-def validate_declaration(condition: Any) -> str:
+def validate_declaration(condition: object) -> str:
     """Return an error message if the `observed` parameter is malformed, or ""."""
     error = conditions.validate_condition(condition, "observed", extra_keys=("path",), require_any=True)
-    return error or (f"“observed.path”: {path_error}" if (path_error := validate_path(condition.get("path"))) else "")
+    if error:
+        return error
+    path_error = validate_path(dig(condition, "path"))
+    return f"“observed.path”: {path_error}" if path_error else ""
 
 
 def read_state(access: ConnectionConfig, condition: Mapping[str, Any]) -> Observation:

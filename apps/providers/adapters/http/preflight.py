@@ -60,7 +60,7 @@ def check_endpoint(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     return CheckResult(not failures, text, redacted_readings, is_transient=bool(failures) and response.status >= 500)
 
 
-def parse_expected_headers(expected: Any) -> dict[str, str]:
+def parse_expected_headers(expected: object) -> dict[str, str]:
     """Parse “Name: value” or an object into a dict of headers. An empty value matches any value."""
     if isinstance(expected, str) and expected:
         name, _, value = expected.partition(":")

@@ -38,13 +38,13 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {organisation.slug: _describe_organisation(state, organisation) for organisation in ORGANISATIONS}
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def add_organisation(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def add_organisation(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action: add an organisation with default flags and return its connection details."""
     state, organisation = world.state("http"), organisation_from_params(params)
     state["tokens"][get_admin_token(organisation)] = organisation.slug
@@ -52,7 +52,7 @@ def add_organisation(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return _describe_organisation(state, organisation)
 
 
-def _describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+def _describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
     return {
         "settings": {},
         "credentials": {"headers": {"Authorization": f"Bearer {get_admin_token(organisation)}"}},
@@ -106,7 +106,7 @@ def echo(world: World, request: Request) -> Response:
     return json_response(200, {**request_fields, "body": request.body.decode("utf-8", "replace")})
 
 
-def _get_organisation_flags(world: World, request: Request) -> dict[str, Any]:
+def _get_organisation_flags(world: World, request: Request) -> dict[str, object]:
     state = world.state("http")
     flags: dict[str, Any] = state["flags"][state["tokens"][request.bearer_token()]]
     return flags

@@ -10,7 +10,6 @@ import base64
 import re
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
 from urllib.parse import urlsplit
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
@@ -84,13 +83,13 @@ def build_api_path(access: ConnectionConfig, endpoint: str) -> str:
     return f"/rest/api/{3 if is_cloud(access) else 2}{endpoint}"
 
 
-def parse_issue_key(reference: Any) -> str:
+def parse_issue_key(reference: object) -> str:
     """Extract the issue key from a key such as PP-12 or from an issue URL. Return "" for anything else."""
     match = ISSUE_KEY_RE.match(str(reference).strip())
     return match[1].upper() if match else ""
 
 
-def validate_issue_key(reference: Any) -> str:
+def validate_issue_key(reference: object) -> str:
     """Return an error message if `reference` does not identify an issue, or ""."""
     return (
         ""
@@ -130,7 +129,7 @@ def build_read_error(access: ConnectionConfig, response: Response, subject: str)
     return (AccessDeniedError if is_permanent else ProviderError)(message, cause=cause)
 
 
-def get_json(access: ConnectionConfig, endpoint: str, query: Query | None = None, subject: str = "") -> Any:
+def get_json(access: ConnectionConfig, endpoint: str, query: Query | None = None, subject: str = "") -> object:
     """GET an endpoint. Raises ProviderError (AccessDeniedError for a permanent rejection)."""
     response = API.read(access, build_api_path(access, endpoint), query)
     if not response.ok:
@@ -138,7 +137,7 @@ def get_json(access: ConnectionConfig, endpoint: str, query: Query | None = None
     return response.json()
 
 
-def paginate(access: ConnectionConfig, endpoint: str, *list_keys: str, subject: str) -> Iterator[Any]:
+def paginate(access: ConnectionConfig, endpoint: str, *list_keys: str, subject: str) -> Iterator[object]:
     """Yield the items of a `startAt`-paginated list, read from one of `list_keys`. Raises ProviderError."""
     offset = 0
     while True:
@@ -166,7 +165,7 @@ def build_failure(access: ConnectionConfig, response: Response, operation: str) 
     return classify_error_response(response, operation, error_text)
 
 
-def build_success(access: ConnectionConfig, response: Response, message: str, key: str, **evidence: Any) -> Outcome:
+def build_success(access: ConnectionConfig, response: Response, message: str, key: str, **evidence: object) -> Outcome:
     """Return the outcome of a confirmed change to an issue, with the issue's URL."""
     full_evidence = {"issue": key, **evidence}
     return Outcome(

@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any
 
 from apps.providers.adapters.jira.client import is_cloud
 from rollback_portal.sdk.contract import ConnectionConfig
@@ -44,7 +43,7 @@ class Block:
     level: int = 0
 
 
-def render_markdown(access: ConnectionConfig, markdown: str, marker: str = "") -> Any:
+def render_markdown(access: ConnectionConfig, markdown: str, marker: str = "") -> object:
     """Render Markdown in the format of this Jira edition, with `marker` as the last line if given."""
     blocks = list(parse_blocks(markdown))
     if marker:
@@ -52,7 +51,7 @@ def render_markdown(access: ConnectionConfig, markdown: str, marker: str = "") -
     return build_adf_document(blocks) if is_cloud(access) else "\n\n".join(map(_render_wiki_block, blocks))
 
 
-def extract_text(node: Any) -> str:
+def extract_text(node: object) -> str:
     """Return the plain text of an ADF document or wiki string, for searching."""
     if isinstance(node, dict):
         return str(node.get("text") or "") + "".join(extract_text(child) for child in node.get("content") or [])
@@ -103,7 +102,7 @@ def parse_spans(line: str) -> Iterator[Span]:
         yield Span(line[end:])
 
 
-def build_adf_document(blocks: list[Block]) -> dict[str, Any]:
+def build_adf_document(blocks: list[Block]) -> dict[str, object]:
     """Return the blocks as an ADF document. An empty document contains one empty paragraph."""
     return {
         "type": "doc",
@@ -112,7 +111,7 @@ def build_adf_document(blocks: list[Block]) -> dict[str, Any]:
     }
 
 
-def _build_adf_node(block: Block) -> dict[str, Any]:
+def _build_adf_node(block: Block) -> dict[str, object]:
     if block.kind == "code":
         text = block.lines[0][0].text
         return {"type": "codeBlock", "content": [{"type": "text", "text": text}] if text else []}
@@ -125,21 +124,21 @@ def _build_adf_node(block: Block) -> dict[str, Any]:
             "type": list_type,
             "content": [{"type": "listItem", "content": [paragraph]} for paragraph in paragraphs],
         }
-    content: list[dict[str, Any]] = []
+    content: list[dict[str, object]] = []
     for line in block.lines:
         content += [{"type": "hardBreak"}] if content else []
         content += _build_text_nodes(line)
     return {"type": "paragraph", "content": content}
 
 
-def _build_text_nodes(line: tuple[Span, ...]) -> list[dict[str, Any]]:
+def _build_text_nodes(line: tuple[Span, ...]) -> list[dict[str, object]]:
     return [
         {"type": "text", "text": span.text, **({"marks": [mark]} if (mark := _build_adf_mark(span)) else {})}
         for span in line
     ]
 
 
-def _build_adf_mark(span: Span) -> dict[str, Any]:
+def _build_adf_mark(span: Span) -> dict[str, object]:
     if span.url:
         return {"type": "link", "attrs": {"href": span.url}}
     return {"type": span.kind} if span.kind in ("code", "strong") else {}

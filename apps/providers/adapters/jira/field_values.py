@@ -34,7 +34,7 @@ TYPE_OVERRIDES = {
 }
 
 
-def get_configured_fields(access: ConnectionConfig, issue_type: IssueType) -> dict[str, Any]:
+def get_configured_fields(access: ConnectionConfig, issue_type: IssueType) -> dict[str, object]:
     """Return the connection's field values by field ID. Raises AccessDeniedError for an invalid field or value."""
     values = {}
     for field_id, value in _get_values_by_id(access, issue_type).items():
@@ -61,7 +61,7 @@ def format_label(label: str) -> str:
     return "-".join(label.split())
 
 
-def _get_values_by_id(access: ConnectionConfig, issue_type: IssueType) -> dict[str, Any]:
+def _get_values_by_id(access: ConnectionConfig, issue_type: IssueType) -> dict[str, object]:
     configured: Any = access.settings.get("fields") or {}
     ids_by_name = {str(dig(field, "name")).casefold(): field_id for field_id, field in issue_type.fields.items()}
     values = {}
@@ -77,17 +77,17 @@ def _get_values_by_id(access: ConnectionConfig, issue_type: IssueType) -> dict[s
     return values
 
 
-def _get_value_type(field: Any) -> str:
+def _get_value_type(field: object) -> str:
     """Return the type of the field's value, or of its items if it is a list."""
     schema = dig(field, "schema")
     key = str(dig(schema, "system") or dig(schema, "custom")).rpartition(":")[2]
     return TYPE_OVERRIDES.get(key) or str(dig(schema, "items") or dig(schema, "type"))
 
 
-def _convert(access: ConnectionConfig, field: Any, value: Any) -> Any:
+def _convert(access: ConnectionConfig, field: object, value: object) -> object:
     value_type = _get_value_type(field)
 
-    def convert_item(item: Any) -> Any:
+    def convert_item(item: object) -> object:
         converter = CONVERTERS.get(value_type)
         return converter(access, field, item) if converter and isinstance(item, str) else item
 
@@ -97,7 +97,7 @@ def _convert(access: ConnectionConfig, field: Any, value: Any) -> Any:
     return convert_item(value)
 
 
-def _convert_choice(access: ConnectionConfig, field: Any, text: str) -> dict[str, str]:
+def _convert_choice(access: ConnectionConfig, field: object, text: str) -> dict[str, str]:
     """Match one of the field's allowed values by name or ID. If Jira lists none, send the name."""
     name_key = "value" if _get_value_type(field).startswith("option") else "name"
     choices = dig(field, "allowedValues")
@@ -111,32 +111,32 @@ def _convert_choice(access: ConnectionConfig, field: Any, text: str) -> dict[str
     raise AccessDeniedError(f"“{sanitise_text(text)}” is not one of: {names}{ending}")
 
 
-def _convert_number(access: ConnectionConfig, field: Any, text: str) -> float:
+def _convert_number(access: ConnectionConfig, field: object, text: str) -> float:
     if (number := parse_finite(text)) is None:
         raise AccessDeniedError("Enter a number.")
     return number
 
 
-def _convert_sprint(access: ConnectionConfig, field: Any, text: str) -> int:
+def _convert_sprint(access: ConnectionConfig, field: object, text: str) -> int:
     if not re.fullmatch(r"[0-9]{1,18}", text):
         raise AccessDeniedError("Enter the sprint's numeric ID.")
     return int(text)
 
 
-def _convert_date(access: ConnectionConfig, field: Any, text: str) -> str:
+def _convert_date(access: ConnectionConfig, field: object, text: str) -> str:
     try:
         return date.fromisoformat(text).isoformat()
     except ValueError:
         raise AccessDeniedError("Enter a date, such as 2027-01-31.") from None
 
 
-def _convert_issue(access: ConnectionConfig, field: Any, text: str) -> dict[str, str]:
+def _convert_issue(access: ConnectionConfig, field: object, text: str) -> dict[str, str]:
     if not (key := parse_issue_key(text)):
         raise AccessDeniedError("Enter an issue key, such as PP-12.")
     return {"key": key}
 
 
-def _convert_team(access: ConnectionConfig, field: Any, text: str) -> str:
+def _convert_team(access: ConnectionConfig, field: object, text: str) -> str:
     team_id = text.partition("?")[0].rpartition("/team/")[2].strip("/")
     if not TEAM_ID_RE.match(team_id):
         raise AccessDeniedError("Enter the team's ID, which follows /team/ in the URL of its profile page.")

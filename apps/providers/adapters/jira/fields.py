@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from apps.providers.adapters.jira.client import get_json, is_cloud, paginate
 from rollback_portal.sdk.api_client import AccessDeniedError, Query
@@ -31,13 +30,13 @@ class IssueType:
 
     id: str
     name: str
-    fields: Mapping[str, Any]
+    fields: Mapping[str, object]
 
     def get_label(self, field_id: str) -> str:
         """Return a field's name and ID for messages."""
         return f"{sanitise_text(dig(self.fields[field_id], 'name'))} ({field_id})"
 
-    def list_missing_fields(self, values: Mapping[str, Any]) -> list[str]:
+    def list_missing_fields(self, values: Mapping[str, object]) -> list[str]:
         """Return the labels of required fields that have neither a default nor an entry in `values`."""
         return [
             self.get_label(field_id)

@@ -6,7 +6,6 @@ Sources: “The Jira Cloud platform REST API” (StatusCategory), developer.atla
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from apps.providers.adapters.jira.client import get_json, get_site_url, parse_issue_key
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
@@ -34,12 +33,12 @@ ABANDONED_NAMES = (
 )
 
 
-def normalise_name(status_or_resolution: Any) -> str:
+def normalise_name(status_or_resolution: object) -> str:
     """Return the name of a status or resolution as it is spelled in `ABANDONED_NAMES`."""
     return str(dig(status_or_resolution, "name") or "").replace("’", "'").strip().casefold()
 
 
-def is_abandoned(status_or_resolution: Any) -> bool:
+def is_abandoned(status_or_resolution: object) -> bool:
     """Return True if a status or resolution is known to mean that the work was not done."""
     return normalise_name(status_or_resolution) in ABANDONED_NAMES
 
@@ -58,13 +57,13 @@ def fetch_status(access: ConnectionConfig, key: str) -> IssueStatus:
     return status
 
 
-def parse_webhook(payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+def parse_webhook(payload: Mapping[str, object]) -> Sequence[IssueStatus]:
     """Return the status of the issue in a webhook payload, if it contains one."""
     status = _parse_status(payload.get("issue"))
     return (status,) if status else ()
 
 
-def _parse_status(issue: Any) -> IssueStatus | None:
+def _parse_status(issue: object) -> IssueStatus | None:
     key, category = dig(issue, "key"), dig(issue, "fields", "status", "statusCategory", "key")
     if not isinstance(key, str) or not isinstance(category, str):
         return None

@@ -52,7 +52,7 @@ def _observe_create(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     return Observation(ObservedState.DESIRED, summary, {"issue": "made"}, {"page": get_issue_url(access, key)})
 
 
-def _find_issue_by_marker(access: ConnectionConfig, marker: str) -> Any:
+def _find_issue_by_marker(access: ConnectionConfig, marker: str) -> object:
     """Return the issue containing `marker` among those recently created by the token's user, or None."""
     endpoint = "/search/jql" if is_cloud(access) else "/search"
     query: Query = {
@@ -90,7 +90,7 @@ def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 
 def _build_issue_fields(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, issue_type: fields.IssueType
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Return the fields of a new issue. Values that the project has no field for go into the description."""
     params = call.parameters
     title, description = fit_title(str(params["title"]), str(params.get("description") or ""), MAX_TITLE_LENGTH)

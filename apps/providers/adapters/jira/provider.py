@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from apps.providers.adapters.jira import issue_status, preflight
 from apps.providers.adapters.jira.client import get_issue_url, normalise_config, parse_issue_key, validate_issue_key
@@ -155,6 +154,6 @@ class Jira(Provider):
         """Fetch an issue's current status."""
         return issue_status.fetch_status(normalise_config(access), name)
 
-    def parse_issue_statuses(self, access: ConnectionConfig, payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+    def parse_issue_statuses(self, access: ConnectionConfig, payload: Mapping[str, object]) -> Sequence[IssueStatus]:
         """Return the issue status reported in a webhook payload."""
         return issue_status.parse_webhook(payload)

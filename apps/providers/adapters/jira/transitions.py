@@ -8,6 +8,7 @@ Source: “The Jira Cloud platform REST API”.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
@@ -41,7 +42,7 @@ CATEGORY_BY_STATUS_NAME = {
 }
 
 
-def get_issue(access: ConnectionConfig, name: Any) -> Any:
+def get_issue(access: ConnectionConfig, name: object) -> object:
     """Fetch an issue with its status, project and type. Raises ProviderError."""
     key = parse_issue_key(name)
     issue = get_json(access, f"/issue/{key}", {"fields": "status,project,issuetype"}, f"Issue {key}")
@@ -50,7 +51,7 @@ def get_issue(access: ConnectionConfig, name: Any) -> Any:
     return issue
 
 
-def resolve_status(access: ConnectionConfig, issue: Any, status_name: str) -> Any:
+def resolve_status(access: ConnectionConfig, issue: object, status_name: str) -> object:
     """Return the status that `status_name` refers to in the issue's workflow. Raises AccessDeniedError."""
     project, type_id = dig(issue, "fields", "project", "key"), dig(issue, "fields", "issuetype", "id")
     issue_types = get_json(access, f"/project/{project}/statuses", subject=f"The statuses in {project}")
@@ -97,7 +98,9 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     return transition_issue(access, attempt, issue, target_status)
 
 
-def transition_issue(access: ConnectionConfig, attempt: AttemptContext, issue: Any, target_status: Any) -> Outcome:
+def transition_issue(
+    access: ConnectionConfig, attempt: AttemptContext, issue: object, target_status: object
+) -> Outcome:
     """Perform the workflow transition to `target_status`, filling in the required resolution if there is one."""
     key, status_name = str(dig(issue, "key")), sanitise_text(dig(target_status, "name"))
     endpoint = f"/issue/{key}/transitions"
@@ -143,7 +146,7 @@ def transition_issue(access: ConnectionConfig, attempt: AttemptContext, issue: A
     )
 
 
-def _fill_required_fields(transition: Any) -> tuple[dict[str, Any], list[str]]:
+def _fill_required_fields(transition: object) -> tuple[dict[str, object], list[str]]:
     """Return the transition fields that can be filled (the resolution) and the names of other required fields."""
     fields, missing = dict[str, Any](), []
     for field_id, field in (dig(transition, "fields") or {}).items():
@@ -157,7 +160,7 @@ def _fill_required_fields(transition: Any) -> tuple[dict[str, Any], list[str]]:
     return fields, missing
 
 
-def _choose_resolution(resolutions: list[Any], status: Any) -> Any:
+def _choose_resolution(resolutions: Sequence[object], status: object) -> object:
     """Return a resolution that agrees with the status on whether the work was done, or None."""
     if not is_abandoned(status):
         return next((resolution for resolution in resolutions if not is_abandoned(resolution)), None)

@@ -5,8 +5,6 @@ The portal creates the request so that a reviewer finds the change prepared. It 
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.launchdarkly.client import API, MAX_KEY_LENGTH, get_environment_key, get_project_key
 from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
@@ -65,12 +63,12 @@ def _get_flag_environment_path(access: ConnectionConfig, flag: str) -> str:
     return f"/api/v2/projects/{get_project_key(access)}/flags/{key}/environments/{get_environment_key(access)}"
 
 
-def _has_instruction(request: Any, instruction_kind: str) -> bool:
+def _has_instruction(request: object, instruction_kind: str) -> bool:
     kinds = [dig(instruction, "kind") for instruction in dig(request, "instructions") or []]
     return not instruction_kind or instruction_kind in kinds
 
 
-def _describe_request(request: Any) -> str:
+def _describe_request(request: object) -> str:
     description = sanitise_text(dig(request, "description")) or "(no description)"
     review_status = dig(request, "reviewStatus")
     if review_status == "approved":

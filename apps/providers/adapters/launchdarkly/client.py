@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from rollback_portal.sdk.api_client import ApiClient, quote_path_segment, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.timestamps import parse_timestamp
@@ -39,13 +37,13 @@ def get_flag_path(access: ConnectionConfig, flag: str) -> str:
     return f"/api/v2/flags/{get_project_key(access)}/{quote_path_segment(flag, 'a flag key', MAX_KEY_LENGTH)}"
 
 
-def format_time_suffix(milliseconds: Any) -> str:
+def format_time_suffix(milliseconds: object) -> str:
     """Format epoch milliseconds as “ on … UTC”, or return "" if the value is invalid."""
     timestamp = parse_timestamp(milliseconds, allow_epoch=True)
     return f" on {timestamp:%Y-%m-%d %H:%M} UTC" if timestamp else ""
 
 
-def fetch_flag(access: ConnectionConfig, flag: str) -> Any:
+def fetch_flag(access: ConnectionConfig, flag: str) -> object:
     """Fetch a flag with its settings in the connection's environment. Raises ProviderError."""
     response = API.read(access, get_flag_path(access, flag), {"env": get_environment_key(access)})
     if not response.ok:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 
 from apps.providers.adapters.launchdarkly import approvals
 from apps.providers.adapters.launchdarkly.client import API
@@ -78,7 +77,7 @@ def build_toggle_outcome(response: Response, flag: str, environment: str, turn_o
     )
 
 
-def describe_flag_state(flag_data: Any, environment: str) -> str:
+def describe_flag_state(flag_data: object, environment: str) -> str:
     """Describe a flag's state, including the variation it serves while off."""
     if dig(flag_data, "environments", environment, "on"):
         return "on"

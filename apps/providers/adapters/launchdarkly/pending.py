@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.launchdarkly.client import (
     API,
     MAX_KEY_LENGTH,
@@ -53,7 +51,7 @@ def _get_schedule_warnings(access: ConnectionConfig, flag: str, turn_on: bool) -
 
 def _get_prerequisite_warnings(access: ConnectionConfig, flag: str) -> list[str]:
     environment = get_environment_key(access)
-    prerequisites: list[Any] = dig(fetch_flag(access, flag), "environments", environment, "prerequisites") or []
+    prerequisites: list[object] = dig(fetch_flag(access, flag), "environments", environment, "prerequisites") or []
     keys = [str(dig(prerequisite, "key")) for prerequisite in prerequisites]
     disabled_keys = [key for key in keys if dig(fetch_flag(access, key), "environments", environment, "on") is False]
     return [f"{flag} serves its off variation while its prerequisite {key} is off." for key in disabled_keys]

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.launchdarkly.client import API, MAX_KEY_LENGTH, get_environment_key, get_project_key
 from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
@@ -76,7 +74,7 @@ def _check_permissions(access: ConnectionConfig) -> Finding:
     return Finding("ok", UNKNOWN_PERMISSIONS_MESSAGE, "rights")
 
 
-def _check_approval_settings(environment_data: Any) -> list[Finding]:
+def _check_approval_settings(environment_data: object) -> list[Finding]:
     settings = dig(environment_data, "approvalSettings")
     if dig(settings, "required"):
         message = (

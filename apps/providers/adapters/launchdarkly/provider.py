@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from apps.providers.adapters.launchdarkly import (
     approvals,
@@ -196,7 +195,7 @@ class LaunchDarkly(Provider):
             return rejected_outcome("Only one flag can be changed per request. Nothing was sent.", needs_operator=True)
         environment, turn_on = access.settings.get("environment_key", ""), _is_turning_on(call)
         instruction_kind, state_name = ("turnFlagOn", "on") if turn_on else ("turnFlagOff", "off")
-        body: dict[str, Any] = {
+        body: dict[str, object] = {
             "environmentKey": environment,
             "comment": attempt.reason,
             "instructions": [{"kind": instruction_kind}],

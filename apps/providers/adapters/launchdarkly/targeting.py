@@ -10,7 +10,6 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any
 
 from apps.providers.adapters.launchdarkly import approvals, outcomes
 from apps.providers.adapters.launchdarkly.client import (
@@ -73,7 +72,7 @@ class FlagVersion:
     """An earlier version of a flag's settings, with a description of the change that replaced it."""
 
     version: int
-    settings: Mapping[str, Any]
+    settings: Mapping[str, object]
     change_summary: str
 
 
@@ -181,14 +180,14 @@ def _resolve_target(access: ConnectionConfig, call: ActionCall) -> FlagVersion:
     raise ProviderError(f"Version {version:g} of {flag} not found in recent LaunchDarkly audit log entries.")
 
 
-def _get_environment_settings(access: ConnectionConfig, flag_data: Any) -> Mapping[str, Any]:
+def _get_environment_settings(access: ConnectionConfig, flag_data: object) -> Mapping[str, object]:
     settings = dig(flag_data, "environments", get_environment_key(access))
     if not isinstance(settings, dict):
         raise ProviderError("LaunchDarkly did not return the flag's settings for this environment.")
     return settings
 
 
-def _list_changed_fields(current: Mapping[str, Any], previous: Mapping[str, Any]) -> list[str]:
+def _list_changed_fields(current: Mapping[str, object], previous: Mapping[str, object]) -> list[str]:
     """Return the targeting fields that differ. An empty list equals a missing field."""
     return [
         name
@@ -197,19 +196,19 @@ def _list_changed_fields(current: Mapping[str, Any], previous: Mapping[str, Any]
     ]
 
 
-def _get_comparable_value(settings: Mapping[str, Any], name: str) -> Any:
+def _get_comparable_value(settings: Mapping[str, object], name: str) -> object:
     value = settings.get(name)
     return None if value == [] else _strip_generated_ids(value)
 
 
-def _strip_generated_ids(value: Any) -> Any:
+def _strip_generated_ids(value: object) -> object:
     """Remove the IDs that LaunchDarkly regenerates for rules and clauses."""
     if isinstance(value, dict):
         return {name: _strip_generated_ids(child) for name, child in value.items() if name not in ("_id", "ref")}
     return [_strip_generated_ids(child) for child in value] if isinstance(value, list) else value
 
 
-def _build_patch_operation(path: str, current: Any, previous: Any) -> dict[str, Any]:
+def _build_patch_operation(path: str, current: object, previous: object) -> dict[str, object]:
     """Return the JSON Patch operation that restores a field, or removes it if it was unset."""
     if previous is None and not isinstance(current, list):
         return {"op": "remove", "path": path}
@@ -220,7 +219,7 @@ def _build_patch_operation(path: str, current: Any, previous: Any) -> dict[str, 
     }
 
 
-def _describe_change(entry: Any) -> str:
+def _describe_change(entry: object) -> str:
     """Describe an audit log entry: actor, action and time."""
     actor = dig(entry, "member", "email") or dig(entry, "token", "name") or "someone"
     return (

@@ -56,7 +56,7 @@ def measure_change(access: ConnectionConfig, params: Mapping[str, Any]) -> Measu
 
 def _get_latest_build(
     access: ConnectionConfig, project: Mapping[str, Any], window_minutes: float
-) -> tuple[dict[str, Any], datetime]:
+) -> tuple[dict[str, object], datetime]:
     branch = access.settings.get("branch") or str(project.get("baseBranch") or "main")
     builds = list_builds(access, project["id"], branch=branch)
     if not builds:
@@ -74,8 +74,8 @@ def _get_latest_build(
 
 
 def _get_baseline_build(
-    access: ConnectionConfig, project: Mapping[str, Any], build: Mapping[str, Any], commit: str
-) -> dict[str, Any]:
+    access: ConnectionConfig, project: Mapping[str, Any], build: Mapping[str, object], commit: str
+) -> dict[str, object]:
     """Return the build of `commit` or, if that is empty, the ancestor that the server selects."""
     if not commit:
         baseline = fetch_ancestor(access, project["id"], build)
@@ -97,7 +97,7 @@ def _get_baseline_build(
 
 
 def _select_page_scores(
-    scores: dict[str, float], params: Mapping[str, Any], build: Mapping[str, Any]
+    scores: dict[str, float], params: Mapping[str, object], build: Mapping[str, object]
 ) -> dict[str, float]:
     """Return the score of the requested URL, or of all pages. Raises ProviderError if there is none."""
     url = str(params.get("url") or "")
@@ -108,5 +108,5 @@ def _select_page_scores(
     return selected
 
 
-def _format_build(build: Mapping[str, Any]) -> str:
+def _format_build(build: Mapping[str, object]) -> str:
     return sanitise_text(str(build.get("hash") or build.get("id"))[:7])

@@ -69,7 +69,7 @@ def list_builds(access: ConnectionConfig, project_id: str, **filters: str) -> li
     return sorted(valid_builds, key=lambda build: str(build["runAt"]), reverse=True)
 
 
-def fetch_ancestor(access: ConnectionConfig, project_id: str, build: Mapping[str, Any]) -> dict[str, Any] | None:
+def fetch_ancestor(access: ConnectionConfig, project_id: str, build: Mapping[str, object]) -> dict[str, object] | None:
     """Fetch the base branch build that the server compares `build` with, or None. Raises ProviderError."""
     path = f"/{project_id}/builds/{build['id']}/ancestor"
     ancestor = get_json(access, path, subject="The baseline build", allow_missing=True)
@@ -77,7 +77,7 @@ def fetch_ancestor(access: ConnectionConfig, project_id: str, build: Mapping[str
 
 
 def fetch_scores(
-    access: ConnectionConfig, project_id: str, build: Mapping[str, Any], category: str
+    access: ConnectionConfig, project_id: str, build: Mapping[str, object], category: str
 ) -> dict[str, float]:
     """Return a build's scores (0 to 100) in one category, by URL. Raises ProviderError."""
     statistics = get_json(access, f"/{project_id}/builds/{build['id']}/statistics", subject="The build's scores")

@@ -12,7 +12,6 @@ import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import Any
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, require_credential
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ErrorCategory, ErrorCause, ProviderError
@@ -95,8 +94,8 @@ def get_retry_delay(response: Response, now: float | None = None) -> float | Non
 
 
 def run_query(
-    access: ConnectionConfig, query: str, variables: Mapping[str, Any] | None = None, subject: str = ""
-) -> Any:
+    access: ConnectionConfig, query: str, variables: Mapping[str, object] | None = None, subject: str = ""
+) -> object:
     """Return a query's `data`. Raises ProviderError (AccessDeniedError for a permanent rejection)."""
     response = API.read(access, "/graphql", method="POST", body={"query": query, "variables": dict(variables or {})})
     if error := parse_error(access, response):
@@ -120,7 +119,7 @@ def run_query(
 
 
 def send_mutation(
-    access: ConnectionConfig, attempt: AttemptContext, query: str, variables: Mapping[str, Any]
+    access: ConnectionConfig, attempt: AttemptContext, query: str, variables: Mapping[str, object]
 ) -> Response:
     """Send one mutation. Raises NotSentError or ResponseLostError."""
     return API.mutate(access, attempt, "POST", "/graphql", body={"query": query, "variables": dict(variables)})

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from apps.providers.adapters.linear.client import run_query
 from rollback_portal.sdk.api_client import AccessDeniedError
@@ -39,13 +38,13 @@ def fetch_status(access: ConnectionConfig, identifier: str) -> IssueStatus:
     return status
 
 
-def parse_webhook(payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+def parse_webhook(payload: Mapping[str, object]) -> Sequence[IssueStatus]:
     """Return the status of the issue in a webhook payload, if it is an issue event."""
     status = _parse_status(payload.get("data")) if payload.get("type") == "Issue" else None
     return (status,) if status else ()
 
 
-def _parse_status(issue: Any) -> IssueStatus | None:
+def _parse_status(issue: object) -> IssueStatus | None:
     identifier, state_type = dig(issue, "identifier"), dig(issue, "state", "type")
     if not isinstance(identifier, str) or not isinstance(state_type, str):
         return None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from apps.providers.adapters.linear import outcomes, search
 from apps.providers.adapters.linear.client import derive_entity_id, send_mutation
@@ -70,7 +70,7 @@ def _observe_create(access: ConnectionConfig, call: ActionCall, attempt: Attempt
 def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     params = call.parameters
     team = _read_prerequisite(partial(search.get_team, access))
-    issue_input: dict[str, Any] = {"id": derive_entity_id(attempt), "teamId": team["id"], "title": params["title"]}
+    issue_input: dict[str, object] = {"id": derive_entity_id(attempt), "teamId": team["id"], "title": params["title"]}
     if params.get("description"):
         issue_input["description"] = params["description"]
     if params.get("priority"):
@@ -182,7 +182,7 @@ def _accept_if_already_created(
     return outcome
 
 
-def _try_lookup(lookup: Callable[..., Any], *args: Any) -> Any:
+def _try_lookup(lookup: Callable[..., object], *args: object) -> object:
     """Return the lookup's result, or None if it fails, so that the original rejection is reported."""
     try:
         return lookup(*args)

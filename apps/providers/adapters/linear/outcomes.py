@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.linear.client import (
     CATEGORY_BY_ERROR_TYPE,
     PERMANENT_ERROR_TYPES,
@@ -52,7 +50,7 @@ def from_response(access: ConnectionConfig, response: Response, field: str, enti
     return Outcome(OutcomeKind.SUCCEEDED, message, response.status, evidence=evidence, external_url=url)
 
 
-def build_already_applied(message: str, entity: Any) -> Outcome:
+def build_already_applied(message: str, entity: object) -> Outcome:
     """Return a successful outcome for a change that was already in effect."""
     url = str(dig(entity, "url") or "")
     return Outcome(OutcomeKind.SUCCEEDED, message, evidence={"id": dig(entity, "id")}, external_url=url)

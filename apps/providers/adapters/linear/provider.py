@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from apps.providers.adapters.linear import issue_status, issues, preflight
 from apps.providers.adapters.linear.client import API
@@ -146,6 +145,6 @@ class Linear(Provider):
         """Fetch an issue's current status."""
         return issue_status.fetch_status(access, name)
 
-    def parse_issue_statuses(self, access: ConnectionConfig, payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+    def parse_issue_statuses(self, access: ConnectionConfig, payload: Mapping[str, object]) -> Sequence[IssueStatus]:
         """Return the issue status reported in a webhook payload."""
         return issue_status.parse_webhook(payload)

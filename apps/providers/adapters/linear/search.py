@@ -40,7 +40,7 @@ IDENTIFIER_RE = re.compile(r"[A-Za-z0-9]{1,12}-[1-9][0-9]{0,8}\Z")
 MAX_PAGES = 10
 
 
-def validate_issue_reference(reference: Any) -> str:
+def validate_issue_reference(reference: object) -> str:
     """Return an error message if `reference` is neither an issue identifier nor a UUID, or ""."""
     if UUID_RE.match(str(reference)) or IDENTIFIER_RE.match(str(reference)):
         return ""
@@ -57,7 +57,7 @@ def get_issue(access: ConnectionConfig, name: str) -> Any:
     return issue
 
 
-def find_by_id(access: ConnectionConfig, kind: str, entity_id: str) -> Any:
+def find_by_id(access: ConnectionConfig, kind: str, entity_id: str) -> object:
     """Return the issue or comment with this client-generated ID, or None. Raises ProviderError.
 
     Linear does not document how it reports a missing object, so both an input error and null are handled.
@@ -74,7 +74,7 @@ def find_by_id(access: ConnectionConfig, kind: str, entity_id: str) -> Any:
     return entity
 
 
-def find_link(access: ConnectionConfig, name: str, url: str) -> Any:
+def find_link(access: ConnectionConfig, name: str, url: str) -> object:
     """Return the issue's attachment with this URL, or None. Raises ProviderError."""
     for attachment in _fetch_all_nodes(access, LINKS_QUERY, name, "issue", "attachments", f"The links on issue {name}"):
         if dig(attachment, "url") == url:
@@ -142,10 +142,10 @@ def get_user_id(access: ConnectionConfig, email: str) -> str:
 
 def _fetch_all_nodes(
     access: ConnectionConfig, query: str, parent_id: str, parent_field: str, connection_field: str, subject: str
-) -> list[Any]:
+) -> list[object]:
     """Fetch a connection's nodes, up to `MAX_PAGES` pages. Raises AccessDeniedError if the parent is missing."""
 
-    def fetch_page(cursor: str | None) -> Page[Any, str | None]:
+    def fetch_page(cursor: str | None) -> Page[object, str | None]:
         parent = dig(run_query(access, query, {"id": parent_id, "after": cursor}, subject), parent_field)
         if parent is None:
             raise AccessDeniedError(

@@ -6,7 +6,6 @@ Sources: muxinc/mux-python (docs, models), muxinc/elements (playback-core, reque
 from __future__ import annotations
 
 import base64
-from typing import Any
 from urllib.parse import urlsplit
 
 from rollback_portal.sdk.api_client import ApiClient, Query, quote_path_segment, require_credential
@@ -39,7 +38,7 @@ API = MuxApiClient(
 STREAM_API = MuxApiClient("Mux", "https://stream.mux.com", lambda access: {"Accept": "*/*"})
 
 
-def get_data(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> tuple[Response, Any]:
+def get_data(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> tuple[Response, object]:
     """GET an API path and return the response with its `data` member. Raises ProviderError."""
     response = API.read(access, f"/video/v1{path}", query)
     if response.status == 404:
@@ -55,7 +54,7 @@ def get_data(access: ConnectionConfig, path: str, subject: str, query: Query | N
 WRONG_ENVIRONMENT_HINT = "Check that the token belongs to the right Mux environment."
 
 
-def get_manifest_path(playback_id: Any) -> str:
+def get_manifest_path(playback_id: object) -> str:
     """Return the path of a stream's manifest. Raises ProviderError."""
     return f"/{quote_path_segment(playback_id, 'a Mux playback ID', 128)}.m3u8"
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.neon import client, limits, outcomes, progress, snapshots
 from apps.providers.adapters.neon.client import API, Record
@@ -158,7 +157,7 @@ def _create_branch(
     endpoints: list[dict[str, str]],
     success_message: str,
 ) -> Outcome:
-    body: dict[str, Any] = {"branch": branch_fields, **({"endpoints": endpoints} if endpoints else {})}
+    body: dict[str, object] = {"branch": branch_fields, **({"endpoints": endpoints} if endpoints else {})}
     path = f"{client.project_path(access)}/branches"
     response = API.mutate(access, attempt, "POST", path, body=body)
     error_text = API.extract_error_text(access, response)

@@ -92,7 +92,7 @@ def list_operations(access: ConnectionConfig, since: datetime | None) -> list[Re
     return operations
 
 
-def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> Any:
+def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> object:
     """GET a path and return the parsed body. Raises ProviderError with a message that starts with `subject`."""
     response = API.read(access, path, query)
     if not response.ok:
@@ -147,7 +147,7 @@ def is_settled(branch: Record) -> bool:
     return dig(branch, "current_state") not in ("init", "resetting") and not dig(branch, "pending_state")
 
 
-def _extract_record(body: Any, key: str) -> Record:
+def _extract_record(body: object, key: str) -> Record:
     record = dig(body, key)
     if not isinstance(record, dict) or not record.get("id"):
         raise ProviderError(f"Unexpected response from Neon: expected a {key}.")

@@ -6,7 +6,6 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
 from apps.providers.adapters.neon import client
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
@@ -39,17 +38,17 @@ class RestorePoint:
         return {f"{prefix}_lsn": self.lsn}
 
 
-def parse_restore_point(parameters: Mapping[str, Any]) -> RestorePoint:
+def parse_restore_point(parameters: Mapping[str, object]) -> RestorePoint:
     """Build the restore point from parameters that have passed `get_restore_point_error`."""
     timestamp = parse_timestamp(parameters["time"]) if parameters.get("time") else None
     return RestorePoint(timestamp.astimezone(UTC) if timestamp else None, str(parameters.get("lsn") or "").strip())
 
 
-def has_restore_point(parameters: Mapping[str, Any]) -> bool:
+def has_restore_point(parameters: Mapping[str, object]) -> bool:
     return bool(parameters.get("time") or parameters.get("lsn"))
 
 
-def get_restore_point_error(parameters: Mapping[str, Any]) -> str:
+def get_restore_point_error(parameters: Mapping[str, object]) -> str:
     """Return an error message unless exactly one of `time` and a valid `lsn` is given, otherwise ""."""
     lsn = str(parameters.get("lsn") or "").strip()
     if bool(parameters.get("time")) is bool(lsn):
@@ -63,7 +62,7 @@ def format_timestamp(timestamp: datetime) -> str:
     return timestamp.strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
-def get_earliest_restore_time(project: Mapping[str, Any], branch: Mapping[str, Any], now: datetime) -> datetime:
+def get_earliest_restore_time(project: Mapping[str, object], branch: Mapping[str, object], now: datetime) -> datetime:
     """Return the earliest time that the branch can be restored to. Raises ProviderError.
 
     Neon retains `history_retention_seconds` of changes, and a branch has no history from before its creation. Whether a
@@ -80,7 +79,7 @@ def get_earliest_restore_time(project: Mapping[str, Any], branch: Mapping[str, A
 
 
 def list_retention_errors(
-    access: ConnectionConfig, branch: Mapping[str, Any], point: RestorePoint, now: datetime
+    access: ConnectionConfig, branch: Mapping[str, object], point: RestorePoint, now: datetime
 ) -> list[str]:
     """Return errors if the point is outside the retention window. Only Neon can validate an LSN."""
     if point.time is None:
@@ -99,7 +98,7 @@ def list_retention_errors(
     ]
 
 
-def list_restrictions(branch: Mapping[str, Any]) -> list[str]:
+def list_restrictions(branch: Mapping[str, object]) -> list[str]:
     """Return Neon's reasons, if any, for prohibiting a restore of this branch."""
     rules = dig(branch, "restricted_actions")
     restore_rules = [rule for rule in rules if dig(rule, "name") == "restore"] if isinstance(rules, list) else []

@@ -7,8 +7,6 @@ exists” and 422 BRANCHES_LIMIT_EXCEEDED.
 
 from __future__ import annotations
 
-from typing import Any
-
 from rollback_portal.sdk.contract import ErrorCategory, Outcome, OutcomeKind, ProviderError
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import (
@@ -29,7 +27,7 @@ def classify_response(
     error_text: str,
     success_message: str,
     expected_resource: tuple[str, str],
-    **evidence: Any,
+    **evidence: object,
 ) -> Outcome:
     """Return the outcome of a write request.
 
@@ -69,7 +67,7 @@ def _confirm_success(
     operation: str,
     success_message: str,
     expected_resource: tuple[str, str],
-    evidence: dict[str, Any],
+    evidence: dict[str, object],
 ) -> Outcome:
     """Return success if the 2xx response contains the expected resource, otherwise an ambiguous outcome."""
     body = response.json()

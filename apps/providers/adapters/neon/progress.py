@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from datetime import datetime, timedelta
-from typing import Any
 
 from apps.providers.adapters.neon import client, limits
 from apps.providers.adapters.neon.client import FAILED_STATUS, RUNNING_STATUSES, Record
@@ -138,7 +137,7 @@ def _observe_started_restore(
     operations = _list_branch_operations(
         access, {branch["id"], preserved_branch["id"]}, reset_at - OPERATION_TIME_TOLERANCE if reset_at else None
     )
-    readings: dict[str, Any] = {**_build_readings(operations), "kept as": preserved_branch["name"]}
+    readings: dict[str, object] = {**_build_readings(operations), "kept as": preserved_branch["name"]}
     if failure_message := _describe_failures(operations):
         summary = f"{failure_message} The previous state is preserved as {preserved_branch['name']}."
         return Observation(ObservedState.OTHER, summary, identity, {**readings, FAILURE_READING_KEY: summary})

@@ -93,14 +93,14 @@ def unlock_deploy(world: World, request: Request, deploy_id: str) -> Response:
     return json_response(200, _render_deploy(app, release))
 
 
-def add_deploy(world: World, params: dict[str, Any]) -> Any:
+def add_deploy(world: World, params: dict[str, Any]) -> dict[str, object]:
     app = HostedApp(world, SLUG)
     release = add_release(app.state, params["version"], app.now)
     release.update(context=params.get("context", "production"), status=params.get("state", "ready"))
     return {"reference": get_reference(app, release)}
 
 
-def finish_build_after_restore(world: World, params: dict[str, Any]) -> Any:
+def finish_build_after_restore(world: World, params: dict[str, object]) -> dict[str, object]:
     world.state(SLUG)["next_build"] = params["version"]
     return {}
 

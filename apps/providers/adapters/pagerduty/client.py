@@ -6,7 +6,6 @@ Source: PagerDuty/api-schema (REST and Events v2).
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from rollback_portal.sdk.api_client import ApiClient, Query, quote_path_segment, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
@@ -57,7 +56,7 @@ def incident_path(id_or_number: str) -> str:
     return f"/incidents/{quote_path_segment(id_or_number, 'a PagerDuty incident')}"
 
 
-def get_json(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> Any:
+def get_json(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> object:
     """GET a REST path and return the parsed body. Raises ProviderError (AccessDeniedError if denied)."""
     response = REST_API.read(access, path, query)
     if not response.ok:
@@ -65,7 +64,7 @@ def get_json(access: ConnectionConfig, path: str, query: Query | None = None, su
     return response.json()
 
 
-def fetch_incident(access: ConnectionConfig, id_or_number: str) -> Any:
+def fetch_incident(access: ConnectionConfig, id_or_number: str) -> object:
     """Return an incident by its id or number. Raises ProviderError."""
     body = get_json(access, incident_path(id_or_number), subject=f"Incident {id_or_number}")
     incident = dig(body, "incident")
@@ -87,7 +86,7 @@ def is_portal_incident(access: ConnectionConfig, incident_id: str) -> bool:
     return str(key or "").startswith(PORTAL_KEY_PREFIX) or str(details or "").endswith(SIGNATURE)
 
 
-def find_incident_by_key(access: ConnectionConfig, key: str) -> Any:
+def find_incident_by_key(access: ConnectionConfig, key: str) -> object:
     """Return the incident with this key, preferring open, then most recent, or None. Raises ProviderError.
 
     An incident created by an event may have no key. Its alerts' keys are then matched, as PagerDuty's documentation of
@@ -104,35 +103,35 @@ def find_incident_by_key(access: ConnectionConfig, key: str) -> Any:
     return ranked[-1] if ranked else None
 
 
-def find_user_by_email(access: ConnectionConfig, email: str) -> Any:
+def find_user_by_email(access: ConnectionConfig, email: str) -> object:
     """Return the user with this email (case-insensitive), or None. Raises ProviderError."""
     body = get_json(access, "/users", {"query": email, "limit": 100}, "The user list")
     users = _require_list(body, "users")
     return next((user for user in users if str(dig(user, "email")).lower() == email.lower()), None)
 
 
-def _has_alert_with_key(access: ConnectionConfig, incident: Any, key: str) -> bool:
+def _has_alert_with_key(access: ConnectionConfig, incident: object, key: str) -> bool:
     return any(dig(alert, "alert_key") == key for alert in _list_alerts(access, str(dig(incident, "id"))))
 
 
-def _list_alerts(access: ConnectionConfig, incident_id: str) -> list[Any]:
+def _list_alerts(access: ConnectionConfig, incident_id: str) -> list[object]:
     body = get_json(access, f"{incident_path(incident_id)}/alerts", {"limit": 100}, "The incident's alerts")
     return _require_list(body, "alerts")
 
 
-def _is_portal_alert(alert: Any) -> bool:
+def _is_portal_alert(alert: object) -> bool:
     if str(dig(alert, "alert_key") or "").startswith(PORTAL_KEY_PREFIX):
         return True
     return CLIENT_NAME in (dig(alert, "body", "client"), dig(alert, "body", "details", "sent_by"))
 
 
-def find_note_by_marker(access: ConnectionConfig, incident_id: str, marker: str) -> Any:
+def find_note_by_marker(access: ConnectionConfig, incident_id: str, marker: str) -> object:
     """Return the incident's note that contains the marker, or None. Raises ProviderError."""
     body = get_json(access, f"{incident_path(incident_id)}/notes", subject=f"The notes on incident {incident_id}")
     return next((note for note in _require_list(body, "notes") if marker in str(dig(note, "content"))), None)
 
 
-def _require_list(body: Any, key: str) -> list[Any]:
+def _require_list(body: object, key: str) -> list[object]:
     """Return `body[key]`. Raises ProviderError if it is not a list, so that missing never reads as empty."""
     entries = dig(body, key)
     if not isinstance(entries, list):

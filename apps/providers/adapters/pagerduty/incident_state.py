@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.pagerduty import outcomes, page
 from apps.providers.adapters.pagerduty.client import (
     RESOLVED,
@@ -70,7 +68,7 @@ def set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptConte
             "The incident is already resolved, and acknowledging it would reopen it. Nothing was sent."
         )
     status = STATUS_BY_ACTION[call.action]
-    incident_fields: dict[str, Any] = {"type": "incident_reference", "status": status}
+    incident_fields: dict[str, object] = {"type": "incident_reference", "status": status}
     if resolution := call.parameters.get("resolution"):
         incident_fields["resolution"] = resolution
     path = incident_path(str(dig(incident, "id") or call.parameters.get("incident")))
@@ -78,13 +76,13 @@ def set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptConte
     return outcomes.classify_status_change(response, REST_API.extract_error_text(access, response), status)
 
 
-def _fetch_incident(access: ConnectionConfig, call: ActionCall) -> Any:
+def _fetch_incident(access: ConnectionConfig, call: ActionCall) -> object:
     if key := call.parameters.get("key"):
         return find_incident_by_key(access, key)
     return fetch_incident(access, call.parameters["incident"])
 
 
-def _fetch_incident_or_none(access: ConnectionConfig, call: ActionCall) -> Any:
+def _fetch_incident_or_none(access: ConnectionConfig, call: ActionCall) -> object:
     try:
         return _fetch_incident(access, call)
     except NotSentError:

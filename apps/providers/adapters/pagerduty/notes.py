@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.pagerduty import outcomes
 from apps.providers.adapters.pagerduty.client import (
     REST_API,
@@ -102,11 +100,11 @@ def get_responder_validation_error(call: ActionCall) -> str:
     return "" if target_ids else "Specify at least one user or escalation policy."
 
 
-def _build_responder_target(target_id: str, reference_type: str) -> dict[str, Any]:
+def _build_responder_target(target_id: str, reference_type: str) -> dict[str, object]:
     return {"responder_request_target": {"id": target_id, "type": reference_type}}
 
 
-def _find_responder_request(access: ConnectionConfig, incident_id: str, attempt: AttemptContext) -> Any:
+def _find_responder_request(access: ConnectionConfig, incident_id: str, attempt: AttemptContext) -> object:
     """Return the responder request with our marker, or None. Raises ProviderError if they are not exposed."""
     incident = fetch_incident(access, incident_id)
     request_lists = [dig(incident, field) for field in ("responder_requests", "incidents_responders")]

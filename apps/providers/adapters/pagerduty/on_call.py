@@ -6,7 +6,6 @@ Source: GET /oncalls in the REST API. `earliest` returns one entry per policy, l
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.pagerduty.client import get_json
 from rollback_portal.sdk.api_client import Query
@@ -42,15 +41,15 @@ def check_on_call(access: ConnectionConfig) -> CheckResult:
     )
 
 
-def _fetch_on_calls(access: ConnectionConfig, query: Query) -> Any:
+def _fetch_on_calls(access: ConnectionConfig, query: Query) -> object:
     return get_json(access, "/oncalls", query, "The on-call list")
 
 
-def _get_user_name(entry: Any) -> str:
+def _get_user_name(entry: object) -> str:
     return sanitise_text(dig(entry, "user", "summary") or dig(entry, "user", "id") or "unknown user")
 
 
-def _format_shift_end(end: Any) -> str:
+def _format_shift_end(end: object) -> str:
     """Format the shift's end in UTC (PagerDuty uses the account's time zone). No end means always on call."""
     end_time: datetime | None = parse_timestamp(str(end)) if end else None
     return f", until {end_time.astimezone(UTC):%-d %b, %H:%M} UTC" if end_time else ", always on call"

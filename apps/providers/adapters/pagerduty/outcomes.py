@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from rollback_portal.sdk.contract import Outcome, OutcomeKind, ProviderError
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import (
@@ -76,7 +74,7 @@ def classify_status_change(response: Response, error_text: str, status: str) -> 
 
 
 def classify_incident_creation(
-    response: Response, error_text: str, incident_key: str, existing_incident: Any
+    response: Response, error_text: str, incident_key: str, existing_incident: object
 ) -> Outcome:
     """Return the outcome of creating an incident. `existing_incident` is an earlier one with our key."""
     incident = existing_incident or (dig(response.json(), "incident") if response.ok else None)
@@ -139,7 +137,7 @@ def _classify_error(response: Response, error_text: str, operation: str) -> Outc
     return classify_error_response(response, operation, error_text)
 
 
-def _parse_json_or_none(response: Response) -> Any:
+def _parse_json_or_none(response: Response) -> object:
     try:
         return response.json()
     except ProviderError:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from apps.providers.adapters.pagerduty import outcomes
 from apps.providers.adapters.pagerduty.client import (
@@ -69,7 +68,7 @@ def send_event(
     attempt: AttemptContext,
     action: str,
     dedup_key: str,
-    extra_fields: Mapping[str, Any] | None = None,
+    extra_fields: Mapping[str, object] | None = None,
 ) -> Outcome:
     """Send one Events API event. `action` is trigger, acknowledge or resolve."""
     body = {

@@ -24,7 +24,7 @@ FIRING_BY_EVENT_TYPE = {"incident.triggered": True, "incident.reopened": True, "
 class PagerDutyHook(WebhookScheme):
     """V3 webhook events. Delivery order is not guaranteed; `occurred_at` orders them."""
 
-    def completed(self, payload: Mapping[str, Any], access: Callable[[], ConnectionConfig]) -> Mapping[str, Any]:
+    def completed(self, payload: Mapping[str, Any], access: Callable[[], ConnectionConfig]) -> Mapping[str, object]:
         """Look up who triggered a firing incident, and add the client name if it was the portal.
 
         If the lookup fails, the incident is treated as external: a duplicate page is better than a missed one.
@@ -40,7 +40,7 @@ class PagerDutyHook(WebhookScheme):
             return payload
         return {**payload, "event": {**payload["event"], "client": {"name": CLIENT_NAME}}} if from_portal else payload
 
-    def alerts(self, payload: Mapping[str, Any]) -> Sequence[Alert]:
+    def alerts(self, payload: Mapping[str, object]) -> Sequence[Alert]:
         """Return an alert for a triggered, reopened or resolved incident."""
         event_type, occurred_at = (get_at_path(payload, ("event", name)) for name in ("event_type", "occurred_at"))
         fires = FIRING_BY_EVENT_TYPE.get(clean_text(event_type))
@@ -59,7 +59,7 @@ class PagerDutyHook(WebhookScheme):
         return build_alert(key, title, fires=fires, labels=labels, url=url, began_at=began_at, at=occurred_at)
 
 
-def _is_portal_event(payload: Mapping[str, Any]) -> bool:
+def _is_portal_event(payload: Mapping[str, object]) -> bool:
     key = clean_text(get_at_path(payload, ("event", "data", "incident_key")))
     client = clean_text(get_at_path(payload, ("event", "client", "name")))
     return key.startswith(PORTAL_KEY_PREFIX) or client == CLIENT_NAME

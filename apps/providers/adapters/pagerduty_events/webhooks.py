@@ -47,7 +47,7 @@ class EventsV2Scheme(AlertWebhookScheme):
         event = {name: value for name, value in _parse_event(body).items() if name != "routing_key"}
         return super().redact(json.dumps(event).encode(), secret)
 
-    def normalise(self, payload: Mapping[str, Any], settings: Mapping[str, Any]) -> Mapping[str, Any]:
+    def normalise(self, payload: Mapping[str, object], settings: Mapping[str, object]) -> Mapping[str, object]:
         """Validate the event, and assign a `dedup_key` to a trigger that has none. Raises PayloadError."""
         if errors := _validate(payload):
             raise PayloadError(*errors)
@@ -55,21 +55,21 @@ class EventsV2Scheme(AlertWebhookScheme):
         alerts = [] if action == "acknowledge" else _build_alerts(payload, build_alert_key(dedup_key))
         return {"event": action, "dedup_key": dedup_key, "alerts": alerts}
 
-    def reply(self, payload: Mapping[str, Any]) -> str:
+    def reply(self, payload: Mapping[str, object]) -> str:
         return json.dumps({"status": "success", "message": "Event processed", "dedup_key": payload["dedup_key"]})
 
-    def format_error(self, status: int, code: str, messages: Sequence[str]) -> tuple[int, dict[str, Any]]:
+    def format_error(self, status: int, code: str, messages: Sequence[str]) -> tuple[int, dict[str, object]]:
         """Return PagerDuty's error object. Its clients retry after 429 and 5xx, and after no other status."""
         errors = ["Invalid routing key"] if code == "unauthenticated" else list(messages)
         if code == "too_often":
             return 429, {"status": "throttle exceeded", "message": "Too many events", "errors": errors}
         if status >= 500:
             return status, {"status": "unavailable", "message": "Event not processed", "errors": errors}
-        error = {"status": "invalid event", "message": "Event object is invalid", "errors": errors}
-        return 400 if status == 422 else status, error
+        status = 400 if status == 422 else status
+        return status, {"status": "invalid event", "message": "Event object is invalid", "errors": errors}
 
 
-def _parse_event(body: bytes) -> dict[str, Any]:
+def _parse_event(body: bytes) -> dict[str, object]:
     try:
         event = parse_strict_json(body)
     except (ValueError, RecursionError):
@@ -79,7 +79,7 @@ def _parse_event(body: bytes) -> dict[str, Any]:
     return event
 
 
-def _validate(event: Mapping[str, Any]) -> list[str]:
+def _validate(event: Mapping[str, object]) -> list[str]:
     action, dedup_key = event.get("event_action"), _get_dedup_key(event)
     if action not in EVENT_ACTIONS:
         return [f"'event_action' must be one of: {', '.join(EVENT_ACTIONS)}."]
@@ -91,7 +91,7 @@ def _validate(event: Mapping[str, Any]) -> list[str]:
     return errors + _validate_details(event.get("payload")) if action == "trigger" else errors
 
 
-def _validate_details(details: Any) -> list[str]:
+def _validate_details(details: object) -> list[str]:
     if not isinstance(details, dict):
         return ["'payload' is required to trigger an alert, and must be an object."]
     errors = [
@@ -102,7 +102,7 @@ def _validate_details(details: Any) -> list[str]:
     return errors
 
 
-def _get_dedup_key(event: Mapping[str, Any]) -> str:
+def _get_dedup_key(event: Mapping[str, object]) -> str:
     dedup_key = event.get("dedup_key")
     return str(dedup_key) if clean_text(dedup_key) else ""
 
@@ -129,7 +129,7 @@ def _build_alerts(event: Mapping[str, Any], key: str) -> list[Alert]:
     )
 
 
-def _get_url(event: Mapping[str, Any]) -> Any:
+def _get_url(event: Mapping[str, object]) -> object:
     """Return the first link, which is about the alert, or else the URL of the monitor itself."""
     match event.get("links"):
         case [{"href": str(href)}, *_] if href:

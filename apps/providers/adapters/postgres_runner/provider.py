@@ -63,7 +63,7 @@ def _get_target_name(access: ConnectionConfig) -> str:
     return str(access.settings.get("target", "")).strip()
 
 
-def _run_job(access: ConnectionConfig, operation: str, timeout_seconds: float) -> Mapping[str, Any]:
+def _run_job(access: ConnectionConfig, operation: str, timeout_seconds: float) -> Mapping[str, object]:
     name = _get_target_name(access)
     runner_jobs.describe_target(access, JobKind.POSTGRES, name)  # older runners cannot parse this kind of job
     job = Job(JobKind.POSTGRES, name, operation, read_only=True, timeout_seconds=timeout_seconds)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 from rollback_portal.sdk.api_client import ApiClient, quote_path_segment, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
@@ -31,7 +30,7 @@ def project_path(access: ConnectionConfig) -> str:
     return f"/api/projects/{quote_path_segment(access.settings.get('project_id'), 'a project ID')}"
 
 
-def query_row(access: ConnectionConfig, hogql: str, values: Mapping[str, Any]) -> list[Any]:
+def query_row(access: ConnectionConfig, hogql: str, values: Mapping[str, object]) -> list[object]:
     """Run a HogQL query, bypassing the cache, and return its single row. Raises ProviderError."""
     body = {
         "query": {"kind": "HogQLQuery", "query": hogql, "values": dict(values)},
@@ -56,13 +55,13 @@ def query_row(access: ConnectionConfig, hogql: str, values: Mapping[str, Any]) -
     return first_row
 
 
-def paginate(access: ConnectionConfig, path: str, query: Mapping[str, str], subject: str) -> Iterator[Any]:
+def paginate(access: ConnectionConfig, path: str, query: Mapping[str, str], subject: str) -> Iterator[object]:
     """Yield every item of a paginated list. Raises ProviderError, including when MAX_PAGES is exceeded.
 
     The server may return fewer items than requested, so the offset advances by the number received.
     """
 
-    def fetch_page(offset: int) -> Page[Any, int]:
+    def fetch_page(offset: int) -> Page[object, int]:
         response = API.read(access, path, {**query, "limit": PAGE_SIZE, "offset": offset or None})
         if not response.ok:
             raise API.build_read_error(access, response, subject)
@@ -75,7 +74,7 @@ def paginate(access: ConnectionConfig, path: str, query: Mapping[str, str], subj
     return iter_items(fetch_page, start=0, max_pages=MAX_PAGES, limit_error=limit_error)
 
 
-def _poll_async_query(access: ConnectionConfig, path: str, status: Any) -> Any:
+def _poll_async_query(access: ConnectionConfig, path: str, status: object) -> object:
     """Poll an asynchronous query until it completes, and return its results."""
     query_id = quote_path_segment(dig(status, "id"), "a query ID", 100)
     for _ in range(MAX_POLLS):

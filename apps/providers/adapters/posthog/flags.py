@@ -5,8 +5,6 @@ Source: PostHog/terraform-provider-posthog, internal/httpclient/feature_flags.go
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.posthog.client import API, paginate, project_path
 from rollback_portal.sdk.contract import (
     Action,
@@ -132,13 +130,13 @@ def _classify_response(response: Response, error_text: str, flag_key: str, targe
     )
 
 
-def _fetch_flags_by_key(access: ConnectionConfig) -> dict[str, Any]:
+def _fetch_flags_by_key(access: ConnectionConfig) -> dict[str, object]:
     """Return all flags that are not deleted, indexed by key."""
     flags = paginate(access, f"{project_path(access)}/feature_flags/", {}, "The feature flag list")
     return {str(dig(flag_record, "key")): flag_record for flag_record in flags if not dig(flag_record, "deleted")}
 
 
-def _require_flag(flags_by_key: dict[str, Any], flag_key: str) -> Any:
+def _require_flag(flags_by_key: dict[str, object], flag_key: str) -> object:
     if flag_key not in flags_by_key:
         raise ProviderError(
             f"Feature flag {sanitise_text(flag_key)} not found in this PostHog project. Check the flag keys."

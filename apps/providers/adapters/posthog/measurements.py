@@ -5,7 +5,7 @@ Every query also counts all events in the window. If there are none, reporting i
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from apps.providers.adapters.posthog.client import query_row
@@ -17,19 +17,19 @@ EXCEPTION_EVENT, WEB_VITALS_EVENT = "$exception", "$web_vitals"
 VITAL_NAMES = ("LCP", "FCP", "INP")
 
 
-def measure_active_users(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+def measure_active_users(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure the number of distinct users with an event in the window. Raises ProviderError."""
     user_count, *window_stats = _query_window(access, parameters, "uniq(person_id)")
     return _build_result(check, parameters, user_count, window_stats, window_stats[0])
 
 
-def measure_event_count(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+def measure_event_count(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure how often an event occurred. Raises ProviderError."""
     count, *window_stats = _query_window(access, parameters, "countIf(event = {event})", event=parameters["event"])
     return _build_result(check, parameters, count, window_stats, window_stats[0])
 
 
-def measure_failed_sessions(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+def measure_failed_sessions(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure the percentage of sessions with an exception. Raises ProviderError."""
     select_sql = "uniqIf($session_id, event = {event}), uniq($session_id)"
     failed_count, session_count, *window_stats = _query_window(access, parameters, select_sql, event=EXCEPTION_EVENT)
@@ -37,7 +37,7 @@ def measure_failed_sessions(check: Check, access: ConnectionConfig, parameters: 
     return _build_result(check, parameters, percentage, window_stats, session_count)
 
 
-def measure_web_vital_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+def measure_web_vital_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure the p95 of a web vital in milliseconds. Raises ProviderError."""
     property_name = f"$web_vitals_{parameters.get('vital') or VITAL_NAMES[0]}_value"
     select_sql = f"quantileIf(0.95)(toFloat(properties.{property_name}), event = {{event}}), countIf(event = {{event}})"
@@ -45,7 +45,9 @@ def measure_web_vital_p95(check: Check, access: ConnectionConfig, parameters: Ma
     return _build_result(check, parameters, p95 if page_loads else None, window_stats, page_loads)
 
 
-def _query_window(access: ConnectionConfig, parameters: Mapping[str, Any], select_sql: str, **values: Any) -> list[Any]:
+def _query_window(
+    access: ConnectionConfig, parameters: Mapping[str, Any], select_sql: str, **values: object
+) -> list[Any]:
     """Return the selected values, then the window's total event count and latest event timestamp."""
     window_seconds = round(float(parameters["window_minutes"]) * 60)
     where = f"timestamp > now() - interval {window_seconds} second and timestamp <= now()"
@@ -59,7 +61,11 @@ def _query_window(access: ConnectionConfig, parameters: Mapping[str, Any], selec
 
 
 def _build_result(
-    check: Check, parameters: Mapping[str, Any], value: float | None, window_stats: list[Any], samples: float | None
+    check: Check,
+    parameters: Mapping[str, object],
+    value: float | None,
+    window_stats: Sequence[object],
+    samples: float | None,
 ) -> CheckResult:
     total_events, latest_event_at = window_stats
     reported_value = value if total_events else None

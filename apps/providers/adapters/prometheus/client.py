@@ -10,7 +10,6 @@ import base64
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
 
 from rollback_portal.sdk.api_client import ApiClient, require_credential
 from rollback_portal.sdk.check_support import parse_finite
@@ -69,7 +68,7 @@ def query_value(
     return _parse_reading(dig(body, "data", "resultType"), dig(body, "data", "result"), subject, warnings)
 
 
-def _parse_reading(result_type: Any, result: Any, subject: str, warnings: Sequence[str]) -> Reading:
+def _parse_reading(result_type: object, result: object, subject: str, warnings: Sequence[str]) -> Reading:
     if result_type not in ("vector", "scalar") or not isinstance(result, list):
         message = (
             f"{subject} returned result type “{sanitise_text(result_type or 'none')}”. Use an expression that "
@@ -91,5 +90,5 @@ def _parse_reading(result_type: Any, result: Any, subject: str, warnings: Sequen
     return Reading(value, reason, parse_timestamp(timestamp, allow_epoch=True), warnings)
 
 
-def _describe_non_finite(value: Any) -> str:
+def _describe_non_finite(value: object) -> str:
     return str(value) if value in ("NaN", "+Inf", "-Inf") else "not a number"

@@ -29,7 +29,7 @@ def format_window(parameters: Mapping[str, Any]) -> str:
     return f"{round(float(parameters['window_minutes']) * 60)}s"
 
 
-def build_request_count(access: ConnectionConfig, parameters: Mapping[str, Any], status_pattern: str) -> str:
+def build_request_count(access: ConnectionConfig, parameters: Mapping[str, object], status_pattern: str) -> str:
     """Build a query counting requests whose status label matches the quoted regex `status_pattern`."""
     label = _get_configured_name(access, "status_label", DEFAULT_STATUS_LABEL)
     metric = _get_configured_name(access, "requests_metric", DEFAULT_REQUESTS_METRIC)
@@ -38,7 +38,7 @@ def build_request_count(access: ConnectionConfig, parameters: Mapping[str, Any],
     return f"sum(increase({_build_selector(metric, matchers)}[{format_window(parameters)}]))"
 
 
-def build_duration_quantile(access: ConnectionConfig, parameters: Mapping[str, Any], quantile: float) -> str:
+def build_duration_quantile(access: ConnectionConfig, parameters: Mapping[str, object], quantile: float) -> str:
     """Build a query for a quantile of request durations, in the metric's own unit.
 
     A native histogram is a single series without `le`, so `sum by (le)` leaves it unchanged.
@@ -50,7 +50,7 @@ def build_duration_quantile(access: ConnectionConfig, parameters: Mapping[str, A
     return f"histogram_quantile({quantile:g}, sum by (le) (rate({selector}[{format_window(parameters)}])))"
 
 
-def build_observation_count(access: ConnectionConfig, parameters: Mapping[str, Any]) -> str:
+def build_observation_count(access: ConnectionConfig, parameters: Mapping[str, object]) -> str:
     """Build a query counting duration observations. Native histograms have no `_count` series."""
     metric = _get_configured_name(access, "duration_metric", DEFAULT_DURATION_METRIC)
     matchers = _get_label_matchers(access, parameters)

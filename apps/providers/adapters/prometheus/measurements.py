@@ -14,7 +14,7 @@ from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig
 ANY_STATUS_PATTERN, SERVER_ERROR_PATTERN = '".+"', '"5.."'
 
 
-def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure the percentage of failed requests. Raises ProviderError.
 
     Totals and failures are queried separately. A service that never failed has no failure series, which counts as 0
@@ -37,7 +37,7 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
     return _build_result(check, parameters, percentage, total, round(total.value))
 
 
-def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure the p95 request latency in milliseconds. Raises ProviderError."""
     observations = query_value(
         access, expressions.build_observation_count(access, parameters), "The latency sample count"
@@ -67,7 +67,7 @@ def measure_expression(check: Check, access: ConnectionConfig, parameters: Mappi
 
 
 def _build_result(
-    check: Check, parameters: Mapping[str, Any], measured_value: float, reading: Reading, samples: int | None
+    check: Check, parameters: Mapping[str, object], measured_value: float, reading: Reading, samples: int | None
 ) -> CheckResult:
     result = evaluate_measurement(check, parameters, measured_value, samples=samples, as_of=reading.as_of)
     warnings = tuple(("unknown", f"Prometheus warning: {warning}") for warning in reading.warnings)

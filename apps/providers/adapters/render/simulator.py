@@ -8,7 +8,6 @@ share), `auto_deploy_trigger`, `has_deploy_events` and `suspended`. Control acti
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any
 
 from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, format_time
 from apps.providers.simulation.hosts import SITE_PATH, ExpectedRequests, HostSimulator
@@ -167,7 +166,7 @@ def _serialize_deploy_started(app: HostedApp, rollout: Record) -> Record:
     return {"deployId": _get_deploy_id(rollout), "trigger": trigger}
 
 
-def _scale(world: World, params: dict[str, Any]) -> Any:
+def _scale(world: World, params: dict[str, object]) -> object:
     state = world.state(SLUG)
     details = {"fromInstances": state["instances"], "toInstances": params["instances"]}
     state["scaling_events"].append([world.now(), details])
@@ -175,7 +174,7 @@ def _scale(world: World, params: dict[str, Any]) -> Any:
     return details
 
 
-def _reuse_commit(world: World, params: dict[str, Any]) -> Any:
+def _reuse_commit(world: World, params: dict[str, object]) -> dict[str, object]:
     """Give the newest release the commit of an earlier one, as a deploy for changed variables has."""
     app = HostedApp(world, SLUG)
     original = next(release for release in app.releases if release["version"] == params["version"])
@@ -183,7 +182,7 @@ def _reuse_commit(world: World, params: dict[str, Any]) -> Any:
     return {}
 
 
-def _deploy_manually(world: World, params: dict[str, Any]) -> Any:
+def _deploy_manually(world: World, params: dict[str, object]) -> object:
     """Deploy the newest commit, which Render does not build while auto-deploy is off."""
     app = HostedApp(world, SLUG)
     return _serialize_deploy(app, app.start_rollout({app.releases[0]["number"]: 100}, "manual"))

@@ -33,7 +33,7 @@ TAG_NAME = "rollback_portal"
 INVALID_TAG_CHARS_RE = re.compile(r"[^A-Za-z0-9_-]")
 
 
-def build_payloads(sender: str, reply_to: str, parameters: Mapping[str, Any], marker: str) -> list[dict[str, Any]]:
+def build_payloads(sender: str, reply_to: str, parameters: Mapping[str, Any], marker: str) -> list[dict[str, object]]:
     """Return one Resend payload per recipient. The output is byte-identical for the same call.
 
     `marker` becomes a tag that links delivery reports to the step. Raises ProviderError.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from apps.providers.adapters.resend import outcomes, preflight
 from apps.providers.adapters.resend.client import API, BATCH_PATH, MAX_IDEMPOTENCY_KEY_LENGTH
@@ -112,7 +111,7 @@ class Resend(Provider):
         message = "Resend accepted the emails. See Resend for delivery status."
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
-    def undeliverable(self, event: str, payload: Mapping[str, Any]) -> Sequence[str]:
+    def undeliverable(self, event: str, payload: Mapping[str, object]) -> Sequence[str]:
         """Return the recipients of a permanent bounce, a complaint or a suppression event."""
         bounce_type = dig(payload, "data", "bounce", "type")  # absent from older payloads
         if bounce_type and str(bounce_type).lower() != "permanent":  # such as a full mailbox

@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
 from urllib.parse import quote
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, quote_path_segment, require_credential
@@ -78,15 +77,15 @@ def get_version_error(version: str) -> str:
     return ""
 
 
-def get_json(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> Any:
+def get_json(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> object:
     """GET a path and return the parsed body. Raises ProviderError (AccessDeniedError if denied)."""
     return _require_success(access, API.read(access, path, query), subject or path).json()
 
 
-def paginate(access: ConnectionConfig, path: str, subject: str) -> Iterator[Any]:
+def paginate(access: ConnectionConfig, path: str, subject: str) -> Iterator[object]:
     """Yield every item of a paginated list. Raises ProviderError, including when MAX_PAGES is exceeded."""
 
-    def fetch_page(cursor: str | None) -> Page[Any, str | None]:
+    def fetch_page(cursor: str | None) -> Page[object, str | None]:
         response = _require_success(access, API.read(access, path, {"cursor": cursor}), subject)
         items = response.json()
         if not isinstance(items, list):

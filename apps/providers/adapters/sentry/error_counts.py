@@ -76,7 +76,7 @@ def fetch_bucket_counts(
     }
 
 
-def sum_window(parameters: Mapping[str, Any], counts: Mapping[float, float]) -> WindowTotal | None:
+def sum_window(parameters: Mapping[str, object], counts: Mapping[float, float]) -> WindowTotal | None:
     """Sum the latest buckets that cover the window. Return None if Sentry has too few.
 
     Raises ProviderError if even the latest bucket is stale.
@@ -135,7 +135,7 @@ def _get_window_seconds(parameters: Mapping[str, Any]) -> float:
     return float(parameters["window_minutes"]) * 60
 
 
-def _choose_interval(parameters: Mapping[str, Any]) -> int:
+def _choose_interval(parameters: Mapping[str, object]) -> int:
     return next(
         (interval for interval in INTERVALS if _get_window_seconds(parameters) / interval <= MAX_BUCKETS), INTERVALS[-1]
     )

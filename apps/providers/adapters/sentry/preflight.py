@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.sentry import error_counts, health
 from apps.providers.adapters.sentry.client import (
     get_json,
@@ -66,7 +64,7 @@ def _check_read_access(access: ConnectionConfig) -> list[Finding]:
     return [Finding("ok", "The token can read errors and sessions (org:read).", "org:read")]
 
 
-def _check_release_scope(organisation_payload: Any) -> Finding:
+def _check_release_scope(organisation_payload: object) -> Finding:
     """Check the scopes in the organisation response for permission to create releases."""
     scopes = dig(organisation_payload, "access")
     if not isinstance(scopes, list):

@@ -21,7 +21,7 @@ FAILED_FILTER = "!span.status:[ok,cancelled,unknown]"  # Sentry's own definition
 P95_DURATION_FIELD = "p95(span.duration)"
 
 
-def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure the percentage of failed requests in the window. Raises ProviderError."""
     request_counts = fetch_bucket_counts(access, parameters, "spans", _build_search(parameters, HAS_STATUS_FILTER))
     failure_counts = fetch_bucket_counts(

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from rollback_portal.sdk.alerts import Alert, build_alert
 from rollback_portal.sdk.webhook_signatures import WebhookScheme, get_at_path
@@ -19,7 +18,7 @@ FIRING_ACTIONS = frozenset({"critical", "warning"})
 class SentryHook(WebhookScheme):
     """Webhook deliveries from an internal integration."""
 
-    def alerts(self, payload: Mapping[str, Any]) -> Sequence[Alert]:
+    def alerts(self, payload: Mapping[str, object]) -> Sequence[Alert]:
         """Return the alert in the payload, or nothing for other event types."""
         action, data = payload.get("action"), payload.get("data")
         if isinstance(metric_alert := get_at_path(data, ("metric_alert",)), Mapping):
@@ -34,7 +33,7 @@ class SentryHook(WebhookScheme):
         return ()
 
 
-def _parse_metric_alert(action: Any, data: Any, metric_alert: Mapping[str, Any]) -> Sequence[Alert]:
+def _parse_metric_alert(action: object, data: object, metric_alert: Mapping[str, object]) -> Sequence[Alert]:
     rule = metric_alert.get("alert_rule")
     projects = get_at_path(rule, ("projects",))
     labels = [("alertname", get_at_path(rule, ("name",))), ("environment", get_at_path(rule, ("environment",)))]
@@ -51,7 +50,7 @@ def _parse_metric_alert(action: Any, data: Any, metric_alert: Mapping[str, Any])
     )
 
 
-def _parse_issue_alert(event: Mapping[str, Any], data: Any) -> Sequence[Alert]:
+def _parse_issue_alert(event: Mapping[str, object], data: object) -> Sequence[Alert]:
     tags = event.get("tags")
     labels = [tuple(tag) for tag in tags if isinstance(tag, list) and len(tag) == 2] if isinstance(tags, list) else []
     labels += [("alertname", get_at_path(data, ("triggered_rule",))), ("severity", event.get("level"))]
@@ -66,5 +65,5 @@ def _parse_issue_alert(event: Mapping[str, Any], data: Any) -> Sequence[Alert]:
     )
 
 
-def _build_issue_key(issue_id: Any) -> str:
+def _build_issue_key(issue_id: object) -> str:
     return f"issue:{issue_id}" if isinstance(issue_id, str | int) and issue_id else ""

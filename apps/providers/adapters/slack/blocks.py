@@ -74,7 +74,7 @@ def format_fact(text: str) -> str:
     return f"*{escape_text(name.strip())}*\n{escape_text(value.strip())}" if colon else escape_text(text)
 
 
-def build_blocks(parameters: Mapping[str, Any]) -> list[dict[str, Any]]:
+def build_blocks(parameters: Mapping[str, Any]) -> list[dict[str, object]]:
     """Return the message's blocks, or an empty list for plain text. Raises SlackObjectFormationError."""
     title, facts, link = parameters.get("title"), parameters.get("facts"), parameters.get("link")
     if not (title or facts or link):
@@ -106,18 +106,18 @@ def validate_message(parameters: Mapping[str, Any]) -> Sequence[str]:
     return ()
 
 
-def compute_digest(parameters: Mapping[str, Any]) -> str:
+def compute_digest(parameters: Mapping[str, object]) -> str:
     """Return a hash of the message content, used to detect that an update was applied."""
     canonical_json = json.dumps(build_content(parameters), sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(canonical_json.encode()).hexdigest()[:32]
 
 
-def normalise_text(text: Any) -> str:
+def normalise_text(text: object) -> str:
     """Normalise text for comparison: Slack wraps URLs in angle brackets and trims whitespace."""
     return " ".join(_SLACK_LINK_RE.sub(r"\1", str(text or "")).split())
 
 
-def extract_texts(node: Any) -> list[str]:
+def extract_texts(node: object) -> list[str]:
     """Return the normalised texts of blocks in order, ignoring the ids and other fields that Slack adds."""
     if isinstance(node, list):
         return [text for child in node for text in extract_texts(child)]

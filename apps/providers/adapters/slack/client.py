@@ -5,8 +5,6 @@ Sources: the method pages of docs.slack.dev and slackapi/python-slack-sdk.
 
 from __future__ import annotations
 
-from typing import Any
-
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, ErrorCause
 from rollback_portal.sdk.http_client import Response
@@ -60,7 +58,7 @@ class MissingScopeError(AccessDeniedError):
     """The app lacks an OAuth scope that the request requires."""
 
 
-def call_read_method(access: ConnectionConfig, method: str, query: Query | None = None) -> dict[str, Any]:
+def call_read_method(access: ConnectionConfig, method: str, query: Query | None = None) -> dict[str, object]:
     """Call a read-only API method and return its body.
 
     Raises AccessDeniedError (or MissingScopeError) if `ok` is false, and ProviderError for other failures.
@@ -76,13 +74,13 @@ def call_read_method(access: ConnectionConfig, method: str, query: Query | None 
     return body
 
 
-def parse_body(response: Response) -> dict[str, Any] | None:
+def parse_body(response: Response) -> dict[str, object] | None:
     """Return the body if it is a Slack envelope with `ok`, otherwise None. Raises if it is not JSON."""
     body = response.json()
     return body if isinstance(body, dict) and isinstance(body.get("ok"), bool) else None
 
 
-def get_error_cause(body: dict[str, Any]) -> ErrorCause:
+def get_error_cause(body: dict[str, object]) -> ErrorCause:
     """Categorise the error code of a response whose `ok` is false."""
     code = sanitise_text(body.get("error"))
     if code in RATE_LIMIT_ERRORS:
@@ -92,7 +90,7 @@ def get_error_cause(body: dict[str, Any]) -> ErrorCause:
     return ErrorCause(CATEGORY_BY_ERROR.get(code, ErrorCategory.REJECTED), provider_message=code)
 
 
-def format_error(operation: str, body: dict[str, Any]) -> str:
+def format_error(operation: str, body: dict[str, object]) -> str:
     """Format Slack's error with advice. The message includes Slack's error code, which callers match on."""
     code = sanitise_text(body.get("error") or "unknown error")
     scope_hint = f" Required scope: {sanitise_text(body['needed'])}." if body.get("needed") else ""

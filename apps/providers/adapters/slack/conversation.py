@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from typing import Any
 
 from apps.providers.adapters.slack import conversation_blocks, interactions, outcomes
 from apps.providers.adapters.slack.client import API, call_read_method
@@ -57,7 +56,7 @@ class SlackChatMixin:
             sanitise_text(dig(user_payload, "real_name")), sanitise_text(dig(user_payload, "profile", "email"))
         )
 
-    def parse_interaction(self, payload: Mapping[str, Any]) -> ChatInteraction | None:
+    def parse_interaction(self, payload: Mapping[str, object]) -> ChatInteraction | None:
         """Parse the user interaction in a webhook payload."""
         return interactions.parse_interaction(payload)
 
@@ -75,7 +74,7 @@ class SlackChatMixin:
         access: ConnectionConfig,
         attempt: AttemptContext,
         method: str,
-        content: Mapping[str, Any],
+        content: Mapping[str, object],
         channel: str,
         verb: str,
     ) -> Outcome:

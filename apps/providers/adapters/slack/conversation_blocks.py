@@ -6,7 +6,6 @@ User input is escaped with `escape_text`, and mentions are built only from well-
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 from slack_sdk.models.blocks import ActionsBlock, Block, ButtonElement, HeaderBlock, SectionBlock
 from slack_sdk.models.blocks.basic_components import ConfirmObject, MarkdownTextObject, PlainTextObject
@@ -27,7 +26,7 @@ from rollback_portal.sdk.capabilities.chat import Button, Message
 MAX_BUTTON_TEXT_LENGTH, MAX_CONFIRMATION_LENGTH = 75, 300
 
 
-def build_payload(channel: str, message: Message, marker: str) -> dict[str, Any]:
+def build_payload(channel: str, message: Message, marker: str) -> dict[str, object]:
     """Return the payload shared by chat.postMessage and chat.update. `blocks` is included even if empty."""
     # Leave room for the title, which escaping can make five times longer ("&" becomes "&amp;").
     text = _format_text_with_mentions(message, MAX_TEXT_LENGTH - MAX_TITLE_LENGTH * 5)
@@ -41,9 +40,9 @@ def build_payload(channel: str, message: Message, marker: str) -> dict[str, Any]
     }
 
 
-def build_post_payload(channel: str, message: Message, marker: str) -> dict[str, Any]:
+def build_post_payload(channel: str, message: Message, marker: str) -> dict[str, object]:
     """Return the chat.postMessage payload, including the thread options."""
-    thread_fields: dict[str, Any] = {"thread_ts": message.thread} if message.thread else {}
+    thread_fields: dict[str, object] = {"thread_ts": message.thread} if message.thread else {}
     broadcast_fields = {"reply_broadcast": True} if message.thread and message.broadcast else {}
     return {
         **build_payload(channel, message, marker),

@@ -35,7 +35,7 @@ def parse_interaction(payload: Mapping[str, Any]) -> ChatInteraction | None:
     return None
 
 
-def _parse_command(payload: Mapping[str, Any]) -> ChatInteraction:
+def _parse_command(payload: Mapping[str, object]) -> ChatInteraction:
     user_id, user_name, channel_id = (_clean_line(payload.get(key)) for key in ("user_id", "user_name", "channel_id"))
     tenant_id, workspace_ids = _resolve_tenant(payload, (("enterprise_id",),), (("team_id",),))
     return ChatInteraction(
@@ -50,7 +50,7 @@ def _parse_command(payload: Mapping[str, Any]) -> ChatInteraction:
     )
 
 
-def _parse_sender(payload: Mapping[str, Any]) -> ChatInteraction:
+def _parse_sender(payload: Mapping[str, object]) -> ChatInteraction:
     """Return the fields that all interactive payloads share."""
     paths = (("user", "id"), ("user", "username"), ("channel", "id"), ("trigger_id",))
     user_id, user_name, channel_id, trigger = (_clean_line(dig(payload, *path)) for path in paths)
@@ -60,7 +60,7 @@ def _parse_sender(payload: Mapping[str, Any]) -> ChatInteraction:
     return ChatInteraction(tenant_id, user_id, user_name, channel_id, teams=workspace_ids, trigger=trigger)
 
 
-def _parse_submission(view: Mapping[str, Any]) -> FormSubmission:
+def _parse_submission(view: Mapping[str, object]) -> FormSubmission:
     inputs = _as_dict(dig(view, "state", "values"))
     try:
         context = _as_dict(json.loads(_clean_line(view.get("private_metadata"))))
@@ -74,14 +74,14 @@ def _parse_submission(view: Mapping[str, Any]) -> FormSubmission:
     )
 
 
-def _get_input_value(state: Any) -> str:
+def _get_input_value(state: object) -> str:
     """Return the value of a text input, select or single checkbox."""
     return _as_text(
         dig(state, "value") or dig(state, "selected_option", "value") or dig(state, "selected_options", 0, "value")
     )
 
 
-def _parse_shared_message(payload: Mapping[str, Any]) -> SharedMessage:
+def _parse_shared_message(payload: Mapping[str, object]) -> SharedMessage:
     message = payload.get("message")
     ts = _clean_line(dig(message, "ts"))
     has_timestamp = bool(MESSAGE_TS_RE.fullmatch(ts)) and float(ts) < 2**32
@@ -100,7 +100,7 @@ def _parse_shared_message(payload: Mapping[str, Any]) -> SharedMessage:
 
 
 def _resolve_tenant(
-    payload: Mapping[str, Any], enterprise_paths: Paths, workspace_paths: Paths
+    payload: Mapping[str, object], enterprise_paths: Paths, workspace_paths: Paths
 ) -> tuple[str, tuple[str, ...]]:
     """Return the id of the acting user's enterprise or workspace, and the related workspace ids.
 
@@ -116,14 +116,14 @@ def _resolve_tenant(
     return (workspace_ids[0] if workspace_ids else ""), ()
 
 
-def _clean_line(value: Any) -> str:
+def _clean_line(value: object) -> str:
     return value[:MAX_VALUE_LENGTH] if isinstance(value, str) and value.isprintable() else ""
 
 
-def _as_text(value: Any) -> str:
+def _as_text(value: object) -> str:
     """Return a string without NUL characters and lone surrogates, which Postgres cannot store."""
     return value.replace("\0", "").encode(errors="ignore").decode() if isinstance(value, str) else ""
 
 
-def _as_dict(value: Any) -> dict[str, Any]:
+def _as_dict(value: object) -> dict[str, object]:
     return value if isinstance(value, dict) else {}

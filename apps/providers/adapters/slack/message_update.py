@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-from typing import Any
 
 from apps.providers.adapters.slack import blocks
 from apps.providers.adapters.slack.search import EVENT_TYPE, fetch_message
@@ -23,7 +22,7 @@ def observe_update(access: ConnectionConfig, channel: str, call: ActionCall) -> 
     return Observation(ObservedState.OTHER, f"Current message text: “{sanitise_text(text)}”.", identity, readings)
 
 
-def build_payload(access: ConnectionConfig, channel: str, call: ActionCall) -> dict[str, Any]:
+def build_payload(access: ConnectionConfig, channel: str, call: ActionCall) -> dict[str, object]:
     """Return the chat.update payload. `blocks` is always included, or Slack would keep the old ones."""
     return {
         "channel": channel,
@@ -34,7 +33,7 @@ def build_payload(access: ConnectionConfig, channel: str, call: ActionCall) -> d
     }
 
 
-def _build_metadata_payload(access: ConnectionConfig, channel: str, call: ActionCall) -> dict[str, Any]:
+def _build_metadata_payload(access: ConnectionConfig, channel: str, call: ActionCall) -> dict[str, object]:
     """Return the digest of the new content, together with the message's existing marker."""
     try:
         current_message = fetch_message(access, channel, call.parameters["message"])
@@ -53,7 +52,7 @@ def _build_metadata_payload(access: ConnectionConfig, channel: str, call: Action
     return {**marker_field, "content": blocks.compute_digest(call.parameters)}
 
 
-def _has_target_content(message: Any, call: ActionCall) -> bool:
+def _has_target_content(message: object, call: ActionCall) -> bool:
     stored_digest = dig(message, "metadata", "event_payload", "content")
     if stored_digest and dig(message, "metadata", "event_type") == EVENT_TYPE:
         return bool(stored_digest == blocks.compute_digest(call.parameters))

@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
 
 from slack_sdk.models.blocks import (
     Block,
@@ -59,7 +58,7 @@ class SlackDialogMixin:
         return json.dumps({"response_action": "push" if keep_form else "update", "view": build_view(dialog)})
 
 
-def build_view(dialog: Dialog) -> dict[str, Any]:
+def build_view(dialog: Dialog) -> dict[str, object]:
     """Return the modal view for a dialog, validated by slack_sdk."""
     view = _build_form_view(dialog) if isinstance(dialog, Form) else _build_message_view(dialog)
     return view.to_dict()

@@ -46,7 +46,7 @@ def call_write_method(
     access: ConnectionConfig,
     attempt: AttemptContext,
     method: str,
-    arguments: Mapping[str, Any],
+    arguments: Mapping[str, object],
     operation: str,
 ) -> Outcome:
     """Call a `views.*` or `conversations.*` method once. `operation` completes "the request to …".
@@ -68,7 +68,7 @@ def call_write_method(
     return capture_outcome(provider, method, send_request)
 
 
-def _classify_failure(response: Response, body: dict[str, Any] | None, subject: str, unchanged: str) -> Outcome:
+def _classify_failure(response: Response, body: dict[str, object] | None, subject: str, unchanged: str) -> Outcome:
     """Classify a 2xx response that is not a success. `unchanged` states what a rejection left untouched."""
     if body is None:
         return ambiguous_outcome(

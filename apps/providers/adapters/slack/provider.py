@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
 
 from apps.providers.adapters.slack import blocks, channels, manifest, message_update, outcomes, preflight, socket_mode
 from apps.providers.adapters.slack.client import API
@@ -205,7 +204,7 @@ class Slack(SlackChatMixin, SlackDialogMixin, channels.SlackChannelMixin, Provid
         return f"https://slack.com/app_redirect?channel={_get_channel(access, call).lstrip('#')}"
 
 
-def _build_thread_fields(call: ActionCall) -> dict[str, Any]:
+def _build_thread_fields(call: ActionCall) -> dict[str, object]:
     if call.action != REPLY.name:
         return {}
     broadcast_fields = {"reply_broadcast": True} if call.parameters.get("broadcast") else {}

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import Any
 
 from apps.providers.adapters.slack.blocks import MESSAGE_TS_RE, USER_ID_RE, normalise_text
 from apps.providers.adapters.slack.client import MissingScopeError, call_read_method
@@ -72,7 +71,7 @@ def find_by_marker(
         return SearchResult(SearchStatus.UNREADABLE, str(error), cause=error.cause)
 
 
-def fetch_message(access: ConnectionConfig, channel: str, ts: str) -> Any:
+def fetch_message(access: ConnectionConfig, channel: str, ts: str) -> object:
     """Return the message with this `ts`, from the channel or one of its threads. Raises ProviderError."""
     base_query: Query = {
         "channel": resolve_channel_id(access, channel),
@@ -115,7 +114,7 @@ def resolve_channel_id(access: ConnectionConfig, channel: str) -> str:
     )
 
 
-def find_channel(access: ConnectionConfig, name: str, channel_types: str) -> dict[str, Any] | None:
+def find_channel(access: ConnectionConfig, name: str, channel_types: str) -> dict[str, object] | None:
     """Return the active channel with this name among these types, or None if there is none.
 
     Raises ProviderError, also if the list is too long to search completely.
@@ -133,7 +132,7 @@ def find_channel(access: ConnectionConfig, name: str, channel_types: str) -> dic
     raise ProviderError(f"The workspace has too many channels to find “{name}” by name. Use the channel ID.")
 
 
-def _scan_messages(messages: Iterator[Any], marker: str, text: str) -> SearchResult:
+def _scan_messages(messages: Iterator[object], marker: str, text: str) -> SearchResult:
     """Return the message with the marker or, failing that, an unmarked message with the same text."""
     fallback = SearchResult(SearchStatus.ABSENT, "No message from this step was found in Slack.")
     for message in messages:
@@ -145,7 +144,7 @@ def _scan_messages(messages: Iterator[Any], marker: str, text: str) -> SearchRes
     return fallback
 
 
-def _iter_messages(access: ConnectionConfig, channel: str, thread: str, since: datetime | None) -> Iterator[Any]:
+def _iter_messages(access: ConnectionConfig, channel: str, thread: str, since: datetime | None) -> Iterator[object]:
     """Yield the messages of a thread, oldest first, or of a channel, newest first and at least back to `since`.
 
     Raises ProviderError if more messages remain at the page limit, because one of them could have the marker.
@@ -169,11 +168,11 @@ def _iter_messages(access: ConnectionConfig, channel: str, thread: str, since: d
     raise ProviderError(f"The {'thread' if thread else 'channel'} has too many recent messages to search them all.")
 
 
-def _is_older(ts: Any, cutoff: datetime) -> bool:
+def _is_older(ts: object, cutoff: datetime) -> bool:
     return isinstance(ts, str) and bool(MESSAGE_TS_RE.fullmatch(ts)) and float(ts) < cutoff.timestamp()
 
 
-def _require_messages(body: Any) -> list[Any]:
+def _require_messages(body: object) -> list[object]:
     """Return the body's `messages`. Raises ProviderError if absent, so that missing never reads as empty."""
     messages = dig(body, "messages")
     if not isinstance(messages, list):
@@ -181,7 +180,7 @@ def _require_messages(body: Any) -> list[Any]:
     return messages
 
 
-def _get_marker(message: Any) -> Any:
+def _get_marker(message: object) -> object:
     if dig(message, "metadata", "event_type") != EVENT_TYPE:
         return None
     return dig(message, "metadata", "event_payload", "marker")

@@ -16,7 +16,6 @@ import secrets
 import socket
 import threading
 from http.client import HTTPException, parse_headers
-from typing import Any
 from urllib.parse import urlsplit
 
 from slack_sdk.socket_mode.builtin.connection import Connection, ConnectionState
@@ -176,7 +175,7 @@ def _run_watchdog(connection: _GuardedConnection, should_continue: ShouldContinu
             return
 
 
-def _to_webhook_payload(envelope: SocketModeRequest) -> dict[str, Any]:
+def _to_webhook_payload(envelope: SocketModeRequest) -> dict[str, object]:
     """Return the envelope's payload in the form that it would have over HTTP."""
     return {**envelope.payload, "type": SLASH_COMMAND} if envelope.type == "slash_commands" else envelope.payload
 

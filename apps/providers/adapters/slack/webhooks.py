@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 from urllib.parse import parse_qsl
 
 from rollback_portal.sdk.webhook_signatures import TimestampHeaderScheme, get_at_path, parse_strict_json
@@ -43,7 +42,7 @@ class SlackHook(TimestampHeaderScheme):
             return False
         return not {b"payload", b"command"} & {field.partition(b"=")[0] for field in body.split(b"&")}
 
-    def read(self, headers: Mapping[str, str], body: bytes) -> dict[str, Any]:
+    def read(self, headers: Mapping[str, str], body: bytes) -> dict[str, object]:
         """Parse the body into a payload that has a `type` and no legacy verification token.
 
         Raises ValueError if the body is ambiguous or unrecognised.
@@ -51,7 +50,7 @@ class SlackHook(TimestampHeaderScheme):
         payload = parse_strict_json(body) if body.lstrip()[:1] == b"{" else _parse_form(body)
         return sanitize_payload(payload)
 
-    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         """Return the deduplication key: Slack's event id, or an identifier of the user's interaction."""
         if payload.get("type") == EVENT_CALLBACK:
             return payload.get("event_id")
@@ -67,13 +66,13 @@ class SlackHook(TimestampHeaderScheme):
         string_parts = [key_part for key_part in key_parts if isinstance(key_part, str)]
         return ":".join(string_parts) if len(string_parts) == len(key_parts) else None
 
-    def event_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+    def event_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         """Return the slash command, the event type or the interaction type."""
         if payload.get("type") == SLASH_COMMAND:
             return payload.get("command")
         return get_at_path(payload, ("event", "type")) if payload.get("type") == EVENT_CALLBACK else payload.get("type")
 
-    def reply(self, payload: Mapping[str, Any]) -> str | None:
+    def reply(self, payload: Mapping[str, object]) -> str | None:
         """Echo the challenge of a URL verification. Everything else gets an empty response."""
         challenge = payload.get("challenge")
         if (
@@ -85,7 +84,7 @@ class SlackHook(TimestampHeaderScheme):
         return json.dumps({"challenge": challenge})
 
 
-def sanitize_payload(payload: Any) -> dict[str, Any]:
+def sanitize_payload(payload: object) -> dict[str, object]:
     """Remove the legacy verification token, and any `response_url` outside hooks.slack.com.
 
     Raises ValueError unless the payload is an object with a `type`.
@@ -98,7 +97,7 @@ def sanitize_payload(payload: Any) -> dict[str, Any]:
     return sanitized
 
 
-def _parse_form(body: bytes) -> Any:
+def _parse_form(body: bytes) -> object:
     """Return a form's JSON `payload` field, or the fields of a slash command. Raises ValueError."""
     pairs = parse_qsl(
         body.decode("ascii"),
@@ -117,6 +116,6 @@ def _parse_form(body: bytes) -> Any:
     return {**fields, "type": SLASH_COMMAND}
 
 
-def _get_first_action(payload: Mapping[str, Any]) -> Any:
+def _get_first_action(payload: Mapping[str, object]) -> object:
     actions = payload.get("actions")
     return actions[0] if isinstance(actions, list) and actions else None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any
 
 from psycopg.rows import dict_row
 
@@ -41,7 +40,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     ]
 
 
-def _check_write_access(role_info: dict[str, Any]) -> list[Finding]:
+def _check_write_access(role_info: dict[str, object]) -> list[Finding]:
     if not is_enabled():
         return [Finding("ok", f"The connection only reads the schema. {DISABLED_MESSAGE}", "scripts-disabled")]
     if role_info["standby"]:
@@ -58,7 +57,7 @@ def _check_write_access(role_info: dict[str, Any]) -> list[Finding]:
     return [Finding("warning", text, "rights")]
 
 
-def _check_security(role_info: dict[str, Any], encrypted: bool) -> list[Finding]:
+def _check_security(role_info: dict[str, object], encrypted: bool) -> list[Finding]:
     findings = []
     if role_info["superuser"]:
         text = (

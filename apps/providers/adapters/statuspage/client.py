@@ -32,7 +32,7 @@ def get_page_path(access: ConnectionConfig) -> str:
 
 def get_json(
     access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "", *, allow_missing: bool = False
-) -> Any:
+) -> object:
     """Fetch a path under the page and return its JSON body. With `allow_missing`, a 404 returns None.
 
     Raises ProviderError (AccessDeniedError for a definitive rejection).
@@ -62,10 +62,10 @@ def get_error_text(access: ConnectionConfig, response: Response) -> str:
     return sanitise_text(redact(str(text or ""), extract_secrets(access.credentials)))
 
 
-def paginate(access: ConnectionConfig, path: str, size_param: str, subject: str) -> Iterator[dict[str, Any]]:
+def paginate(access: ConnectionConfig, path: str, size_param: str, subject: str) -> Iterator[dict[str, object]]:
     """Yield the rows of a list endpoint. `size_param` names its page size parameter. Raises ProviderError."""
 
-    def fetch_page(number: int) -> Page[dict[str, Any], int]:
+    def fetch_page(number: int) -> Page[dict[str, object], int]:
         body = get_json(access, path, {"page": number, size_param: PAGE_SIZE}, subject)
         if not isinstance(body, list):
             raise ProviderError(f"{subject} could not be read: expected a list in Statuspage's response.")
@@ -74,7 +74,7 @@ def paginate(access: ConnectionConfig, path: str, size_param: str, subject: str)
     return iter_items(fetch_page, start=1, max_pages=MAX_PAGES)
 
 
-def list_components(access: ConnectionConfig) -> list[dict[str, Any]]:
+def list_components(access: ConnectionConfig) -> list[dict[str, object]]:
     """Return the page's components. Raises ProviderError."""
     return list(paginate(access, "/components", "per_page", "The component list"))
 

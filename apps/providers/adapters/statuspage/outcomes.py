@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.statuspage.client import RATE_LIMIT_STATUSES, RATE_LIMIT_WAIT_SECONDS
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
 from rollback_portal.sdk.http_client import Response
@@ -19,7 +17,7 @@ from rollback_portal.sdk.outcomes import (
 
 
 def classify_incident_response(
-    response: Response, error_text: str, operation: str, success_message: str, expected_fields: dict[str, Any]
+    response: Response, error_text: str, operation: str, success_message: str, expected_fields: dict[str, object]
 ) -> Outcome:
     """Return the outcome of an incident change. The response must echo all of `expected_fields`."""
     if not response.ok:
@@ -55,7 +53,7 @@ def classify_component_response(
     return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"component": component_id})
 
 
-def format_status(status: Any) -> str:
+def format_status(status: object) -> str:
     return sanitise_text(status).replace("_", " ") or "unknown"
 
 

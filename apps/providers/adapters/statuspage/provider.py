@@ -175,9 +175,9 @@ class Statuspage(StatusPageProvider):
         )
 
 
-def _build_update_body(access: ConnectionConfig, call: ActionCall) -> dict[str, Any]:
+def _build_update_body(access: ConnectionConfig, call: ActionCall) -> dict[str, object]:
     params = call.parameters
-    body: dict[str, Any] = {"body": params["body"], "deliver_notifications": params.get("notify") is not False}
+    body: dict[str, object] = {"body": params["body"], "deliver_notifications": params.get("notify") is not False}
     if component_statuses := read_status_page_prerequisite(
         lambda: resolve_component_ids(access, params.get("components") or {})
     ):

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Any
 
 from apps.providers.adapters.statuspage.client import get_json, paginate
 from rollback_portal.sdk.api_client import AccessDeniedError
@@ -18,12 +17,12 @@ METADATA_NAMESPACE = "rollback_portal"  # top-level metadata values must be obje
 _INCIDENT_ID_RE = re.compile(r"[a-z0-9]{8,32}\Z")
 
 
-def has_marker(incident: Any, marker: str) -> bool:
+def has_marker(incident: object, marker: str) -> bool:
     """Return True if the step with this marker has written to the incident."""
     return marker in (dig(incident, "metadata", METADATA_NAMESPACE) or {})
 
 
-def build_marked_metadata(incident: Any, marker: str, action: str) -> dict[str, Any]:
+def build_marked_metadata(incident: object, marker: str, action: str) -> dict[str, object]:
     """Return the incident's metadata with our marker added, preserving all other entries."""
     metadata = dig(incident, "metadata")
     metadata = metadata if isinstance(metadata, dict) else {}
@@ -31,12 +30,12 @@ def build_marked_metadata(incident: Any, marker: str, action: str) -> dict[str, 
     return {**metadata, METADATA_NAMESPACE: {**(markers if isinstance(markers, dict) else {}), marker: action}}
 
 
-def find_incident_by_marker(access: ConnectionConfig, marker: str) -> dict[str, Any] | None:
+def find_incident_by_marker(access: ConnectionConfig, marker: str) -> dict[str, object] | None:
     """Return the incident that carries the marker, or None. Raises ProviderError."""
     return next((incident for incident in _iter_unresolved_then_all(access) if has_marker(incident, marker)), None)
 
 
-def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, Any] | None:
+def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, object] | None:
     """Return the incident with this ID or exact name, preferring an unresolved one, or None.
 
     Raises ProviderError, or AccessDeniedError if several unresolved incidents share the name.
@@ -55,16 +54,16 @@ def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, Any] |
     return next((incident for incident in _iter_all_incidents(access) if incident.get("name") == id_or_name), None)
 
 
-def iter_unresolved_incidents(access: ConnectionConfig) -> Iterator[dict[str, Any]]:
+def iter_unresolved_incidents(access: ConnectionConfig) -> Iterator[dict[str, object]]:
     """Yield the unresolved incidents. Raises ProviderError."""
     return paginate(access, "/incidents/unresolved", "per_page", "The unresolved incident list")
 
 
-def _iter_unresolved_then_all(access: ConnectionConfig) -> Iterator[dict[str, Any]]:
+def _iter_unresolved_then_all(access: ConnectionConfig) -> Iterator[dict[str, object]]:
     """Yield the unresolved incidents, then the most recent incidents of any status."""
     yield from iter_unresolved_incidents(access)
     yield from _iter_all_incidents(access)
 
 
-def _iter_all_incidents(access: ConnectionConfig) -> Iterator[dict[str, Any]]:
+def _iter_all_incidents(access: ConnectionConfig) -> Iterator[dict[str, object]]:
     return paginate(access, "/incidents", "limit", "The incident list")

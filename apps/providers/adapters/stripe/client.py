@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
-from rollback_portal.sdk.api_client import ApiClient, require_credential
+from rollback_portal.sdk.api_client import ApiClient, Query, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 API = ApiClient(
@@ -15,7 +14,7 @@ API = ApiClient(
 )
 
 
-def fetch_balance(access: ConnectionConfig) -> dict[str, Any]:
+def fetch_balance(access: ConnectionConfig) -> dict[str, object]:
     """Return Stripe's balance object. Raises ProviderError."""
     response = API.read(access, "/v1/balance")
     if response.ok:
@@ -30,15 +29,15 @@ def fetch_balance(access: ConnectionConfig) -> dict[str, Any]:
     raise API.build_read_error(access, response, "The balance")
 
 
-def list_currencies(body: dict[str, Any]) -> list[str]:
+def list_currencies(body: dict[str, object]) -> list[str]:
     """Return the balance's currencies, sorted. The amounts are confidential and deliberately omitted."""
     funds = [*(dig(body, "available") or []), *(dig(body, "pending") or [])]
     return sorted({sanitise_text(dig(fund, "currency")).upper() for fund in funds if dig(fund, "currency")})
 
 
 def fetch_list_page(
-    access: ConnectionConfig, path: str, query: dict[str, Any], subject: str, permission: str
-) -> tuple[list[Any], bool]:
+    access: ConnectionConfig, path: str, query: Query, subject: str, permission: str
+) -> tuple[list[object], bool]:
     """Return one page of a list, newest first, and whether more pages follow. Raises ProviderError.
 
     `permission` names the key permission that the endpoint requires.
@@ -57,7 +56,7 @@ def fetch_list_page(
     raise API.build_read_error(access, response, subject)
 
 
-def _parse_json_or_none(response: Any) -> Any:
+def _parse_json_or_none(response: Response) -> object:
     try:
         return response.json()
     except ProviderError:

@@ -21,8 +21,8 @@ def measure_failure_rate(check: Check, access: ConnectionConfig, params: Mapping
     If there are too many charges to fetch, only the most recent part of the window is measured.
     """
     now, window = time.time(), float(params["window_minutes"]) * 60
-    query: dict[str, Any] = {"created[gte]": int(now - window), "limit": PAGE_SIZE}
-    charges: list[Any] = []
+    query: dict[str, str | int | None] = {"created[gte]": int(now - window), "limit": PAGE_SIZE}
+    charges: list[object] = []
     has_more = True
     for _ in range(MAX_PAGES):
         rows, has_more = fetch_list_page(access, "/v1/charges", query, "Payments", "Charges: Read")

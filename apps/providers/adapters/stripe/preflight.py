@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from apps.providers.adapters.stripe.client import fetch_balance
 from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
 
@@ -32,7 +30,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     return results
 
 
-def validate_mode(access: ConnectionConfig, body: dict[str, Any]) -> str:
+def validate_mode(access: ConnectionConfig, body: dict[str, object]) -> str:
     """Return an error message if the balance's mode differs from the connection's, or an empty string."""
     expected_mode, mode = access.settings.get("mode") or "", "live" if body["livemode"] else "test"
     if expected_mode in ("", mode):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from typing import Any
 
 from apps.providers.adapters.supabase import client, limits, progress
 from apps.providers.adapters.supabase.client import API
@@ -101,11 +100,11 @@ def _require_preconditions(access: ConnectionConfig, call: ActionCall, attempt: 
         raise RestoreNotReadyError(rejected_outcome(f"{' '.join(reasons)} Nothing was sent."))
 
 
-def _build_restore_request(call: ActionCall) -> tuple[str, dict[str, Any], str]:
+def _build_restore_request(call: ActionCall) -> tuple[str, dict[str, object], str]:
     """Return the route, request body and description of a restore."""
     if call.action == "restore_to_time":
         target_time = limits.get_target_time(call.parameters)
-        body = {"recovery_time_target_unix": int(target_time.timestamp())}
+        body: dict[str, object] = {"recovery_time_target_unix": int(target_time.timestamp())}
         return "restore-pitr", body, f"restore the project to {limits.format_timestamp(target_time)}"
     if call.action == "restore_backup":
         backup_id = int(call.parameters["backup"])

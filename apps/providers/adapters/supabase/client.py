@@ -164,7 +164,7 @@ def fetch_catalogue(access: ConnectionConfig) -> CatalogueSnapshot:
     return reader.parse_records([str(row.get("record")) for row in rows])
 
 
-def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> Any:
+def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> object:
     """Return the parsed response to a GET. Raises ProviderError with a message that starts with `subject`."""
     response: Response = API.read(access, path, query)
     if not response.ok:
@@ -172,20 +172,20 @@ def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | N
     return response.json()
 
 
-def _parse_service_status(service: Any) -> str:
+def _parse_service_status(service: object) -> str:
     status = dig(service, "status")
     return str(status) if status else ("ACTIVE_HEALTHY" if dig(service, "healthy") is True else "UNHEALTHY")
 
 
-def _is_physical_backup(row: Any) -> bool:
+def _is_physical_backup(row: object) -> bool:
     return dig(row, "is_physical_backup") is not False
 
 
-def _int_or_none(value: Any) -> int | None:
+def _int_or_none(value: object) -> int | None:
     return value if isinstance(value, int) and not isinstance(value, bool) else None
 
 
-def _parse_window_bound(seconds: Any) -> datetime | None:
+def _parse_window_bound(seconds: object) -> datetime | None:
     """Narrow an implausibly wide restore window, since dropping a bound would rule out every restore."""
     if isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0:
         seconds = min(max(seconds, MIN_TIMESTAMP.timestamp()), MAX_TIMESTAMP.timestamp() - 1)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
 from apps.providers.adapters.supabase import client
 from apps.providers.adapters.supabase.client import BackupCatalog
@@ -24,7 +23,7 @@ def format_timestamp(timestamp: datetime) -> str:
     return timestamp.strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
-def get_target_time(parameters: Mapping[str, Any]) -> datetime:
+def get_target_time(parameters: Mapping[str, object]) -> datetime:
     """Return the restore target in UTC, truncated to seconds as Supabase requires."""
     target_time = parse_timestamp(str(parameters["time"]))
     assert target_time is not None  # the parameter's type is already validated
@@ -48,7 +47,7 @@ def validate_target_time(backup_catalog: BackupCatalog, target_time: datetime) -
     ]
 
 
-def validate_backup(backup_catalog: BackupCatalog, backup_id: Any) -> list[str]:
+def validate_backup(backup_catalog: BackupCatalog, backup_id: object) -> list[str]:
     """Return the reasons the project cannot be restored from this backup."""
     backup = next((candidate for candidate in backup_catalog.daily_backups if candidate.number == backup_id), None)
     if backup is None:
@@ -81,7 +80,7 @@ def validate_restore_target(access: ConnectionConfig, call: ActionCall) -> list[
     return validate_target_time(backup_catalog, get_target_time(call.parameters))
 
 
-def validate_copy_parameters(parameters: Mapping[str, Any]) -> str:
+def validate_copy_parameters(parameters: Mapping[str, object]) -> str:
     """Return an error message unless exactly one kind of safety copy is specified, or an empty string."""
     name = str(parameters.get("restore_point") or "").strip()
     if bool(name) is bool(parameters.get("copy_made_by_hand")):
@@ -106,7 +105,7 @@ def get_run_point_name(name: str, attempt: AttemptContext | None) -> str:
     return f"{name[: MAX_POINT_NAME_LENGTH - RUN_SUFFIX_LENGTH - 1]}-{attempt.run[:RUN_SUFFIX_LENGTH]}"
 
 
-def check_safety_copy(access: ConnectionConfig, parameters: Mapping[str, Any], attempt: AttemptContext) -> str:
+def check_safety_copy(access: ConnectionConfig, parameters: Mapping[str, object], attempt: AttemptContext) -> str:
     """Return an error message if the required restore point is unavailable, or an empty string.
 
     Raises ProviderError.

@@ -7,7 +7,7 @@ update its messages by ID but cannot read them.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 
 from apps.providers.adapters.teams import cards
@@ -68,7 +68,7 @@ def is_configured(access: ConnectionConfig) -> bool:
 
 
 def post_card(
-    access: ConnectionConfig, channel: str, card: dict[str, Any], attempt: AttemptContext, thread: str = ""
+    access: ConnectionConfig, channel: str, card: dict[str, object], attempt: AttemptContext, thread: str = ""
 ) -> Outcome:
     """Post a card to a channel, or as a reply to `thread`. The evidence holds the message ID as `id`."""
     activity = cards.wrap_in_activity(card)
@@ -97,7 +97,7 @@ def post_card(
 
 
 def update_card(
-    access: ConnectionConfig, channel: str, message_id: str, card: dict[str, Any], attempt: AttemptContext
+    access: ConnectionConfig, channel: str, message_id: str, card: dict[str, object], attempt: AttemptContext
 ) -> Outcome:
     """Replace the card of an existing message. Idempotent."""
     bot_access = _with_access_token(access)

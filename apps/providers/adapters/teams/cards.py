@@ -25,7 +25,7 @@ TEXT_BLOCK, OPEN_URL_ACTION = "TextBlock", "Action.OpenUrl"
 OPEN_BUTTON_LABEL = "Open link"
 
 
-def wrap_in_activity(card: dict[str, Any]) -> dict[str, Any]:
+def wrap_in_activity(card: dict[str, object]) -> dict[str, object]:
     """Wrap a card in the message activity that workflows and bots accept."""
     return {
         "type": "message",
@@ -35,7 +35,7 @@ def wrap_in_activity(card: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def build_card(message: Message) -> dict[str, Any]:
+def build_card(message: Message) -> dict[str, object]:
     """Build a message's card. Buttons are links only; a URL on the last line becomes a button."""
     text, _, last_line = message.text.rstrip().rpartition("\n")
     if text and not message.buttons and URL_RE.fullmatch(last_line):
@@ -44,7 +44,7 @@ def build_card(message: Message) -> dict[str, Any]:
     buttons = [
         {"type": OPEN_URL_ACTION, "title": button.text, "url": button.url} for button in message.buttons if button.url
     ]
-    content: dict[str, Any] = {
+    content: dict[str, object] = {
         "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
         "type": "AdaptiveCard",
         "version": CARD_VERSION,
@@ -54,7 +54,7 @@ def build_card(message: Message) -> dict[str, Any]:
     return {**content, "actions": buttons} if buttons else content
 
 
-def build_truncated_card(message: Message) -> dict[str, Any]:
+def build_truncated_card(message: Message) -> dict[str, object]:
     """Build a message's card, truncating the text to fit the Teams size limit."""
     content, text = build_card(message), message.text
     while get_size_bytes(content) > MAX_CARD_BYTES and text:
@@ -63,12 +63,12 @@ def build_truncated_card(message: Message) -> dict[str, Any]:
     return content
 
 
-def get_size_bytes(content: dict[str, Any]) -> int:
+def get_size_bytes(content: dict[str, object]) -> int:
     """Return a card's size as Teams measures it: JSON encoded inside JSON."""
     return len(json.dumps(json.dumps(content, ensure_ascii=False), ensure_ascii=False).encode("utf-8", "replace"))
 
 
-def _iter_body_elements(message: Message, mentions: Sequence[tuple[str, str]]) -> Iterator[dict[str, Any]]:
+def _iter_body_elements(message: Message, mentions: Sequence[tuple[str, str]]) -> Iterator[dict[str, object]]:
     if message.title:
         yield _build_text_block(message.title, size="Large", weight="Bolder")
     if mentions:
@@ -78,15 +78,15 @@ def _iter_body_elements(message: Message, mentions: Sequence[tuple[str, str]]) -
         yield _build_text_block(line) | ({"spacing": "Small"} if number else {})
     for number, fact in enumerate(message.facts):
         name, colon, value = fact.partition(": ")  # split on ": " because times contain colons
-        runs = (
-            [_build_text_run(f"{name.strip()}: ", weight="Bolder"), *_iter_text_runs(value.strip())]
-            if colon
-            else list(_iter_text_runs(fact))
-        )
-        yield {"type": "RichTextBlock", "inlines": runs} | ({"spacing": "Small"} if number else {})
+        if colon:
+            runs = [_build_text_run(f"{name.strip()}: ", weight="Bolder"), *_iter_text_runs(value.strip())]
+        else:
+            runs = list(_iter_text_runs(fact))
+        spacing = {"spacing": "Small"} if number else {}
+        yield {"type": "RichTextBlock", "inlines": runs, **spacing}
 
 
-def _build_text_block(line: str, **style: str) -> dict[str, Any]:
+def _build_text_block(line: str, **style: str) -> dict[str, object]:
     return {"type": "RichTextBlock", "inlines": list(_iter_text_runs(line, **style))}
 
 
@@ -118,5 +118,5 @@ def _parse_mentions(mentions: Sequence[str]) -> list[tuple[str, str]]:
     return list(names_by_account.items())[:MAX_MENTIONS]
 
 
-def _build_mention_entity(account: str, name: str) -> dict[str, Any]:
+def _build_mention_entity(account: str, name: str) -> dict[str, object]:
     return {"type": "mention", "text": f"<at>{name}</at>", "mentioned": {"id": account, "name": name}}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from apps.providers.adapters.teams import bot, cards, workflow
 from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message, Profile
@@ -55,7 +54,7 @@ class TeamsChatMixin:
         """Return the user's profile. The account name is the person's email address."""
         return Profile("", user)
 
-    def parse_interaction(self, payload: Mapping[str, Any]) -> ChatInteraction | None:
+    def parse_interaction(self, payload: Mapping[str, object]) -> ChatInteraction | None:
         """Return None: card buttons only link to the portal."""
         return None
 

@@ -8,7 +8,6 @@ request trigger, whose specific error for a GET validates a URL without posting 
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from apps.providers.adapters.teams import cards
@@ -42,7 +41,7 @@ ADVICE_BY_ERROR_CODE = {
 }
 
 
-def post_card(access: ConnectionConfig, card: dict[str, Any], attempt: AttemptContext) -> Outcome:
+def post_card(access: ConnectionConfig, card: dict[str, object], attempt: AttemptContext) -> Outcome:
     """Send a card to the workflow, without retrying."""
     workflow_access, path = _split_webhook_url(access)
     response = API.mutate(
@@ -92,7 +91,7 @@ def _get_advice(response: Response) -> str:
     return "" if response.ok else ADVICE_BY_ERROR_CODE.get(str(_get_error_code(response)), "")
 
 
-def _get_error_code(response: Response) -> Any:
+def _get_error_code(response: Response) -> object:
     try:
         return dig(response.json(), "error", "code")
     except ProviderError:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import base64
 import re
-from typing import Any
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
@@ -65,7 +64,7 @@ def get_account_path(access: ConnectionConfig) -> str:
     return f"/2010-04-01/Accounts/{sid}"
 
 
-def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> Any:
+def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> object:
     """Return the JSON body of a GET. Raises ProviderError."""
     response = API.read(access, path, query)
     if not response.ok:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
 from xml.sax.saxutils import escape
 
 from apps.providers.adapters.twilio import preflight, webhooks
@@ -164,7 +163,7 @@ class Twilio(Provider):
         text = f"{DISPLAY_NAME} accepted the request. See the Twilio logs for delivery status."
         return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
 
-    def arrival(self, payload: Mapping[str, Any]) -> MessageReceipt | None:
+    def arrival(self, payload: Mapping[str, object]) -> MessageReceipt | None:
         """Return the delivery result from a status callback."""
         return webhooks.parse_delivery_result(payload)
 

@@ -9,7 +9,6 @@ import base64
 import hmac
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from apps.providers.adapters.twilio.client import ADVICE_BY_ERROR_CODE
@@ -48,20 +47,20 @@ class TwilioHook(WebhookScheme):
         matches = [hmac.compare_digest(signature, received_signature) for signature in expected_signatures]
         return bool(secret) and any(matches)
 
-    def read(self, headers: Mapping[str, str], body: bytes) -> Any:
+    def read(self, headers: Mapping[str, str], body: bytes) -> dict[str, object]:
         """Parse the form fields."""
         return {name: values[-1] for name, values in _parse_form(body).items()}
 
-    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         """Return the deduplication key: the SID and the status, as each status is reported once."""
         return f"{get_sid(payload)} {get_status(payload)}"
 
-    def event_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+    def event_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         """Return the delivery status."""
         return get_status(payload)
 
 
-def parse_delivery_result(payload: Mapping[str, Any]) -> MessageReceipt | None:
+def parse_delivery_result(payload: Mapping[str, object]) -> MessageReceipt | None:
     """Return whether a text or call was delivered, or None if its status is not final."""
     status = get_status(payload)
     if status in DELIVERED_STATUSES:
@@ -74,12 +73,12 @@ def parse_delivery_result(payload: Mapping[str, Any]) -> MessageReceipt | None:
     return MessageReceipt(get_sid(payload), arrived=False, reason=reason.strip())
 
 
-def get_sid(payload: Mapping[str, Any]) -> str:
+def get_sid(payload: Mapping[str, object]) -> str:
     """Return the SID of the message or call."""
     return str(payload.get("MessageSid") or payload.get("CallSid") or "")
 
 
-def get_status(payload: Mapping[str, Any]) -> str:
+def get_status(payload: Mapping[str, object]) -> str:
     """Return the status of the message or call."""
     return str(payload.get("MessageStatus") or payload.get("CallStatus") or "")
 

@@ -11,7 +11,6 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from typing import Any
 from urllib.parse import urlsplit
 
 from rollback_portal.sdk.api_client import ApiClient, quote_path_segment, require_credential
@@ -166,7 +165,7 @@ def get_database_id(access: ConnectionConfig) -> str:
     )
 
 
-def fetch_database(access: ConnectionConfig) -> dict[str, Any]:
+def fetch_database(access: ConnectionConfig) -> dict[str, object]:
     """Return the database's details without its credentials. Raises ProviderError."""
     path = f"/v2/redis/database/{get_database_id(access)}"
     response = API.read(_get_management_access(access), path, {"credentials": "hide"})
@@ -179,11 +178,11 @@ def _get_run_tag(attempt: AttemptContext) -> str:
     return f"-{attempt.run}-"
 
 
-def _list_backups(access: ConnectionConfig) -> list[Any]:
+def _list_backups(access: ConnectionConfig) -> list[object]:
     return _fetch_list(access, f"/v2/redis/list-backup/{get_database_id(access)}", "The backup list")
 
 
-def _fetch_list(access: ConnectionConfig, path: str, subject: str) -> list[Any]:
+def _fetch_list(access: ConnectionConfig, path: str, subject: str) -> list[object]:
     response = API.read(_get_management_access(access), path)
     if not response.ok or not isinstance(rows := response.json(), list):
         raise API.build_read_error(access, response, subject)

@@ -41,7 +41,7 @@ class FieldError(Exception):
     """A field is missing or ambiguous. The message is a sentence for the user."""
 
 
-def map_alerts(body: Any, settings: Mapping[str, Any]) -> MappingResult:
+def map_alerts(body: object, settings: Mapping[str, Any]) -> MappingResult:
     """Return the alerts in a parsed body. `settings` must have passed their fields' validators."""
     try:
         nodes = _list_alert_nodes(body, settings.get("alerts_path", ""))
@@ -92,7 +92,7 @@ def parse_resolved_values(text: str) -> frozenset[str]:
     return values
 
 
-def format_value(value: Any) -> str:
+def format_value(value: object) -> str:
     """Return a scalar as text. Booleans and null keep their JSON spelling."""
     return value if isinstance(value, str) else json.dumps(value)
 
@@ -100,7 +100,7 @@ def format_value(value: Any) -> str:
 class _AlertReader:
     """Reads the alerts of one body, and collects each distinct warning once."""
 
-    def __init__(self, body: Any, settings: Mapping[str, Any]) -> None:
+    def __init__(self, body: object, settings: Mapping[str, Any]) -> None:
         self.body, self.settings = body, settings
         texts = {name: settings.get(name) or default for name, default in DEFAULT_PATHS.items()}
         self.label_paths = parse_label_lines(texts.pop("labels"))
@@ -108,7 +108,7 @@ class _AlertReader:
         self.resolved_values = parse_resolved_values(settings.get("resolved_values") or DEFAULT_RESOLVED_VALUES)
         self.warnings: dict[str, None] = {}
 
-    def read(self, node: Any) -> Alert:
+    def read(self, node: object) -> Alert:
         """Raises FieldError if the alert has no usable ID or state."""
         id_parts = [self._read_scalar(node, path, "ID") for path in self.paths["id_path"]]
         key = build_alert_key(id_parts[0] if len(id_parts) == 1 else json.dumps(id_parts, ensure_ascii=False))
@@ -121,7 +121,7 @@ class _AlertReader:
             self._warn(f"No URL: “{self.paths['url_path'][0]}” does not start with https:// or http://.")
         return alert
 
-    def _read_is_firing(self, node: Any) -> bool:
+    def _read_is_firing(self, node: object) -> bool:
         try:
             state = self._read_scalar(node, self.paths["state_path"][0], "state")
         except FieldError as error:
@@ -131,7 +131,7 @@ class _AlertReader:
             return True
         return state.casefold() not in self.resolved_values
 
-    def _read_optional(self, node: Any, setting: str, field_name: str) -> list[str]:
+    def _read_optional(self, node: object, setting: str, field_name: str) -> list[str]:
         values = []
         for path in self.paths[setting]:
             try:
@@ -141,7 +141,7 @@ class _AlertReader:
                     self._warn(str(error))
         return values
 
-    def _read_labels(self, node: Any) -> list[tuple[str, str]]:
+    def _read_labels(self, node: object) -> list[tuple[str, str]]:
         """Return the labels. The severity and named labels take precedence over those from an object."""
         severities = self._read_optional(node, "severity_path", "severity")
         named = {"severity": severities[0]} if severities else {}
@@ -160,17 +160,17 @@ class _AlertReader:
             self._warn(f"An alert has more than {MAX_LABELS} labels. Only the first {MAX_LABELS} are used.")
         return list(islice(labels.items(), MAX_LABELS))
 
-    def _read_label(self, node: Any, path: Path, name: str) -> str:
+    def _read_label(self, node: object, path: Path, name: str) -> str:
         field_name = f"label “{name}”"
         value = self._resolve(node, path, field_name)
         if isinstance(value, list) and value and all(map(_is_scalar, value)):
             return ", ".join(map(format_value, value))
         return self._read_scalar(node, path, field_name)
 
-    def _read_label_set(self, node: Any, path: Path) -> dict[str, str]:
+    def _read_label_set(self, node: object, path: Path) -> dict[str, str]:
         """Read an object, a list of `{name, value}` objects, or one value that is named after its key."""
         value = self._resolve(node, path, "labels")
-        pairs: Iterable[tuple[Any, Any]]
+        pairs: Iterable[tuple[object, object]]
         if isinstance(value, dict):
             pairs = value.items()
         elif isinstance(value, list) and all(isinstance(tag, dict) and "name" in tag for tag in value):
@@ -180,7 +180,7 @@ class _AlertReader:
             return {name: self._read_label(node, path, name)}
         return {clean_text(name): format_value(label) for name, label in pairs if _is_scalar(label)}
 
-    def _read_scalar(self, node: Any, path: Path, field_name: str) -> str:
+    def _read_scalar(self, node: object, path: Path, field_name: str) -> str:
         value = self._resolve(node, path, field_name)
         if isinstance(value, list) and len(value) == 1:
             value = value[0]
@@ -190,7 +190,7 @@ class _AlertReader:
             raise FieldError(f"Ambiguous {field_name}: “{path}” is {describe_type(value)}, not a single value.")
         return format_value(value).strip()
 
-    def _resolve(self, node: Any, path: Path, field_name: str) -> Any:
+    def _resolve(self, node: object, path: Path, field_name: str) -> object:
         try:
             return path.resolve(node, self.body)
         except MissingFieldError as error:
@@ -200,7 +200,7 @@ class _AlertReader:
         self.warnings[message] = None
 
 
-def _list_alert_nodes(body: Any, alerts_path: str) -> list[Any]:
+def _list_alert_nodes(body: object, alerts_path: str) -> list[object]:
     try:
         container = parse_path(alerts_path).resolve(body, body) if alerts_path else body
     except MissingFieldError as error:
@@ -211,7 +211,7 @@ def _list_alert_nodes(body: Any, alerts_path: str) -> list[Any]:
     raise FieldError(f"No alerts: {location} is {describe_type(container)}, not an object or a list.")
 
 
-def _is_scalar(value: Any) -> bool:
+def _is_scalar(value: object) -> bool:
     return isinstance(value, str | int | float)
 
 

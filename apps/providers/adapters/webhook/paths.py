@@ -35,7 +35,7 @@ class Path:
         text = "".join(map(_format_step, self.steps))
         return f"${text}" if self.from_root or not text else text.removeprefix(".")
 
-    def resolve(self, node: Any, root: Any) -> Any:
+    def resolve(self, node: Any, root: object) -> object:
         """Return the value at this path. Raises MissingFieldError if it is absent or null."""
         node = root if self.from_root else node
         for position, step in enumerate(self.steps):
@@ -50,7 +50,7 @@ class Path:
             raise MissingFieldError(f"“{self}” is null")
         return node
 
-    def _describe_dead_end(self, position: int, node: Any) -> str:
+    def _describe_dead_end(self, position: int, node: object) -> str:
         if position == 0 or isinstance(node, dict):
             return f"“{self}” is missing"
         return f"“{self}” is missing, because “{Path(self.steps[:position], self.from_root)}” is {describe_type(node)}"
@@ -80,7 +80,7 @@ def parse_paths(text: str) -> list[Path]:
         position += 1
 
 
-def iter_leaves(node: Any, steps: tuple[str | int, ...] = ()) -> Iterator[tuple[Path, Any]]:
+def iter_leaves(node: object, steps: tuple[str | int, ...] = ()) -> Iterator[tuple[Path, object]]:
     """Yield the path and value of everything in a document that is not an object or a list."""
     if isinstance(node, dict | list):
         for step, child in node.items() if isinstance(node, dict) else enumerate(node):
@@ -89,7 +89,7 @@ def iter_leaves(node: Any, steps: tuple[str | int, ...] = ()) -> Iterator[tuple[
         yield Path(steps), node
 
 
-def describe_type(node: Any) -> str:
+def describe_type(node: object) -> str:
     """Return a JSON value's type for a message, such as “a list of 3 items”."""
     if isinstance(node, list):
         return f"a list of {len(node)} item{'' if len(node) == 1 else 's'}"

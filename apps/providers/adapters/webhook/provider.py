@@ -80,9 +80,9 @@ class GenericWebhook(ReadOnlyProvider):
         """Check the secret. There is no API to call."""
         return [check_secret(access.credentials.get(WEBHOOK_SECRET.name, ""), "webhook secret")]
 
-    def map_payload(self, payload: Mapping[str, Any], settings: Mapping[str, Any]) -> MappingResult:
+    def map_payload(self, payload: Mapping[str, object], settings: Mapping[str, object]) -> MappingResult:
         return mapping.map_alerts(payload["body"], settings)
 
-    def list_fields(self, payload: Mapping[str, Any]) -> Sequence[tuple[str, str]]:
+    def list_fields(self, payload: Mapping[str, object]) -> Sequence[tuple[str, str]]:
         leaves = islice(iter_leaves(payload["body"]), MAX_LISTED_FIELDS)
         return [(str(path), clean_text(mapping.format_value(value))) for path, value in leaves]

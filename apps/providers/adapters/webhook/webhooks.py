@@ -18,11 +18,11 @@ class GenericWebhookScheme(TokenWebhookScheme):
 
     max_json_nodes = 100_000
 
-    def read(self, headers: Mapping[str, str], body: bytes) -> Any:
+    def read(self, headers: Mapping[str, str], body: bytes) -> dict[str, object]:
         """Wrap the JSON in an object, because the body may be a list."""
         return {"body": super().read(headers, body)}
 
-    def normalise(self, payload: Mapping[str, Any], settings: Mapping[str, Any]) -> Mapping[str, Any]:
+    def normalise(self, payload: Mapping[str, object], settings: Mapping[str, object]) -> Mapping[str, object]:
         """Apply the field mapping. Raises PayloadError if it rejects every alert."""
         result = map_alerts(payload["body"], settings)
         if result.errors and not result.alerts:

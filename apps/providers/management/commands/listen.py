@@ -2,7 +2,6 @@
 
 import signal
 import threading
-from typing import Any
 
 from django.core.management.base import BaseCommand
 
@@ -14,7 +13,7 @@ class Command(BaseCommand):
 
     help = "Keep a socket open for every connection that has an app-level token. Runs until SIGTERM or Ctrl-C."
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: object, **options: object) -> None:
         """Run the listeners until SIGTERM or SIGINT."""
         stop_event = threading.Event()
         for signum in (signal.SIGTERM, signal.SIGINT):

@@ -1,7 +1,6 @@
 """Re-encrypt all stored credentials with the latest key in ENCRYPTION_KEYS."""
 
 import sys
-from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
@@ -15,7 +14,7 @@ class Command(BaseCommand):
     help = "Re-encrypt all stored credentials with the newest key in ENCRYPTION_KEYS. Safe to interrupt and rerun."
     requires_system_checks = []  # skipped: loading every URL pattern is slow
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: object, **options: object) -> None:
         """Re-encrypt and report the result. Exit with 1 if a credential cannot be decrypted with any key."""
         try:
             rotated_count = key_rotation.reencrypt_all()

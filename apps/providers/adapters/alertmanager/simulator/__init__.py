@@ -20,7 +20,7 @@ def build_initial_state(epoch: float) -> State:
     return {"simulation": default_settings(cluster="ready")}
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
     by_organisation = {
         organisation.slug: {
@@ -69,7 +69,7 @@ def list_alerts(world: World, request: Request) -> Response:
     )
 
 
-def build_notification(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def build_notification(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: return the headers and body of the notification that would be sent now."""
     site_alert = build_error_rate_alert(world, params["organisation"])
     labels = {"alertname": site_alert["labels"]["alertname"]}

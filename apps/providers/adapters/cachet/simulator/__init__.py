@@ -17,7 +17,7 @@ from .seed import build_initial_state, describe
 RATE_LIMIT = 300  # requests per minute
 
 
-def inspect_page(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def inspect_page(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action: return a page's contents and the number of emails sent to subscribers."""
     page: dict[str, Any] = world.state("cachet")["pages"][params["organisation"]]
     return page

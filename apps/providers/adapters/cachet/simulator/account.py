@@ -1,5 +1,6 @@
 """Authentication, pagination and error responses of the Cachet simulator."""
 
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -47,7 +48,7 @@ def require_ability(world: World, request: Request, ability: str) -> dict[str, A
     return get_page(world, request)
 
 
-def paginated_response(request: Request, resources: list[dict[str, Any]]) -> Response:
+def paginated_response(request: Request, resources: Sequence[dict[str, object]]) -> Response:
     """Return one page in the format of Laravel's simple paginator: a next link but no total."""
     page_size = max(1, min(request.int_query_param("per_page", 15), 100))
     page_number = max(request.int_query_param("page", 1), 1)

@@ -67,14 +67,14 @@ def update_component(world: World, request: Request, key: str) -> Response:
     return json_response(200, {"data": serialize_component(components[key])})
 
 
-def validate_component_status(state: Any) -> int:
+def validate_component_status(state: object) -> int:
     """Return the status number, or reject the request with 422."""
     if state not in COMPONENT_LABELS:
         raise validation_error("status", "The selected status is invalid.")
     return int(state)
 
 
-def serialize_component(component: dict[str, Any]) -> dict[str, Any]:
+def serialize_component(component: dict[str, Any]) -> dict[str, object]:
     state = {"human": COMPONENT_LABELS[component["status"]], "value": component["status"]}
     attributes = {**component, "status": state, "latest_status": state, "link": None}
     return {"id": str(component["id"]), "type": "components", "attributes": attributes}

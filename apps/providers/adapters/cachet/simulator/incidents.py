@@ -89,7 +89,7 @@ def get_incident(world: World, request: Request, key: str) -> Response:
     )
     if incident is None:
         raise not_found_error()
-    body: dict[str, Any] = {"data": _serialize_incident(incident, request)}
+    body: dict[str, object] = {"data": _serialize_incident(incident, request)}
     if "components" in request.query_param("include"):
         body["included"] = [
             described_component(page["components"][component_id]) for component_id in incident["components"]
@@ -136,7 +136,7 @@ def _validate_status(payload: dict[str, Any]) -> int:
     return int(payload["status"])
 
 
-def _validate_message(payload: dict[str, Any]) -> str:
+def _validate_message(payload: dict[str, object]) -> str:
     if not str(payload.get("message") or "").strip():
         raise validation_error("message", "The message field is required.")
     return str(payload["message"]).strip()  # Laravel trims
@@ -164,7 +164,7 @@ def _matches_filters(incident: dict[str, Any], request: Request) -> bool:
     )
 
 
-def _serialize_incident(incident: dict[str, Any], request: Request | None = None) -> dict[str, Any]:
+def _serialize_incident(incident: dict[str, Any], request: Request | None = None) -> dict[str, object]:
     internal_fields = ("at", "components", "updates", "meta")
     attributes = {name: value for name, value in incident.items() if name not in internal_fields}
     if request and "meta" in request.query_param("include"):
@@ -174,7 +174,7 @@ def _serialize_incident(incident: dict[str, Any], request: Request | None = None
     return {"id": str(incident["id"]), "type": "incidents", "attributes": {**attributes, **timestamps}}
 
 
-def _serialize_update(update: dict[str, Any]) -> dict[str, Any]:
+def _serialize_update(update: dict[str, Any]) -> dict[str, object]:
     attributes = {name: value for name, value in update.items() if name != "at"}
     attributes["status"] = {"human": INCIDENT_LABELS[update["status"]], "value": update["status"]}
     timestamps = {name: serialize_timestamp(update["at"]) for name in ("created", "updated")}

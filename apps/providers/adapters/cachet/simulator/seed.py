@@ -1,7 +1,5 @@
 """Seed data and connection details of the Cachet simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
@@ -23,7 +21,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
     by_organisation = {
         organisation.slug: {
@@ -41,12 +39,12 @@ def describe(state: State) -> dict[str, Any]:
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _build_page(organisation: Organisation, epoch: float) -> dict[str, Any]:
+def _build_page(organisation: Organisation, epoch: float) -> dict[str, object]:
     components = {
         str(number): {"id": number, "name": name, "description": "", "status": 1, "order": number, "enabled": True}
         for number, name in enumerate(COMPONENT_NAMES, start=1)
     }
-    incidents: dict[str, Any] = {}
+    incidents: dict[str, object] = {}
     if organisation is MOTION_MAVERICKS:
         incidents["1"] = {
             "id": 1,

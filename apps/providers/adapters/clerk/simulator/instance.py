@@ -69,7 +69,7 @@ def get_jwks(world: World, request: Request) -> Response:
     return json_response(200, {"keys": keys})
 
 
-def _get_instance_users(world: World, request: Request) -> list[dict[str, Any]]:
+def _get_instance_users(world: World, request: Request) -> list[dict[str, object]]:
     state = world.state("clerk")
     users: list[dict[str, Any]] = state["instances"][state["keys"][request.bearer_token()]]
     return users

@@ -1,7 +1,5 @@
 """Seed data and connection details of the Clerk simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
@@ -25,7 +23,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
     by_organisation = {
         organisation.slug: {
@@ -38,7 +36,7 @@ def describe(state: State) -> dict[str, Any]:
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _build_user(organisation: Organisation, number: int, timestamp_ms: int) -> dict[str, Any]:
+def _build_user(organisation: Organisation, number: int, timestamp_ms: int) -> dict[str, object]:
     user_id = f"user_{organisation.id_fragment[:8]}{number:04d}"
     email = {
         "id": f"idn_{user_id}",

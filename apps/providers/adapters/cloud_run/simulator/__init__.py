@@ -136,7 +136,7 @@ def _seed(state: State) -> None:
 def _with_pin(action: ControlAction) -> ControlAction:
     """Wrap a shared control action that names revisions. On Cloud Run, that is what a pin is."""
 
-    def pin_and_run(world: World, params: dict[str, Any]) -> Any:
+    def pin_and_run(world: World, params: dict[str, object]) -> object:
         world.state(SLUG)["held"] = True
         return action(world, params)
 
@@ -146,7 +146,7 @@ def _with_pin(action: ControlAction) -> ControlAction:
 def _with_move_to_latest(hold: ControlAction) -> ControlAction:
     """Wrap the shared `hold` action. Removing a pin sends all traffic to the latest revision."""
 
-    def move_and_run(world: World, params: dict[str, Any]) -> Any:
+    def move_and_run(world: World, params: dict[str, object]) -> object:
         app = HostedApp(world, SLUG)
         latest = {resources.get_latest_ready(app)["number"]: 100}
         if not params["held"] and app.serving != latest:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import NAMESPACE_URL, uuid5
 
 from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, format_time
@@ -47,7 +46,7 @@ def get_etag(app: HostedApp) -> str:
     return f'"{get_generation(app)}-{int(app.state["held"])}"'
 
 
-def render_revision(app: HostedApp, release: Record) -> dict[str, Any]:
+def render_revision(app: HostedApp, release: Record) -> dict[str, object]:
     name = f"{SERVICE}/revisions/{get_revision_name(app, release)}"
     retired = {"type": "Active", "state": "CONDITION_FAILED", "severity": "INFO", "revisionReason": "RETIRED"}
     return {
@@ -63,7 +62,7 @@ def render_revision(app: HostedApp, release: Record) -> dict[str, Any]:
     }
 
 
-def render_service(app: HostedApp) -> dict[str, Any]:
+def render_service(app: HostedApp) -> dict[str, object]:
     """Render the service. As in proto3 JSON, default values are left out and 64-bit numbers are strings."""
     status, generation = app.get_status(app.rollouts[0]), get_generation(app)
     return {
@@ -83,7 +82,7 @@ def render_service(app: HostedApp) -> dict[str, Any]:
     }
 
 
-def _render_traffic(app: HostedApp, rollout: Record, latest: Record) -> list[dict[str, Any]]:
+def _render_traffic(app: HostedApp, rollout: Record, latest: Record) -> list[dict[str, object]]:
     latest_numbers = () if app.state["held"] else (latest["number"], get_latest_ready(app)["number"])
     targets = [
         {"type": LATEST, "percent": int(percent)}
@@ -94,7 +93,7 @@ def _render_traffic(app: HostedApp, rollout: Record, latest: Record) -> list[dic
     return [*targets, *app.state["tags"]]
 
 
-def _render_container(release: Record) -> dict[str, Any]:
+def _render_container(release: Record) -> dict[str, object]:
     secret = {"name": "DATABASE_URL", "valueSource": {"secretKeyRef": {"secret": "database", "version": "latest"}}}
     return {
         "image": f"{REGION}-docker.pkg.dev/{PROJECT}/apps/{APP_NAME}:{release['version']}@{release['digest']}",

@@ -44,7 +44,7 @@ def verify_token(world: World, request: Request) -> Response:
     return result_response(token, ratelimit=f'"default";r={settings["remaining_requests"]};t=300')
 
 
-def add_release(world: World, params: dict[str, Any]) -> Any:
+def add_release(world: World, params: dict[str, Any]) -> dict[str, object]:
     app = hosted_app.HostedApp(world, SLUG)
     release = hosted_app.add_release(app.state, params["version"], app.now)
     release.update(params)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record
@@ -15,7 +14,7 @@ ACCOUNT_PATH = f"/client/v4/accounts/{ACCOUNT_ID}"
 ERROR_CODES = {401: 10000, 403: 10000, 404: 7003, 429: 971}
 
 
-def result_response(result: Any, **headers: str) -> Response:
+def result_response(result: object, **headers: str) -> Response:
     """Build a successful response."""
     return json_response(200, {"success": True, "errors": [], "messages": [], "result": result}, **headers)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, format_time
@@ -80,7 +79,7 @@ def _get_secrets(app: HostedApp, release: Record) -> dict[str, int]:
     return {earlier["secret"]: earlier["number"] for earlier in history if "secret" in earlier}
 
 
-def _get_migration_tag(app: HostedApp, release: Record) -> Any:
+def _get_migration_tag(app: HostedApp, release: Record) -> object:
     history = reversed(app.state["releases"][: release["number"]])
     return next((earlier["migration_tag"] for earlier in history if "migration_tag" in earlier), None)
 

@@ -39,27 +39,27 @@ def build_error_response(refusal: ErrorDetails) -> Response:
     return json_response(refusal.status, {"code": "Simulated", "message": refusal.message}, **extra)
 
 
-def add_documents(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def add_documents(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: customers add documents to a table."""
     rows = get_deployment(world, params["organisation"])["tables"].setdefault(params["table"], [])
     rows += [build_document(f"new{len(rows) + number}") for number in range(int(params["count"]))]
     return {"documents": len(rows)}
 
 
-def break_function(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def break_function(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: make a function fail from now on."""
     broken_functions = get_deployment(world, params["organisation"])["broken"]
     broken_functions.append(params["function"])
     return {"broken": broken_functions}
 
 
-def pause_deployment(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def pause_deployment(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: pause the deployment as if from the Convex dashboard."""
     get_deployment(world, params["organisation"])["paused"] = True
     return {"paused": True}
 
 
-def inspect_deployment(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def inspect_deployment(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: return the document count of each table and the running commit."""
     deployment = get_deployment(world, params["organisation"])
     apply_due_changes(world, deployment)

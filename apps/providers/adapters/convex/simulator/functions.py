@@ -22,7 +22,7 @@ PAUSED_MESSAGE = (
 class FunctionError(Exception):
     """A simulated function failed. `data` is the payload of its ConvexError, if it threw one."""
 
-    def __init__(self, message: str, data: Any = None) -> None:
+    def __init__(self, message: str, data: object = None) -> None:
         super().__init__(message)
         self.data = data
 
@@ -90,7 +90,7 @@ def call_function(world: World, request: Request) -> Response:
     try:
         value = _run_function(world, request, body["path"], args)
     except FunctionError as error:
-        payload: dict[str, Any] = {"status": "error", "errorMessage": f"[Request ID: 5f1a] {error}", "logLines": []}
+        payload: dict[str, object] = {"status": "error", "errorMessage": f"[Request ID: 5f1a] {error}", "logLines": []}
         if error.data is not None:
             payload["errorData"] = error.data
         return json_response(int(world.settings("convex")["failed_status"]), payload)
@@ -98,7 +98,7 @@ def call_function(world: World, request: Request) -> Response:
     return json_response(200, {"status": "success", "value": _encode_value(value, use_convex_encoding), "logLines": []})
 
 
-def _run_function(world: World, request: Request, name: str, args: dict[str, Any]) -> Any:
+def _run_function(world: World, request: Request, name: str, args: dict[str, object]) -> object:
     deployment = require_deployment(world, request, public=True)
     if deployment.get("paused") and not name.startswith("_system/"):
         raise FunctionError(f"Server Error\n{PAUSED_MESSAGE}")
@@ -114,14 +114,16 @@ def _run_function(world: World, request: Request, name: str, args: dict[str, Any
     return SYSTEM_FUNCTIONS[name](deployment, args)
 
 
-def _get_user_by_clerk_id(world: World, request: Request, deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _get_user_by_clerk_id(
+    world: World, request: Request, deployment: dict[str, Any], args: dict[str, object]
+) -> object:
     clerk_id = args.get("clerkId")
     if not isinstance(clerk_id, str):
         raise FunctionError("ArgumentValidationError: Object is missing the required field `clerkId`.")
     return next((user for user in deployment["tables"].get("users", []) if user["name"] == clerk_id), None)
 
 
-def _add_user(world: World, request: Request, deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _add_user(world: World, request: Request, deployment: dict[str, Any], args: dict[str, object]) -> object:
     row = {"_id": f"k17{args.get('name')}", "_creationTime": float(world.now_ms()), "name": args.get("name")}
     deployment["tables"].setdefault("users", []).append(row)
     request.record_effect("mutation", organisation=deployment["organisation"])
@@ -136,7 +138,7 @@ PUBLIC_FUNCTIONS = {
 }
 
 
-def _get_latest_export(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _get_latest_export(deployment: dict[str, Any], args: dict[str, object]) -> dict[str, object] | None:
     if not deployment["exports"]:
         return None
     export = deployment["exports"][-1]
@@ -146,13 +148,13 @@ def _get_latest_export(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
     return {"_id": "x17", "state": "completed", "start_ts": Int64(timestamp_ns), "complete_ts": Int64(timestamp_ns + 1)}
 
 
-def _get_import(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _get_import(deployment: dict[str, Any], args: dict[str, object]) -> object:
     matches = [import_job for import_job in deployment["imports"] if import_job["id"] == args.get("importId")]
     return _serialize_import(matches[0]) if matches else None
 
 
-def _serialize_import(import_job: dict[str, Any]) -> dict[str, Any]:
-    state: dict[str, Any] = {"state": import_job["state"]}
+def _serialize_import(import_job: dict[str, Any]) -> dict[str, object]:
+    state: dict[str, object] = {"state": import_job["state"]}
     if import_job["state"] == "waiting_for_confirmation":
         state.update(
             message_to_confirm="Import change summary: users will be replaced", require_manual_confirmation=True
@@ -172,7 +174,7 @@ def _serialize_import(import_job: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _get_table_data(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _get_table_data(deployment: dict[str, Any], args: dict[str, Any]) -> dict[str, object]:
     """Return a page of a table's documents, newest first by default."""
     rows = deployment["tables"].get(args.get("table"), [])
     rows = rows if args.get("order") == "asc" else rows[::-1]
@@ -182,21 +184,21 @@ def _get_table_data(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
     return {"page": rows[start:end], "isDone": end >= len(rows), "continueCursor": str(end)}
 
 
-def _list_tables(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _list_tables(deployment: dict[str, Any], args: dict[str, object]) -> dict[str, object]:
     return {"page": [{"name": name} for name in deployment["tables"]], "isDone": True, "continueCursor": "end"}
 
 
-def _list_variables(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _list_variables(deployment: dict[str, Any], args: dict[str, object]) -> list[dict[str, object]]:
     return [{"name": name, "value": value} for name, value in deployment.get("variables", {}).items()]
 
 
-def _get_variable(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _get_variable(deployment: dict[str, Any], args: dict[str, object]) -> object:
     return next(
         (variable for variable in _list_variables(deployment, args) if variable["name"] == args.get("name")), None
     )
 
 
-def _get_api_spec(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _get_api_spec(deployment: dict[str, Any], args: dict[str, object]) -> list[dict[str, object]]:
     """List the public functions with `any` argument and return types, as if they had no validators."""
     signature = {"args": {"type": "any"}, "returns": {"type": "any"}, "visibility": {"kind": "public"}}
     return [
@@ -231,7 +233,7 @@ class Int64(int):
     """A 64-bit integer, which Convex encodes differently from other numbers."""
 
 
-def _encode_value(value: Any, use_convex_encoding: bool) -> Any:
+def _encode_value(value: object, use_convex_encoding: bool) -> object:
     """Encode a value in one of Convex's two JSON formats: 64-bit integers as base64 bytes or as digits."""
     if isinstance(value, Int64):
         return (

@@ -30,7 +30,7 @@ def get_repository_name(organisation: Organisation) -> str:
     return f"{organisation.slug}/{organisation.project_name}"
 
 
-def build_document(name: str) -> dict[str, Any]:
+def build_document(name: str) -> dict[str, object]:
     return {"_id": f"k17{name}", "_creationTime": 1_750_000_000_000.0, "name": name}
 
 
@@ -52,7 +52,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with Derrimut's also at the top level."""
     by_organisation = {
         organisation.slug: _describe_deployment(state["deployments"][organisation.slug], organisation)
@@ -61,7 +61,7 @@ def describe(state: State) -> dict[str, Any]:
     return {**by_organisation[DERRIMUT.slug], "organisations": by_organisation}
 
 
-def _describe_deployment(deployment: dict[str, Any], organisation: Organisation) -> dict[str, Any]:
+def _describe_deployment(deployment: dict[str, Any], organisation: Organisation) -> dict[str, object]:
     return {
         "settings": {
             "deployment": get_deployment_name(organisation),
@@ -81,7 +81,7 @@ def _describe_deployment(deployment: dict[str, Any], organisation: Organisation)
     }
 
 
-def _build_deployment(organisation: Organisation, epoch: float) -> dict[str, Any]:
+def _build_deployment(organisation: Organisation, epoch: float) -> dict[str, object]:
     tables = {
         "users": [build_document(f"user{index}") for index in range(USER_COUNT)],
         "memberships": [build_document(f"m{index}") for index in range(3)],
@@ -103,7 +103,7 @@ def _build_deployment(organisation: Organisation, epoch: float) -> dict[str, Any
     }
 
 
-def _build_export(timestamp_ns: int, tables: dict[str, Any]) -> dict[str, Any]:
+def _build_export(timestamp_ns: int, tables: dict[str, Any]) -> dict[str, object]:
     created_at = timestamp_ns // NANOSECONDS_PER_SECOND
     return {
         "name": str(timestamp_ns),

@@ -122,9 +122,9 @@ def pack_snapshot(tables: dict[str, list[Any]]) -> bytes:
     return file.getvalue()
 
 
-def unpack_snapshot(content: bytes) -> dict[str, list[Any]]:
+def unpack_snapshot(content: bytes) -> dict[str, list[object]]:
     """Return the tables of a snapshot. Raises BadZipFile or ValueError."""
-    tables: dict[str, list[Any]] = {}
+    tables: dict[str, list[object]] = {}
     with ZipFile(BytesIO(content)) as archive:
         for path in archive.namelist():
             table_name, _, file_name = path.partition("/")

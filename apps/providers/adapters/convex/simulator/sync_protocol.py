@@ -6,9 +6,11 @@ socket only stores the identity, the subscriptions and their last results.
 
 import json
 from base64 import b64encode
-from typing import Any, Protocol
+from collections.abc import Sequence
+from typing import Any
 
-from apps.providers.simulation.messages import Request, Response
+from apps.providers.simulation.messages import Request
+from apps.providers.simulation.websocket import WebSocketConnection
 from apps.providers.simulation.world import World
 
 from .account import authenticate
@@ -18,29 +20,14 @@ PING_SECONDS = 15.0
 VALUE_FORMAT = "convex_encoded_json"
 
 
-class SyncSocket(Protocol):
-    """The WebSocket interface that this module needs."""
-
-    session: dict[str, Any]
-
-    def send(self, text: str) -> None:
-        """Send a text frame."""
-
-    def dispatch_request(self, request: Request) -> Response:
-        """Handle a request as if it had arrived over HTTP."""
-
-    def call_periodically(self, seconds: float, callback: Any) -> None:
-        """Call `callback` periodically until the socket closes."""
-
-
-def accept_socket(world: World, request: Request) -> dict[str, Any] | None:
+def accept_socket(world: World, request: Request) -> dict[str, object] | None:
     """Accept any WebSocket at `/api/<version>/sync`. Clients authenticate later, over the socket."""
     if not (request.path.startswith("/api/") and request.path.endswith("/sync")):
         return None
     return {"name": "", "hello": None}
 
 
-def handle_message(world: World, socket: SyncSocket, message: dict[str, Any]) -> None:
+def handle_message(world: World, socket: WebSocketConnection, message: dict[str, Any]) -> None:
     """Handle one client message."""
     if "version" not in socket.session:
         socket.session |= {"version": {"querySet": 0, "identity": 0, "ts": 0}, "key": "", "queries": {}, "told_at": 0.0}
@@ -54,7 +41,7 @@ def handle_message(world: World, socket: SyncSocket, message: dict[str, Any]) ->
             _run_mutation(world, socket, message)
 
 
-def _authenticate(world: World, socket: SyncSocket, message: dict[str, Any]) -> None:
+def _authenticate(world: World, socket: WebSocketConnection, message: dict[str, Any]) -> None:
     key = message.get("value", "") if message.get("tokenType") == "Admin" else ""
     if authenticate(world, _build_request("/api/query", {}, key)) is not None:
         socket.send(json.dumps({"type": "FatalError", "error": "BadDeployKey: The provided deploy key was invalid."}))
@@ -63,7 +50,7 @@ def _authenticate(world: World, socket: SyncSocket, message: dict[str, Any]) -> 
     _push_changes(world, socket, identity=message["baseVersion"] + 1)
 
 
-def _modify_query_set(world: World, socket: SyncSocket, message: dict[str, Any]) -> None:
+def _modify_query_set(world: World, socket: WebSocketConnection, message: dict[str, Any]) -> None:
     removals = []
     for change in message["modifications"]:
         if change["type"] == "Add":
@@ -77,7 +64,7 @@ def _modify_query_set(world: World, socket: SyncSocket, message: dict[str, Any])
     _push_changes(world, socket, removals, querySet=message["newVersion"])
 
 
-def _run_mutation(world: World, socket: SyncSocket, message: dict[str, Any]) -> None:
+def _run_mutation(world: World, socket: WebSocketConnection, message: dict[str, Any]) -> None:
     """Run a mutation or action, then push the affected queries with a timestamp that is not earlier."""
     result = _call_function(socket, "/api/mutation", message["udfPath"], message["args"])
     succeeded = result["status"] == "success"
@@ -89,7 +76,7 @@ def _run_mutation(world: World, socket: SyncSocket, message: dict[str, Any]) -> 
     _push_changes(world, socket)
 
 
-def _poll_queries(world: World, socket: SyncSocket) -> None:
+def _poll_queries(world: World, socket: WebSocketConnection) -> None:
     """Push changed query results, or send a periodic keep-alive ping."""
     changes = _collect_changes(socket)
     if changes:
@@ -100,12 +87,14 @@ def _poll_queries(world: World, socket: SyncSocket) -> None:
 
 
 def _push_changes(
-    world: World, socket: SyncSocket, changes: list[dict[str, Any]] | None = None, **version: int
+    world: World, socket: WebSocketConnection, changes: Sequence[dict[str, object]] | None = None, **version: int
 ) -> None:
     _send_transition(world, socket, [*(changes or []), *_collect_changes(socket)], **version)
 
 
-def _send_transition(world: World, socket: SyncSocket, changes: list[dict[str, Any]], **version: int) -> None:
+def _send_transition(
+    world: World, socket: WebSocketConnection, changes: Sequence[dict[str, object]], **version: int
+) -> None:
     """Send the transition from the client's last known state to the current one."""
     start_version = socket.session["version"]
     end_version = {**start_version, **version, "ts": _next_timestamp(world, socket)}
@@ -117,7 +106,7 @@ def _send_transition(world: World, socket: SyncSocket, changes: list[dict[str, A
     socket.send(json.dumps({"type": "Transition", **versions, "modifications": changes}))
 
 
-def _collect_changes(socket: SyncSocket) -> list[dict[str, Any]]:
+def _collect_changes(socket: WebSocketConnection) -> list[dict[str, object]]:
     """Rerun every subscribed query and return a modification for each changed result."""
     changes = []
     for query_id, query in socket.session["queries"].items():
@@ -134,7 +123,7 @@ def _collect_changes(socket: SyncSocket) -> list[dict[str, Any]]:
     return changes
 
 
-def _call_function(socket: SyncSocket, path: str, function: str, args: list[Any]) -> dict[str, Any]:
+def _call_function(socket: WebSocketConnection, path: str, function: str, args: Sequence[object]) -> dict[str, object]:
     response = socket.dispatch_request(
         _build_request(path, {"path": function, "args": args, "format": VALUE_FORMAT}, socket.session["key"])
     )
@@ -144,12 +133,12 @@ def _call_function(socket: SyncSocket, path: str, function: str, args: list[Any]
     )
 
 
-def _build_request(path: str, body: dict[str, Any], key: str) -> Request:
+def _build_request(path: str, body: dict[str, object], key: str) -> Request:
     headers = {"authorization": f"Convex {key}"} if key else {}
     return Request("POST", path, {}, headers, json.dumps(body).encode(), original_path=path)
 
 
-def _next_timestamp(world: World, socket: SyncSocket) -> int:
+def _next_timestamp(world: World, socket: WebSocketConnection) -> int:
     """Return the time in nanoseconds, strictly after any timestamp already sent on this socket."""
     return max(int(world.now() * 1e9), socket.session["version"]["ts"] + 1)
 

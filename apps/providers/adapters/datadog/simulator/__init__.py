@@ -7,8 +7,6 @@ Metrics follow the shared traffic simulation: the live release, and the site's c
 `silence`.
 """
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
@@ -33,7 +31,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
     by_organisation = {
         organisation.slug: {

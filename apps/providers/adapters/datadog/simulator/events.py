@@ -71,6 +71,6 @@ def _is_visible(world: World, event: dict[str, Any]) -> bool:
     return bool(event["taken_at"] + world.settings("datadog")["appear_seconds"] <= world.now())
 
 
-def _serialize_event(event: dict[str, Any]) -> dict[str, Any]:
+def _serialize_event(event: dict[str, Any]) -> dict[str, object]:
     internal_fields = ("taken_at", "handle", "related_event_id")
     return {name: value for name, value in event.items() if name not in internal_fields}

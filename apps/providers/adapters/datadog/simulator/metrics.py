@@ -106,7 +106,7 @@ def _run_queries(
     return [series for series in all_series if series["pointlist"]]
 
 
-def _serialize_monitor(world: World, request: Request) -> dict[str, Any]:
+def _serialize_monitor(world: World, request: Request) -> dict[str, object]:
     traffic = list(iter_minutes(world, get_organisation_slug(world, request), world.now() - 360, world.now()))
     request_count, failure_count = (
         sum(minute.requests for minute in traffic),
@@ -133,7 +133,7 @@ def _build_series(
     clock_offset: float,
     query_index: int,
     default_interval: int,
-) -> dict[str, Any]:
+) -> dict[str, object]:
     interval = int(match["size"] or default_interval)
     measure = METRICS.get(match["metric"])
     service_tags = {

@@ -148,12 +148,12 @@ def _seed(state: State) -> None:
     add_machine(state, is_running=False)
 
 
-def _add_machine(world: World, params: dict[str, Any]) -> Any:
+def _add_machine(world: World, params: dict[str, Any]) -> dict[str, object]:
     add_machine(world.state(SLUG), is_running=True, metadata=params.get("metadata"))
     return {"id": _load_fleet(world).machines[-1]["id"]}
 
 
-def _override_machine(world: World, params: dict[str, Any]) -> Any:
+def _override_machine(world: World, params: dict[str, Any]) -> dict[str, object]:
     _find_machine(_load_fleet(world), params["id"])["overrides"] = params["fields"]
     return {}
 

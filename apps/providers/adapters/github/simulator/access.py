@@ -1,6 +1,7 @@
 """Authentication, repository lookup, errors and pagination of the GitHub simulator."""
 
 import time
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -16,13 +17,13 @@ DOCUMENTATION_URL = "https://docs.github.com/rest"
 class GitHubApiError(messages.HttpError):
     """Aborts a request with an error response in GitHub's format."""
 
-    def __init__(self, status: int, message: str, errors: list[Any] | None = None, **headers: str) -> None:
+    def __init__(self, status: int, message: str, errors: Sequence[object] | None = None, **headers: str) -> None:
         super().__init__(error_response(status, message, errors, **headers))
 
 
-def error_response(status: int, message: str, errors: list[Any] | None = None, **headers: str) -> Response:
+def error_response(status: int, message: str, errors: Sequence[object] | None = None, **headers: str) -> Response:
     """Return an error in GitHub's format, which repeats the status as a string in the body."""
-    body: dict[str, Any] = {"message": message, "documentation_url": DOCUMENTATION_URL, "status": str(status)}
+    body: dict[str, object] = {"message": message, "documentation_url": DOCUMENTATION_URL, "status": str(status)}
     return json_response(status, {**body, "errors": errors} if errors else body, **headers)
 
 
@@ -99,7 +100,7 @@ def get_app_id(world: World, request: Request) -> int | None:
     return app_id
 
 
-def paginated_response(request: Request, entries: list[Any], key: str = "") -> Response:
+def paginated_response(request: Request, entries: Sequence[object], key: str = "") -> Response:
     """Return one page of a list, with the other pages' URLs in the `Link` header."""
     page_size = max(1, min(request.int_query_param("per_page", 30), 100))
     page = max(1, request.int_query_param("page", 1))

@@ -177,7 +177,7 @@ def review_pending_deployments(world: World, request: Request, owner: str, repo:
     return json_response(200, [])
 
 
-def _serialize_job(run: dict[str, Any], base_url: str) -> dict[str, Any]:
+def _serialize_job(run: dict[str, Any], base_url: str) -> dict[str, object]:
     """Derive the job payload from the serialized run."""
     shared_keys = (
         "id",
@@ -215,7 +215,7 @@ def _serialize_job(run: dict[str, Any], base_url: str) -> dict[str, Any]:
     }
 
 
-def _validate_inputs(workflow: dict[str, Any], inputs: dict[str, Any]) -> None:
+def _validate_inputs(workflow: dict[str, Any], inputs: dict[str, object]) -> None:
     if "workflow_dispatch" not in workflow["on"]:
         raise GitHubApiError(422, "Workflow does not have 'workflow_dispatch' trigger")
     if len(inputs) > MAX_WORKFLOW_INPUTS:
@@ -244,7 +244,7 @@ def _get_run_or_404(repository: Repository, number: str) -> dict[str, Any]:
     raise GitHubApiError(404, "Not Found")
 
 
-def _serialize_workflow(workflow: dict[str, Any], base_url: str) -> dict[str, Any]:
+def _serialize_workflow(workflow: dict[str, Any], base_url: str) -> dict[str, object]:
     url = f"{base_url}/actions/workflows/{workflow['id']}"
     fields = {
         "id": workflow["id"],

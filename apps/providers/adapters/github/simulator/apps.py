@@ -140,7 +140,7 @@ def _parse_installation_id(raw_id: str) -> int:
     return int(raw_id)
 
 
-def _serialize_installation(request: Request, installation_id: int) -> dict[str, Any]:
+def _serialize_installation(request: Request, installation_id: int) -> dict[str, object]:
     url = f"{request.base_url}/app/installations/{installation_id}"
     account = {"login": ORGANISATIONS[installation_id - 1].slug, "id": 9000 + installation_id, "type": "Organization"}
     return {

@@ -1,7 +1,5 @@
 """GitHub simulator endpoints for branches and classic branch protection."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -12,7 +10,7 @@ from .serializers import get_repo_url
 
 ROUTES = Routes()
 REPO_PATH = "/repos/{owner}/{repo}"
-NO_STATUS_CHECKS: dict[str, Any] = {"enforcement_level": "off", "contexts": [], "checks": []}
+NO_STATUS_CHECKS: dict[str, object] = {"enforcement_level": "off", "contexts": [], "checks": []}
 REQUIRED_PROTECTION_KEYS = ("required_status_checks", "enforce_admins", "required_pull_request_reviews", "restrictions")
 
 
@@ -62,7 +60,7 @@ def get_branch(world: World, request: Request, owner: str, repo: str, branch: st
     return json_response(200, serialize_branch(world, repository, branch, request.base_url))
 
 
-def serialize_branch(world: World, repository: Repository, name: str, base_url: str) -> dict[str, Any]:
+def serialize_branch(world: World, repository: Repository, name: str, base_url: str) -> dict[str, object]:
     """Serialize a branch with its head commit and whether any protection or ruleset applies."""
     repo_url = get_repo_url(base_url, repository)
     sha = repository["refs"][f"heads/{name}"]
@@ -78,7 +76,7 @@ def serialize_branch(world: World, repository: Repository, name: str, base_url: 
     }
 
 
-def _serialize_protection(repository: Repository, branch: str, base_url: str) -> dict[str, Any]:
+def _serialize_protection(repository: Repository, branch: str, base_url: str) -> dict[str, object]:
     stored_protection = repository["protections"][branch]
     return {
         "url": f"{get_repo_url(base_url, repository)}/branches/{branch}/protection",

@@ -85,7 +85,7 @@ def add_customer(world: World, params: Payload) -> Payload:
     return seed.describe_organisation(world.state("github"), organisation)
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, Payload], Any]] = {
+CONTROL_ACTIONS: dict[str, Callable[[World, Payload], object]] = {
     "commit": push_commit,
     "branch": create_branch,
     "propose": open_pull_request,

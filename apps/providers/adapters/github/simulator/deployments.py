@@ -86,7 +86,7 @@ def create_status(world: World, request: Request, owner: str, repo: str, number:
     return json_response(201, _serialize_status(repository, deployment, status, request.base_url))
 
 
-def serialize_deployment(repository: Repository, deployment: dict[str, Any], base_url: str) -> dict[str, Any]:
+def serialize_deployment(repository: Repository, deployment: dict[str, Any], base_url: str) -> dict[str, object]:
     repo_url = get_repo_url(base_url, repository)
     return {
         "id": deployment["id"],
@@ -111,7 +111,7 @@ def serialize_deployment(repository: Repository, deployment: dict[str, Any], bas
 
 def _serialize_status(
     repository: Repository, deployment: dict[str, Any], status: dict[str, Any], base_url: str
-) -> dict[str, Any]:
+) -> dict[str, object]:
     url = f"{get_repo_url(base_url, repository)}/deployments/{deployment['id']}"
     return {
         "id": status["id"],

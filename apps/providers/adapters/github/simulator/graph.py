@@ -39,7 +39,7 @@ def handle_graphql(world: World, request: Request) -> Response:
         return json_response(200, {"errors": [{"message": str(error), "locations": [{"line": 1, "column": 1}]}]})
 
 
-def _with_graphql_errors(resolver: Callable[[], Any]) -> Any:
+def _with_graphql_errors(resolver: Callable[[], object]) -> object:
     """Call the resolver, converting a REST error into a GraphQL error."""
     try:
         return resolver()
@@ -50,7 +50,7 @@ def _with_graphql_errors(resolver: Callable[[], Any]) -> Any:
         raise FieldError(message, type=error_type) from None
 
 
-def _resolve_repository(world: World, request: Request, repository_args: Arguments) -> Any:
+def _resolve_repository(world: World, request: Request, repository_args: Arguments) -> dict[str, object]:
     try:
         repository = require_repository(
             world, request, str(repository_args.get("owner")), str(repository_args.get("name"))
@@ -59,7 +59,7 @@ def _resolve_repository(world: World, request: Request, repository_args: Argumen
         full_name = f"{repository_args.get('owner')}/{repository_args.get('name')}"
         raise FieldError(f"Could not resolve to a Repository with the name '{full_name}'.", type="NOT_FOUND") from None
 
-    def resolve_pull_request(arguments: Arguments) -> Any:
+    def resolve_pull_request(arguments: Arguments) -> dict[str, object]:
         try:
             pull = pulls.get_pull_or_404(repository, str(arguments.get("number")))
             return {**_serialize_pull(repository, pull, request), **_serialize_queue_fields(world, repository, pull)}
@@ -72,7 +72,7 @@ def _resolve_repository(world: World, request: Request, repository_args: Argumen
     return {**fields, "defaultBranchRef": default_branch, "pullRequest": resolve_pull_request}
 
 
-def _resolve_commit(world: World, request: Request, node_id: str) -> dict[str, Any] | None:
+def _resolve_commit(world: World, request: Request, node_id: str) -> dict[str, object] | None:
     """Return a commit of the token's organisation, with the merged pull requests that introduced it."""
     state = world.state("github")
     organisation = state["tokens"][request.headers["authorization"].partition(" ")[2]]["organisation"]
@@ -95,7 +95,7 @@ def _list_merged_commits(repository: Repository, pull: dict[str, Any]) -> list[s
     return git.list_range(repository, repository["commits"][merge_sha]["parents"][0], merge_sha)
 
 
-def _serialize_queue_fields(world: World, repository: Repository, pull: dict[str, Any]) -> dict[str, Any]:
+def _serialize_queue_fields(world: World, repository: Repository, pull: dict[str, Any]) -> dict[str, object]:
     """Return the pull request's merge queue entry and its latest queue event."""
     state, reason = pulls.advance_merge_queue(world, repository, pull), world.settings("github")["queue_fails"]
     added_event = {"__typename": "AddedToMergeQueueEvent"}
@@ -105,7 +105,7 @@ def _serialize_queue_fields(world: World, repository: Repository, pull: dict[str
     return {"mergeQueueEntry": entry, "timelineItems": {"nodes": nodes}}
 
 
-def _revert_pull_request(world: World, request: Request, arguments: Arguments) -> Any:
+def _revert_pull_request(world: World, request: Request, arguments: Arguments) -> dict[str, object]:
     """Open, but do not merge, a pull request that reverts a merged one."""
     repository, pull = _find_pull_by_node_id(world, str(arguments.get("pullRequestId")))
     owner, name = repository["full_name"].split("/")
@@ -129,7 +129,7 @@ def _revert_pull_request(world: World, request: Request, arguments: Arguments) -
     }
 
 
-def _create_ref(world: World, request: Request, arguments: Arguments) -> Any:
+def _create_ref(world: World, request: Request, arguments: Arguments) -> dict[str, object]:
     repositories = world.state("github")["repositories"].values()
     repository = next(
         (candidate for candidate in repositories if f"R_{candidate['id']}" == arguments.get("repositoryId")), None
@@ -151,7 +151,7 @@ def _find_pull_by_node_id(world: World, node_id: str) -> tuple[Repository, dict[
     raise FieldError(f"Could not resolve to a node with the global id of '{node_id}'.", type="NOT_FOUND")
 
 
-def _serialize_pull(repository: Repository, pull: dict[str, Any], request: Request) -> dict[str, Any]:
+def _serialize_pull(repository: Repository, pull: dict[str, Any], request: Request) -> dict[str, object]:
     rest_payload = pulls.serialize_pull(repository, pull, request.base_url, detailed=True)
     state = "MERGED" if rest_payload["merged"] else rest_payload["state"].upper()
     ref_fields = {"headRefName": pull["head"], "baseRefName": pull["base"], "mergeable": "MERGEABLE"}

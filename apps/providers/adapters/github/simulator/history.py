@@ -1,7 +1,5 @@
 """Commit lookup and serialization for the GitHub simulator."""
 
-from typing import Any
-
 from apps.providers.simulation import git
 from apps.providers.simulation.git import (
     BOT_AUTHOR,
@@ -46,7 +44,7 @@ def resolve(repository: Repository, name: str) -> str:
     return sha
 
 
-def serialize_git_commit(repository: Repository, sha: str, repo_url: str) -> dict[str, Any]:
+def serialize_git_commit(repository: Repository, sha: str, repo_url: str) -> dict[str, object]:
     """Serialize a commit for the Git database API."""
     stored_commit = repository["commits"][sha]
     author = {**stored_commit["author"], "date": format_timestamp(stored_commit["at"])}
@@ -65,7 +63,7 @@ def serialize_git_commit(repository: Repository, sha: str, repo_url: str) -> dic
     }
 
 
-def serialize_repo_commit(repository: Repository, sha: str, repo_url: str) -> dict[str, Any]:
+def serialize_repo_commit(repository: Repository, sha: str, repo_url: str) -> dict[str, object]:
     """Serialize a commit for the repository commits API."""
     git_payload = serialize_git_commit(repository, sha, repo_url)
     return {

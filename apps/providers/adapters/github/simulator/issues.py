@@ -144,7 +144,7 @@ def list_assignable_logins(repository: Repository) -> tuple[str, ...]:
     return ("rollback-portal", f"{repository['organisation']}-lead")
 
 
-def serialize_issue(repository: Repository, issue: Issue, base_url: str) -> dict[str, Any]:
+def serialize_issue(repository: Repository, issue: Issue, base_url: str) -> dict[str, object]:
     repo_url = get_repo_url(base_url, repository)
     url, path_segment = f"{repo_url}/issues/{issue['number']}", "pull" if issue.get("pull") else "issues"
     html_url, updated_at = (
@@ -199,7 +199,7 @@ def _pull_as_issue(pull: dict[str, Any]) -> Issue:
     }
 
 
-def _serialize_label(repo_url: str, name: str) -> dict[str, Any]:
+def _serialize_label(repo_url: str, name: str) -> dict[str, object]:
     fields = {"id": 1, "node_id": f"LA_{name}", "url": f"{repo_url}/labels/{name}", "name": name}
     return {**fields, "description": None, "color": "ededed", "default": False}
 

@@ -56,7 +56,7 @@ def create_pull(world: World, request: Request, owner: str, repo: str) -> Respon
 
 
 def add_pull(
-    world: World, request: Request, repository: Repository, head: str, base: str, title: str, body: Any
+    world: World, request: Request, repository: Repository, head: str, base: str, title: str, body: object
 ) -> Pull:
     """Add an open pull request to the repository."""
     new_pull = {
@@ -125,7 +125,7 @@ def merge_pull(world: World, request: Request, owner: str, repo: str, number: st
 
 
 def perform_merge(
-    world: World, request: Request | None, repository: Repository, pull: Pull, body: dict[str, Any]
+    world: World, request: Request | None, repository: Repository, pull: Pull, body: dict[str, object]
 ) -> str:
     """Merge a pull request and return the new commit. `request` is None when the merge queue does it."""
     ref, head, owner = f"heads/{pull['base']}", get_head_sha(repository, pull), repository["full_name"].split("/")[0]
@@ -208,7 +208,7 @@ def serialize_pull(repository: Repository, pull: Pull, base_url: str, *, detaile
     return {**body, **_build_detail_fields(pull, base_url)} if detailed else body
 
 
-def _build_links(repo_url: str, url: str, html_url: str, pull: Pull, head: str) -> dict[str, Any]:
+def _build_links(repo_url: str, url: str, html_url: str, pull: Pull, head: str) -> dict[str, object]:
     issue_url = f"{repo_url}/issues/{pull['number']}"
     links = {
         "url": url,
@@ -227,7 +227,7 @@ def _build_links(repo_url: str, url: str, html_url: str, pull: Pull, head: str) 
     return {**links, "_links": {**hypermedia_links, "self": {"href": url}}}
 
 
-def _build_detail_fields(pull: Pull, base_url: str) -> dict[str, Any]:
+def _build_detail_fields(pull: Pull, base_url: str) -> dict[str, object]:
     """Return the fields that lists omit: merge status and size."""
     is_open = pull["state"] == "open"
     counts = dict.fromkeys(("comments", "review_comments", "deletions"), 0)

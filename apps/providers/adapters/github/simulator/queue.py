@@ -44,7 +44,7 @@ def get_merge_result(world: World, request: Request, owner: str, repo: str, numb
     return json_response(200, _serialize_result(pull, "enqueued"))
 
 
-def _serialize_result(pull: Pull, status: str) -> dict[str, Any]:
+def _serialize_result(pull: Pull, status: str) -> dict[str, object]:
     if status == "merged":
         return {"status": status, "details": {"message": "Merged.", "sha": pull["merge_commit_sha"]}}
     if status == "enqueued":

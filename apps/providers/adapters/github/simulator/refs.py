@@ -1,7 +1,5 @@
 """GitHub simulator endpoints for branches and tags. Writes are checked against rules and protection."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -136,7 +134,7 @@ def list_tags(world: World, request: Request, owner: str, repo: str) -> Response
     return paginated_response(request, payloads)
 
 
-def serialize_ref(repository: Repository, ref: str, base_url: str) -> dict[str, Any]:
+def serialize_ref(repository: Repository, ref: str, base_url: str) -> dict[str, object]:
     repo_url, sha = get_repo_url(base_url, repository), repository["refs"][ref]
     object_type = "tag" if sha in repository["tags"] else "commit"
     target = {"type": object_type, "sha": sha, "url": f"{repo_url}/git/{object_type}s/{sha}"}

@@ -1,7 +1,6 @@
 """GitHub simulator endpoints for repositories, file contents, environments and the current user."""
 
 import base64
-from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
@@ -82,7 +81,7 @@ def get_contents(world: World, request: Request, owner: str, repo: str, path: st
     text, name = workflow["text"], path.rpartition("/")[2]
     encoded = base64.encodebytes(text.encode()).decode()
     url = f"{get_repo_url(request.base_url, repository)}/contents/{path}"
-    fields: dict[str, Any] = {
+    fields: dict[str, object] = {
         "type": "file",
         "encoding": "base64",
         "size": len(text),

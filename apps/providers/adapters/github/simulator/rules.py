@@ -130,7 +130,7 @@ def delete_ruleset(world: World, request: Request, owner: str, repo: str, number
 
 def serialize_ruleset(
     world: World, request: Request, repository: Repository, ruleset: dict[str, Any]
-) -> dict[str, Any]:
+) -> dict[str, object]:
     url = f"{get_repo_url(request.base_url, repository)}/rulesets/{ruleset['id']}"
     return {
         **{
@@ -147,7 +147,7 @@ def serialize_ruleset(
     }
 
 
-def _validate_ruleset(repository: Repository, body: dict[str, Any], ruleset_id: int = 0) -> dict[str, Any]:
+def _validate_ruleset(repository: Repository, body: dict[str, object], ruleset_id: int = 0) -> dict[str, object]:
     name = str(body.get("name") or "")
     errors = [] if name else ["Name can't be blank"]
     if any(ruleset["name"] == name and ruleset["id"] != ruleset_id for ruleset in repository["rulesets"]):
@@ -157,7 +157,7 @@ def _validate_ruleset(repository: Repository, body: dict[str, Any], ruleset_id: 
     if errors:
         raise GitHubApiError(422, "Validation Failed", errors)
     stored_keys = ("name", "enforcement", "conditions", "rules", "bypass_actors")
-    defaults: dict[str, Any] = {"conditions": {}, "rules": [], "bypass_actors": []}
+    defaults: dict[str, object] = {"conditions": {}, "rules": [], "bypass_actors": []}
     return {"target": "branch", **defaults, **{key: body[key] for key in stored_keys if body.get(key) is not None}}
 
 

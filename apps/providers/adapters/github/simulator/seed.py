@@ -164,7 +164,7 @@ def get_release_sha(release: Release) -> str:
     return release.commit + history.compute_sha(release.commit)[len(release.commit) :]
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
     by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
     description = {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
@@ -273,13 +273,13 @@ def _seed_deployment(state: State, repository: dict[str, Any], sha: str, timesta
     repository["deployments"].append(deployment)
 
 
-def _build_issue(number: int, title: str, epoch: float) -> dict[str, Any]:
+def _build_issue(number: int, title: str, epoch: float) -> dict[str, object]:
     fields = {"number": number, "title": title, "body": None, "state": "open", "reason": None, "closed": None}
     return {**fields, "labels": [], "assignees": [], "comments": [], "created": epoch - 86400}
 
 
-def _build_workflows() -> list[dict[str, Any]]:
-    def build_workflow(workflow_id: int, file_name: str, source: str, **overrides: Any) -> dict[str, Any]:
+def _build_workflows() -> list[dict[str, object]]:
+    def build_workflow(workflow_id: int, file_name: str, source: str, **overrides: object) -> dict[str, object]:
         yaml_fields = {line.partition(": ")[0]: line.partition(": ")[2] for line in source.splitlines()}
         path = f".github/workflows/{file_name}"
         fields = {

@@ -1,7 +1,5 @@
 """Serializers for GitHub users and repositories, with every field that strict clients require."""
 
-from typing import Any
-
 from .access import Repository, format_timestamp
 
 USER_URL_TEMPLATES = (
@@ -40,7 +38,9 @@ def to_html_url(api_url: str) -> str:
     return api_url.replace("/repos/", "/", 1)
 
 
-def serialize_user(base_url: str, login: str = BOT_LOGIN, user_id: int = 1, user_type: str = "User") -> dict[str, Any]:
+def serialize_user(
+    base_url: str, login: str = BOT_LOGIN, user_id: int = 1, user_type: str = "User"
+) -> dict[str, object]:
     """Serialize a user, organisation or app."""
     url = f"{base_url}/users/{login}"
     links = {}
@@ -58,7 +58,7 @@ def serialize_user(base_url: str, login: str = BOT_LOGIN, user_id: int = 1, user
     }
 
 
-def serialize_authenticated_user(base_url: str) -> dict[str, Any]:
+def serialize_authenticated_user(base_url: str) -> dict[str, object]:
     """Serialize the token owner's private profile."""
     null_fields = dict.fromkeys(("name", "company", "location", "email", "hireable", "bio"))
     count_fields = ("public_repos", "public_gists", "followers", "following", "private_gists", "total_private_repos")
@@ -77,7 +77,7 @@ def serialize_authenticated_user(base_url: str) -> dict[str, Any]:
 
 def serialize_nested_repository(
     repository: Repository, base_url: str, *, include_merge_options: bool = False
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Serialize a repository nested in a commit or run. Pull requests also include the merge options."""
     omitted = {"network_count", "subscribers_count", *(() if include_merge_options else MERGE_OPTION_FIELDS)}
     return {name: value for name, value in serialize_repository(repository, base_url).items() if name not in omitted}
@@ -85,7 +85,7 @@ def serialize_nested_repository(
 
 def serialize_repository(
     repository: Repository, base_url: str, *, permissions: dict[str, bool] | None = None
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Serialize a repository with every documented field. `permissions` are the caller's."""
     repo_url = get_repo_url(base_url, repository)
     login, html_url = repository["full_name"].split("/")[0], to_html_url(repo_url)

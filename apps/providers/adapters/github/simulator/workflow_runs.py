@@ -42,7 +42,7 @@ def start_run(
     sha: str,
     event: str,
     title: str,
-    inputs: dict[str, Any] | None = None,
+    inputs: dict[str, object] | None = None,
 ) -> Run:
     """Add a run. Its conclusion is fixed now and becomes visible when it completes."""
     settings = world.settings("github")
@@ -95,7 +95,7 @@ def apply_completed_runs(world: World, repository: Repository) -> None:
 
 
 def add_deployment(
-    world: World, repository: Repository, sha: str, *, timestamp: float, **overrides: Any
+    world: World, repository: Repository, sha: str, *, timestamp: float, **overrides: object
 ) -> dict[str, Any]:
     """Add a deployment without a status."""
     deployment = {
@@ -110,11 +110,11 @@ def add_deployment(
     return deployment
 
 
-def _build_deployment_status(world: World, state: str, timestamp: float) -> dict[str, Any]:
+def _build_deployment_status(world: World, state: str, timestamp: float) -> dict[str, object]:
     return {"id": next_id(world), "state": state, "description": "", "at": timestamp}
 
 
-def serialize_run(world: World, repository: Repository, run: Run, repo_url: str) -> dict[str, Any]:
+def serialize_run(world: World, repository: Repository, run: Run, repo_url: str) -> dict[str, object]:
     workflow = next(candidate for candidate in repository["workflows"] if candidate["id"] == run["workflow_id"])
     state, url = get_run_status(run, world.now()), f"{repo_url}/actions/runs/{run['id']}"
     base_url = repo_url.partition("/repos/")[0]
@@ -156,7 +156,7 @@ def serialize_run(world: World, repository: Repository, run: Run, repo_url: str)
     }
 
 
-def _serialize_head_commit(repository: Repository, run: Run) -> dict[str, Any]:
+def _serialize_head_commit(repository: Repository, run: Run) -> dict[str, object]:
     head_commit = repository["commits"][run["head_sha"]]
     fields = {
         "id": run["head_sha"],
@@ -167,7 +167,7 @@ def _serialize_head_commit(repository: Repository, run: Run) -> dict[str, Any]:
     return {**fields, "author": head_commit["author"], "committer": head_commit["author"]}
 
 
-def serialize_check_run(repository: Repository, run: Run, world: World, repo_url: str) -> dict[str, Any]:
+def serialize_check_run(repository: Repository, run: Run, world: World, repo_url: str) -> dict[str, object]:
     """Serialize a run's single job as a check run."""
     run_payload = serialize_run(world, repository, run, repo_url)
     check_status = "queued" if run_payload["status"] == "waiting" else run_payload["status"]

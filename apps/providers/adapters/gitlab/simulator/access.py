@@ -1,5 +1,6 @@
 """Authentication, project lookup, errors and pagination for the GitLab simulator."""
 
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -15,7 +16,7 @@ STATUS_MESSAGES = {401: "401 Unauthorized", 403: "403 Forbidden", 404: "404 Not 
 class GitLabApiError(messages.HttpError):
     """Aborts the request with an error response in GitLab's format."""
 
-    def __init__(self, status: int, message: Any = "", **fields: Any) -> None:
+    def __init__(self, status: int, message: object = "", **fields: object) -> None:
         super().__init__(json_response(status, {"message": message or STATUS_MESSAGES[status], **fields}))
 
 
@@ -61,7 +62,7 @@ def require_project(world: World, request: Request, id_: str, min_role: str = ""
     return project
 
 
-def paginated_response(request: Request, items: list[Any]) -> Response:
+def paginated_response(request: Request, items: Sequence[object]) -> Response:
     """Return one page of `items`, with the next page number in a header."""
     page_size = max(1, min(request.int_query_param("per_page", 20), 100))
     page = max(1, request.int_query_param("page", 1))

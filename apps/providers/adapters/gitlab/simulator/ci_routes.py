@@ -174,7 +174,7 @@ def get_protected_branch(world: World, request: Request, id_: str, name: str) ->
     return json_response(200, {**protection, "allow_force_push": project["protected"][name]["force"]})
 
 
-def _sort_by_finish_time(project: Project) -> list[dict[str, Any]]:
+def _sort_by_finish_time(project: Project) -> list[dict[str, object]]:
     end_times = {pipeline["id"]: pipeline["ends"] for pipeline in project["pipelines"]}
     return sorted(project["deployments"], key=lambda deployment: end_times.get(deployment["run"], deployment["at"]))
 

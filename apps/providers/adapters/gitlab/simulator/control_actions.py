@@ -104,7 +104,7 @@ def _get_project(world: World, params: Params) -> Params:
     return project
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, Params], Any]] = {
+CONTROL_ACTIONS: dict[str, Callable[[World, Params], object]] = {
     "commit": push_commit,
     "branch": create_branch,
     "propose": open_merge_request,

@@ -65,8 +65,8 @@ def create_merge_request(world: World, request: Request, id_: str) -> Response:
 
 
 def add_merge_request(
-    world: World, project: Project, source: str, target: str, title: str, description: Any
-) -> dict[str, Any]:
+    world: World, project: Project, source: str, target: str, title: str, description: object
+) -> dict[str, object]:
     """Store an open merge request, linked to the latest pipeline of its branch if there is one."""
     sha = project["refs"][f"heads/{source}"]
     pipeline_id = next(
@@ -171,12 +171,12 @@ def _get_merge_status(world: World, project: Project, merge_request: dict[str, A
     return str(serializers.serialize_merge_request(world, project, merge_request)["detailed_merge_status"])
 
 
-def _wants_auto_merge(world: World, payload: dict[str, Any], deprecated_parameter: str) -> bool:
+def _wants_auto_merge(world: World, payload: dict[str, object], deprecated_parameter: str) -> bool:
     supports_auto_merge = world.settings("gitlab").get("version", AUTO_MERGE_VERSION) >= AUTO_MERGE_VERSION
     return bool(payload.get(deprecated_parameter) or (supports_auto_merge and payload.get("auto_merge")))
 
 
-def _require_mergeable(world: World, project: Project, number: str, payload: dict[str, Any]) -> dict[str, Any]:
+def _require_mergeable(world: World, project: Project, number: str, payload: dict[str, object]) -> dict[str, Any]:
     merge_request = _require_merge_request(project, number)
     if world.settings("gitlab")["role"] == "reporter":
         raise GitLabApiError(401)

@@ -1,5 +1,6 @@
 """Simulated pipelines and their deployments, started by a push or API call and driven by the clock."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from apps.providers.simulation.builds import trigger_production_build
@@ -16,8 +17,8 @@ def next_id(world: World) -> int:
 
 
 def start_pipeline(
-    world: World, project: Project, *, ref: str, sha: str, source: str, variables: list[Any] | None = None
-) -> dict[str, Any]:
+    world: World, project: Project, *, ref: str, sha: str, source: str, variables: Sequence[object] | None = None
+) -> dict[str, object]:
     """Add a pipeline. Its final status is fixed now and becomes visible after `run_seconds`."""
     settings, now = world.settings("gitlab"), world.now()
     timing = {"created": now, "ends": now + settings["run_seconds"], "waits": settings["run_waits"]}

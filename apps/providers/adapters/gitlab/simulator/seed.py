@@ -74,13 +74,13 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
             _seed_release(state, project, release, epoch)
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return each organisation's connection details, with the first organisation's at the top level."""
     by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+def describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
     """Return one organisation's settings, credentials and seeded objects."""
     project = state["projects"][get_project_path(organisation)]
     return {

@@ -12,7 +12,7 @@ STATUS_BY_PROGRESS = ((0.1, "pending"), (1.0, "running"))
 DEPLOYMENT_STATUSES = {"pending": "created", "manual": "blocked"}  # by pipeline status
 
 
-def serialize_commit(project: Project, sha: str) -> dict[str, Any]:
+def serialize_commit(project: Project, sha: str) -> dict[str, object]:
     commit = project["commits"][sha]
     author, timestamp = commit["author"], format_timestamp(commit["at"])
     identity_fields = {
@@ -32,7 +32,7 @@ def serialize_commit(project: Project, sha: str) -> dict[str, Any]:
     }
 
 
-def serialize_branch(world: World, project: Project, name: str) -> dict[str, Any]:
+def serialize_branch(world: World, project: Project, name: str) -> dict[str, object]:
     """Serialize a branch with its head commit and the permissions of the token's user."""
     protection = project["protected"].get(name)
     can_push = protection is None or world.settings("gitlab")["role"] == "maintainer"
@@ -57,7 +57,7 @@ def get_pipeline_status(pipeline: dict[str, Any], now: float) -> str:
     return next((status for threshold, status in STATUS_BY_PROGRESS if progress < threshold), pipeline["will"])
 
 
-def serialize_pipeline(world: World, project: Project, pipeline: dict[str, Any]) -> dict[str, Any]:
+def serialize_pipeline(world: World, project: Project, pipeline: dict[str, Any]) -> dict[str, object]:
     return {
         "id": pipeline["id"],
         "iid": pipeline["iid"],
@@ -127,7 +127,7 @@ def get_merge_status(world: World, merge_request: dict[str, Any], pipeline_statu
     return "ci_must_pass" if pipeline_status in ("failed", "canceled") else "mergeable"
 
 
-def serialize_deployment(world: World, project: Project, deployment: dict[str, Any]) -> dict[str, Any]:
+def serialize_deployment(world: World, project: Project, deployment: dict[str, Any]) -> dict[str, object]:
     """Serialize a deployment with its job. A deployment created through the API has no job."""
     pipeline = next((candidate for candidate in project["pipelines"] if candidate["id"] == deployment["run"]), None)
     payload = {
@@ -153,7 +153,7 @@ def serialize_deployment(world: World, project: Project, deployment: dict[str, A
     return {**payload, "deployable": serialize_job(world, project, pipeline) if pipeline else None}
 
 
-def serialize_job(world: World, project: Project, pipeline: dict[str, Any]) -> dict[str, Any]:
+def serialize_job(world: World, project: Project, pipeline: dict[str, Any]) -> dict[str, object]:
     """Serialize the deploy job of a pipeline. A retry is stored as a pipeline, but belongs to the original one."""
     pipeline_payload = serialize_pipeline(world, project, pipeline)
     shared_fields = {name: pipeline_payload[name] for name in ("status", "ref", "created_at")}
@@ -179,7 +179,7 @@ def get_file_mode(path: str, files: set[str]) -> str:
     return "100644" if path in files else "0"
 
 
-def serialize_diffs(project: Project, old_sha: str, new_sha: str) -> list[dict[str, Any]]:
+def serialize_diffs(project: Project, old_sha: str, new_sha: str) -> list[dict[str, object]]:
     """Return the diff between two commits. Simulated files have no content, so they are only added or deleted."""
     old_files, new_files = git.get_changes(project, old_sha), git.get_changes(project, new_sha)
     return [

@@ -27,7 +27,7 @@ def build_initial_state(epoch: float) -> State:
     return {"simulation": default_settings(database="ok")}
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return each organisation's connection details, with the first organisation's at the top level."""
     by_organisation = {
         organisation.slug: {
@@ -56,7 +56,7 @@ def get_health(world: World, request: Request) -> Response:
     )
 
 
-def build_notification(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def build_notification(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: return the headers and body of the signed notification that would be sent now."""
     body = json.dumps(_build_payload(world, params["organisation"]))
     timestamp = f"{int(time.time())}" if params.get("stamped") else ""
@@ -66,7 +66,7 @@ def build_notification(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"headers": {**headers, **({"X-Grafana-Alerting-Timestamp": timestamp} if timestamp else {})}, "body": body}
 
 
-def _build_payload(world: World, slug: str) -> dict[str, Any]:
+def _build_payload(world: World, slug: str) -> dict[str, object]:
     current_alert = build_error_rate_alert(world, slug)
     alert_name, base_url = current_alert["labels"]["alertname"], "https://grafana.example"
     grafana_fields = {"silenceURL": f"{base_url}/silence", "dashboardURL": "", "panelURL": "", "values": {"A": 12.1}}

@@ -28,4 +28,4 @@ def add_organisation(world: World, params: Params) -> Params:
     return seed.describe_organisation(world.state("jira"), organisation)
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, Params], Any]] = {"move": move_issue, "join": add_organisation}
+CONTROL_ACTIONS: dict[str, Callable[[World, Params], object]] = {"move": move_issue, "join": add_organisation}

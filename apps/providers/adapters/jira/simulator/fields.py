@@ -1,5 +1,6 @@
 """The fields of a new issue in the Jira simulator: their metadata, and the JSON that each accepts."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from apps.providers.simulation.messages import Request
@@ -14,7 +15,7 @@ TEAM_ID = "36885b3c-1bf0-4f85-a357-c5b858c31de4"
 REFERENCE_KEYS = {"issuelink": {"id", "key"}, "project": {"id", "key"}, "issuetype": {"id"}}
 
 
-def _build_field(field_id: str, name: str, schema: dict[str, str], choices: list[Any] | None = None) -> Field:
+def _build_field(field_id: str, name: str, schema: dict[str, str], choices: Sequence[object] | None = None) -> Field:
     schema = schema if "custom" in schema else {**schema, "system": field_id}
     metadata = {"fieldId": field_id, "key": field_id, "name": name, "hasDefaultValue": False, "operations": ["set"]}
     return {**metadata, "schema": schema, **({"allowedValues": choices} if choices else {})}
@@ -62,7 +63,7 @@ def serialize_fields(world: World) -> list[Field]:
     return [{**field, "required": field["fieldId"] in required} for field in fields]
 
 
-def find_errors(world: World, request: Request, values: dict[str, Any]) -> dict[str, str]:
+def find_errors(world: World, request: Request, values: dict[str, object]) -> dict[str, str]:
     """Return an error by field ID for each unknown, missing or malformed value of a new issue."""
     fields = {field["fieldId"]: field for field in serialize_fields(world)}
     errors = {
@@ -80,14 +81,14 @@ def find_errors(world: World, request: Request, values: dict[str, Any]) -> dict[
     return errors
 
 
-def is_valid_rich_text(request: Request, text: Any) -> bool:
+def is_valid_rich_text(request: Request, text: object) -> bool:
     """Return True if `text` has the format of the requested API version: ADF for Cloud, otherwise a string."""
     if is_cloud_request(request):
         return isinstance(text, dict) and (text.get("type"), text.get("version")) == ("doc", 1)
     return isinstance(text, str)
 
 
-def _is_valid(request: Request, field: Field, value: Any) -> bool:
+def _is_valid(request: Request, field: Field, value: object) -> bool:
     schema = field["schema"]
     value_type = schema.get("items", schema["type"])
     if field["fieldId"] in ("description", "environment") or schema.get("custom") == f"{CUSTOM_TYPE}:textarea":

@@ -1,5 +1,6 @@
 """Simulated Jira endpoints for issues, comments, links, transitions and project metadata."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
@@ -272,7 +273,7 @@ def _build_transitions(world: World, issue: dict[str, Any]) -> list[dict[str, An
     ]
 
 
-def _paginated_response(request: Request, items: list[Any], list_key: str) -> Response:
+def _paginated_response(request: Request, items: Sequence[object], list_key: str) -> Response:
     offset, page_size = request.int_query_param("startAt", 0), min(request.int_query_param("maxResults", 50), 100)
     list_key = list_key if is_cloud_request(request) or list_key == "comments" else "values"
     return json_response(

@@ -1,7 +1,5 @@
 """Seed data and connection details for the Jira simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import DAY, ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
@@ -52,7 +50,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
     """Add an organisation's token and project to the state."""
     key = organisation.id_fragment[:3]
     state["tokens"][get_token(organisation)] = {"project": key, "email": get_email(organisation)}
-    project: dict[str, Any] = {
+    project: dict[str, object] = {
         "id": str(10_000 + len(state["projects"])),
         "key": key,
         "name": organisation.project_name,
@@ -61,18 +59,24 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
     seed_issues = (("Compensate the migration of share links", "2"), ("Share links fail after the release", "1"))
     for number, (title, status) in enumerate(seed_issues, start=FIRST_ISSUE_NUMBER):
         core_fields = {"number": number, "id": f"{project['id']}{number}", "summary": title, "status": status}
-        details: dict[str, Any] = {"description": None, "priority": "3", "labels": [], "assignee": None, "ended": None}
-        activity: dict[str, Any] = {"resolution": None, "comments": [], "links": [], "at": epoch - DAY}
+        details: dict[str, object] = {
+            "description": None,
+            "priority": "3",
+            "labels": [],
+            "assignee": None,
+            "ended": None,
+        }
+        activity: dict[str, object] = {"resolution": None, "comments": [], "links": [], "at": epoch - DAY}
         state["projects"][key]["issues"][str(number)] = {**core_fields, **details, **activity}
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return each organisation's connection details, with the first organisation's at the top level."""
     by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+def describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
     """Return one organisation's settings, credentials and seeded objects."""
     project = state["projects"][organisation.id_fragment[:3]]
     issues = {f"{project['key']}-{number}": issue["summary"] for number, issue in project["issues"].items()}

@@ -24,7 +24,7 @@ def serialize_status(world: World, id_: str) -> dict[str, Any]:
     return {"id": status_id, "name": names[world.settings("jira")["language"]], "statusCategory": status_category}
 
 
-def serialize_issue(world: World, request: Request, project: Project, issue: dict[str, Any]) -> dict[str, Any]:
+def serialize_issue(world: World, request: Request, project: Project, issue: dict[str, Any]) -> dict[str, object]:
     """Serialize an issue with the requested fields, or with all of them."""
     assignee = {"accountId": issue["assignee"], "displayName": "Technical Lead"} if issue["assignee"] else None
     all_fields = {
@@ -55,7 +55,7 @@ def serialize_issue(world: World, request: Request, project: Project, issue: dic
     }
 
 
-def serialize_issue_types(request: Request) -> list[dict[str, Any]]:
+def serialize_issue_types(request: Request) -> list[dict[str, object]]:
     base_url = f"{request.base_url}/rest/api/3/issuetype"
     return [
         {"self": f"{base_url}/{id_}", "id": id_, "name": name, "subtask": name == "Subtask"}

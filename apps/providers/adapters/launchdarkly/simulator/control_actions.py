@@ -10,7 +10,7 @@ from .flags import change_settings
 from .seed import add_organisation, describe_organisation
 
 
-def change_flag(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def change_flag(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Toggle a flag, or change its other `settings`, as if in the LaunchDarkly UI."""
     for slug, account in world.state("launchdarkly")["accounts"].items():
         if account["project"] == params["project"]:
@@ -20,27 +20,27 @@ def change_flag(world: World, params: dict[str, Any]) -> dict[str, Any]:
     raise LookupError(f"Project {params['project']!r} not found.")
 
 
-def review_request(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def review_request(world: World, params: dict[str, object]) -> dict[str, object]:
     """Approve or decline an approval request as a LaunchDarkly reviewer."""
     approval: dict[str, Any] = world.state("launchdarkly")["requests"][params["request"]]
     approval["reviewStatus"] = "declined" if params.get("decline") else "approved"
     return approval
 
 
-def join_organisation(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def join_organisation(world: World, params: dict[str, object]) -> dict[str, object]:
     """Add an organisation with its own project, and return its connection details."""
     state, organisation = world.state("launchdarkly"), organisation_from_params(params)
     add_organisation(state, organisation, world.now_ms())
     return describe_organisation(state, organisation)
 
 
-def get_flag_states(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def get_flag_states(world: World, params: dict[str, object]) -> dict[str, object]:
     """Return the on/off state of an organisation's flags in production."""
     flags = world.state("launchdarkly")["accounts"][params["organisation"]]["flags"]
     return {key: flag["environments"]["production"]["on"] for key, flag in flags.items()}
 
 
-def prune_audit_log(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def prune_audit_log(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Remove all but the latest `keep` audit log entries of an organisation."""
     audit, organisation_slug = world.state("launchdarkly")["audit"], params["organisation"]
     expired = [entry for entry in audit if entry["account"] == organisation_slug][: -int(params["keep"])]
@@ -48,7 +48,7 @@ def prune_audit_log(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"removed": len(expired)}
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
     "switch": change_flag,
     "approve": review_request,
     "join": join_organisation,

@@ -86,7 +86,7 @@ def change_settings(
     account: str,
     flag: dict[str, Any],
     environment: str,
-    updates: dict[str, Any],
+    updates: dict[str, object],
     comment: str,
 ) -> None:
     """Update a flag in one environment. The audit log is written only if something changed."""

@@ -11,7 +11,7 @@ PATCHABLE_FIELDS = ("on", "fallthrough", "rules", "targets", "contextTargets", "
 FlagChanges = dict[str, Any]
 
 
-def parse_semantic_patch(body: Any) -> tuple[str, FlagChanges]:
+def parse_semantic_patch(body: object) -> tuple[str, FlagChanges]:
     """Return the environment key and the changes of a semantic patch. Aborts with 400 if it is invalid."""
     if not isinstance(body, dict) or not isinstance(body.get("instructions"), list) or not body["instructions"]:
         raise build_api_error(400, "instructions are required")
@@ -26,7 +26,7 @@ def parse_semantic_patch(body: Any) -> tuple[str, FlagChanges]:
     return str(body.get("environmentKey", "")), changes
 
 
-def parse_json_patch(body: Any, flag: dict[str, Any]) -> tuple[str, FlagChanges]:
+def parse_json_patch(body: object, flag: dict[str, Any]) -> tuple[str, FlagChanges]:
     """Return the environment key and the changes of a JSON Patch. A failed `test` aborts it with 409.
 
     A semantic patch sent with the wrong content type is rejected here with 400.
@@ -60,11 +60,11 @@ def parse_json_patch(body: Any, flag: dict[str, Any]) -> tuple[str, FlagChanges]
 _PATCHABLE_PATHS = [[field] for field in PATCHABLE_FIELDS]
 
 
-def _get_at_path(node: Any, segments: list[str]) -> Any:
+def _get_at_path(node: object, segments: list[str]) -> object:
     for segment in segments:
         node = node.get(segment) if isinstance(node, dict) else None
     return node
 
 
-def get_comment(body: Any) -> str:
+def get_comment(body: object) -> str:
     return str(body.get("comment", "")) if isinstance(body, dict) else ""

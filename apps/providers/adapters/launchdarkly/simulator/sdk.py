@@ -29,7 +29,7 @@ def accept_events(world: World, request: Request) -> Response:
     return Response(202)
 
 
-def _serialize_sdk_flag(flag: dict[str, Any], environment: str) -> dict[str, Any]:
+def _serialize_sdk_flag(flag: dict[str, Any], environment: str) -> dict[str, object]:
     flag_settings = flag["environments"][environment]
     evaluation_fields = {
         name: flag_settings[name] for name in ("on", "version", "offVariation", "fallthrough", "rules", "prerequisites")

@@ -1,7 +1,5 @@
 """Seed data and connection details for the LaunchDarkly simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
@@ -40,13 +38,13 @@ def get_sdk_key(project: str, environment: str) -> str:
     return f"sdk-simulated-{project}-{environment}"
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return each organisation's connection details, with the first organisation's at the top level."""
     by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+def describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
     """Return one organisation's settings, credentials and flags."""
     flags = state["accounts"][organisation.slug]["flags"]
     return {
@@ -65,15 +63,15 @@ def add_organisation(state: State, organisation: Organisation, at_ms: int) -> No
     state["accounts"][organisation.slug] = _build_project(organisation, at_ms)
 
 
-def _build_project(organisation: Organisation, at_ms: int) -> dict[str, Any]:
+def _build_project(organisation: Organisation, at_ms: int) -> dict[str, object]:
     return {
         "project": organisation.project_name,
         "flags": {key: _build_flag(organisation, key, on, at_ms) for key, on in organisation.flags.items()},
     }
 
 
-def _build_flag(organisation: Organisation, key: str, on: bool, at_ms: int) -> dict[str, Any]:
-    def build_environment(is_on: bool) -> dict[str, Any]:
+def _build_flag(organisation: Organisation, key: str, on: bool, at_ms: int) -> dict[str, object]:
+    def build_environment(is_on: bool) -> dict[str, object]:
         return {
             "on": is_on,
             "archived": False,

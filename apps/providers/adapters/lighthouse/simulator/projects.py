@@ -128,7 +128,7 @@ def list_statistics(world: World, request: Request, project: str, build: str) ->
 
 def _build_statistics(
     project: dict[str, Any], build: dict[str, Any], run: dict[str, Any], use_averages: bool
-) -> list[dict[str, Any]]:
+) -> list[dict[str, object]]:
     aggregates = ("average", "min", "max") if use_averages else ("median", "min", "max")
     common_fields = {
         "projectId": project["id"],
@@ -144,7 +144,9 @@ def _build_statistics(
     return [{"id": f"{build['id'][:-4]}{number:04d}", **statistic} for number, statistic in enumerate(statistics)]
 
 
-def _serialize_run(project: dict[str, Any], build: dict[str, Any], number: int, run: dict[str, Any]) -> dict[str, Any]:
+def _serialize_run(
+    project: dict[str, Any], build: dict[str, Any], number: int, run: dict[str, Any]
+) -> dict[str, object]:
     report = {"finalUrl": run["url"], "categories": {key: {"score": value} for key, value in run["scores"].items()}}
     key = f"{build['id'][:-4]}{number:04d}"
     return {

@@ -1,7 +1,5 @@
 """Seed data and connection details for the Lighthouse CI simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
@@ -30,7 +28,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return each organisation's connection details, with the first organisation's at the top level."""
     by_organisation = {
         organisation.slug: {
@@ -47,12 +45,12 @@ def describe(state: State) -> dict[str, Any]:
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def create_runs(host: str, scores: dict[str, float]) -> list[dict[str, Any]]:
+def create_runs(host: str, scores: dict[str, float]) -> list[dict[str, object]]:
     """Return one run per page, with the scores of its median run."""
     return [{"url": f"https://{host}{path}", "scores": scores} for path in PAGE_PATHS]
 
 
-def _build_project(organisation: Organisation, number: int, epoch: float) -> dict[str, Any]:
+def _build_project(organisation: Organisation, number: int, epoch: float) -> dict[str, object]:
     host = organisation.domains[0]
     promoted_releases = [release for release in organisation.releases if release.state == "PROMOTED"]
     builds = [

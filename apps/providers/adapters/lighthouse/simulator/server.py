@@ -56,7 +56,7 @@ def require_build(project: dict[str, Any], build_id: str) -> dict[str, Any]:
     raise build_not_found_error()
 
 
-def serialize_project(project: dict[str, Any], *, include_token: bool = False) -> dict[str, Any]:
+def serialize_project(project: dict[str, Any], *, include_token: bool = False) -> dict[str, object]:
     """Serialize a project. Its build token is included only for a caller that already sent it."""
     public_fields = ("id", "slug", "name", "baseBranch", "externalUrl")
     return {
@@ -66,7 +66,7 @@ def serialize_project(project: dict[str, Any], *, include_token: bool = False) -
     }
 
 
-def serialize_build(project: dict[str, Any], build: dict[str, Any]) -> dict[str, Any]:
+def serialize_build(project: dict[str, Any], build: dict[str, Any]) -> dict[str, object]:
     timestamp = format_timestamp(build["at"])
     return {
         "id": build["id"],

@@ -77,7 +77,7 @@ def seal_build(world: World, request: Request, project: str, build: str) -> Resp
     return empty_response(204)
 
 
-def add_sealed_build(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def add_sealed_build(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: add a sealed build for a commit, as if CI had uploaded it."""
     project = world.state("lighthouse")["projects"][params["organisation"]]
     build = _add_build(world, project, str(params["hash"]), str(params.get("branch", "main")), "sealed")
@@ -85,8 +85,8 @@ def add_sealed_build(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return serialize_build(project, build)
 
 
-def _add_build(world: World, project: dict[str, Any], commit: str, branch: str, lifecycle: str) -> dict[str, Any]:
-    build: dict[str, Any] = {
+def _add_build(world: World, project: dict[str, Any], commit: str, branch: str, lifecycle: str) -> dict[str, object]:
+    build: dict[str, object] = {
         "id": format_build_id(project["number"], len(project["builds"]) + 1),
         "hash": commit,
         "branch": branch,

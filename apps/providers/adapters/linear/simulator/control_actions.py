@@ -41,7 +41,7 @@ def _find_issue(world: World, identifier: str) -> tuple[dict[str, Any], dict[str
     raise LookupError(f"Issue {identifier} not found.")
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, Params], Any]] = {
+CONTROL_ACTIONS: dict[str, Callable[[World, Params], object]] = {
     "move": move_issue,
     "remove": delete_issue,
     "join": add_organisation,

@@ -14,7 +14,7 @@ from .serializers import Arguments
 UUID4_RE = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}\Z")
 
 
-def create_issue(world: World, request: Request, workspace: Workspace, args: Arguments) -> Any:
+def create_issue(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
     fields, issue_limit = args["input"], world.settings("linear")["issue_limit"]
     if fields.get("teamId") != workspace["team"]["id"]:
         raise serializers.build_not_found_error("Team")
@@ -43,7 +43,7 @@ def create_issue(world: World, request: Request, workspace: Workspace, args: Arg
     return {"issue": serializers.serialize_issue(world, workspace, issue)}
 
 
-def update_issue(world: World, request: Request, workspace: Workspace, args: Arguments) -> Any:
+def update_issue(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
     """Update an issue. Setting the same state again is harmless."""
     issue, fields = serializers.require_issue(world, workspace, str(args["id"])), args["input"]
     if "stateId" in fields:
@@ -56,14 +56,14 @@ def update_issue(world: World, request: Request, workspace: Workspace, args: Arg
     return {"issue": serializers.serialize_issue(world, workspace, issue)}
 
 
-def archive_issue(world: World, request: Request, workspace: Workspace, args: Arguments) -> Any:
+def archive_issue(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
     issue = serializers.require_issue(world, workspace, str(args["id"]))
     issue["archived"] = world.now()
     request.record_effect("archive", id=issue["id"])
     return {"entity": serializers.serialize_issue(world, workspace, issue)}
 
 
-def create_comment(world: World, request: Request, workspace: Workspace, args: Arguments) -> Any:
+def create_comment(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
     fields = args["input"]
     issue = serializers.require_issue(world, workspace, str(fields.get("issueId")))
     if not fields.get("body"):
@@ -79,14 +79,14 @@ def create_comment(world: World, request: Request, workspace: Workspace, args: A
     return {"comment": serializers.serialize_comment(world, workspace, comment)}
 
 
-def delete_comment(world: World, request: Request, workspace: Workspace, args: Arguments) -> Any:
+def delete_comment(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
     if workspace["comments"].pop(str(args["id"]), None) is None:
         raise serializers.build_not_found_error("Comment")
     request.record_effect("delete_comment", id=args["id"])
     return {"entityId": args["id"]}
 
 
-def create_attachment(world: World, request: Request, workspace: Workspace, args: Arguments) -> Any:
+def create_attachment(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
     """Link an issue to a URL, or update the existing link."""
     fields = args["input"]
     issue = serializers.require_issue(world, workspace, str(fields.get("issueId")))
@@ -118,13 +118,13 @@ def create_attachment(world: World, request: Request, workspace: Workspace, args
     return {"attachment": serializers.serialize_attachment(world, workspace, attachment)}
 
 
-def link_url(world: World, request: Request, workspace: Workspace, args: Arguments) -> Any:
+def link_url(world: World, request: Request, workspace: Workspace, args: Arguments) -> object:
     """Handle `attachmentLinkURL`, a shorthand for `attachmentCreate`."""
     fields = {"title": args.get("title") or args["url"], **args}
     return create_attachment(world, request, workspace, {"input": fields})
 
 
-def delete_attachment(world: World, request: Request, workspace: Workspace, args: Arguments) -> Any:
+def delete_attachment(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
     if workspace["attachments"].pop(str(args["id"]), None) is None:
         raise serializers.build_not_found_error("Attachment")
     request.record_effect("delete_attachment", id=args["id"])
@@ -140,7 +140,7 @@ def _allocate_id(workspace: Workspace, collection: str, fields: Arguments) -> st
     return entity_id
 
 
-def _require_record(workspace: Workspace, collection: str, entity_id: Any) -> Any:
+def _require_record(workspace: Workspace, collection: str, entity_id: object) -> Any:
     if entity_id not in workspace[collection]:
         raise serializers.build_not_found_error(collection.removesuffix("s").capitalize())
     return workspace[collection][entity_id]

@@ -98,17 +98,23 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
             "title": title,
             "state": derive_uuid(slug, status),
         }
-        details: dict[str, Any] = {"description": None, "priority": 2, "labels": [], "assignee": None, "archived": None}
+        details: dict[str, object] = {
+            "description": None,
+            "priority": 2,
+            "labels": [],
+            "assignee": None,
+            "archived": None,
+        }
         workspace["issues"][core_fields["id"]] = {**core_fields, **details, "at": epoch - DAY, "changed": epoch - DAY}
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return each organisation's connection details, with the first organisation's at the top level."""
     by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+def describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
     """Return one organisation's settings, credentials and seeded objects."""
     workspace = state["workspaces"][organisation.slug]
     issues = {f"{workspace['team']['key']}-{issue['number']}": issue["title"] for issue in workspace["issues"].values()}
@@ -123,6 +129,6 @@ def describe_organisation(state: State, organisation: Organisation) -> dict[str,
     }
 
 
-def _build_user(slug: str, name: str, admin: bool) -> dict[str, Any]:
+def _build_user(slug: str, name: str, admin: bool) -> dict[str, object]:
     email = f"{name.lower().replace(' ', '-')}@{slug}.example"
     return {"id": derive_uuid(slug, name), "name": name, "email": email, "admin": admin}

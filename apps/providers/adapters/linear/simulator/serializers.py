@@ -188,9 +188,9 @@ def paginate(nodes: list[JsonObject], args: Arguments) -> JsonObject:
     return {"nodes": page, "edges": edges, "pageInfo": page_info}
 
 
-def matches_filter(value: Any, filter_spec: Mapping[str, Any]) -> bool:
+def matches_filter(value: object, filter_spec: Mapping[str, Any]) -> bool:
     """Return True if `value` matches a Linear filter."""
-    comparators: dict[str, Callable[[Any, Any], bool]] = {
+    comparators: dict[str, Callable[[object, Any], bool]] = {
         "eq": lambda actual, operand: actual == operand,
         "neq": lambda actual, operand: actual != operand,
         "in": lambda actual, operand: actual in operand,

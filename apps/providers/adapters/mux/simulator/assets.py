@@ -65,7 +65,7 @@ def get_asset_status(world: World, asset: dict[str, Any]) -> str:
     return str(asset["status"])
 
 
-def serialize_asset(world: World, asset: dict[str, Any]) -> dict[str, Any]:
+def serialize_asset(world: World, asset: dict[str, Any]) -> dict[str, object]:
     """Serialize an asset. Tracks and duration are included once it is ready."""
     body = {name: value for name, value in asset.items() if name != "at"}
     body["status"] = status = get_asset_status(world, asset)

@@ -1,7 +1,5 @@
 """Seed data and connection details for the Mux simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
@@ -25,7 +23,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, Any]:
+def describe(state: State) -> dict[str, object]:
     """Return each organisation's connection details, with the first organisation's at the top level."""
     by_organisation = {}
     for organisation in ORGANISATIONS:
@@ -45,7 +43,7 @@ def describe(state: State) -> dict[str, Any]:
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _build_environment(organisation: Organisation, epoch: float) -> dict[str, Any]:
+def _build_environment(organisation: Organisation, epoch: float) -> dict[str, object]:
     id_prefix = organisation.id_fragment[:8]
     assets = [
         _build_asset(f"{id_prefix}Ready", "ready", epoch - 86_400, "public"),
@@ -57,8 +55,8 @@ def _build_environment(organisation: Organisation, epoch: float) -> dict[str, An
     return {"assets": {asset["id"]: asset for asset in assets}, "live": live_stream}
 
 
-def _build_asset(asset_id: str, status: str, created_at: float, policy: str) -> dict[str, Any]:
-    asset: dict[str, Any] = {
+def _build_asset(asset_id: str, status: str, created_at: float, policy: str) -> dict[str, object]:
+    asset: dict[str, object] = {
         "id": asset_id,
         "status": status,
         "created_at": str(int(created_at)),

@@ -1,7 +1,5 @@
 """Branch routes: list, create from a point in the parent's history, update, delete and read the schema."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -171,7 +169,7 @@ def get_schema(world: World, request: Request, project: str, branch: str) -> Res
     )
 
 
-def resolve_point_ms(world: World, project: Project, source: Branch, timestamp: Any, lsn: Any) -> int:
+def resolve_point_ms(world: World, project: Project, source: Branch, timestamp: object, lsn: object) -> int:
     """Return the requested point in epoch ms (default: now). Raises a 400 outside the retained history."""
     now_ms = world.now_ms()
     if timestamp and lsn:

@@ -15,7 +15,7 @@ from .snapshots import create_branch_from_snapshot, take_snapshot
 from .timing import format_timestamp
 
 
-def create_branch(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def create_branch(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Simulate a user creating a child of the main branch in the Neon console."""
     project = _get_project(world, params)
     main_branch = project["branches"][get_main_branch_id(get_organisation(params["organisation"]))]
@@ -23,7 +23,7 @@ def create_branch(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"branch": new_branch["id"]}
 
 
-def restore_main_branch(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def restore_main_branch(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Simulate a user restoring the main branch in the Neon console."""
     project = _get_project(world, params)
     main_branch = project["branches"][get_main_branch_id(get_organisation(params["organisation"]))]
@@ -32,7 +32,7 @@ def restore_main_branch(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"branch": main_branch["id"]}
 
 
-def create_snapshot(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def create_snapshot(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Simulate a user taking a backdated snapshot of main, and branching from it if `branch` is given."""
     project = _get_project(world, params)
     main_branch = project["branches"][get_main_branch_id(get_organisation(params["organisation"]))]
@@ -44,7 +44,7 @@ def create_snapshot(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"snapshot": snapshot["id"]}
 
 
-def inspect_project(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def inspect_project(world: World, params: dict[str, object]) -> dict[str, object]:
     """Return the main branch's schema, the branches, operation statuses and the connection drop count."""
     project = _get_project(world, params)
     main_branch = next(branch for branch in project["branches"].values() if branch["default"])
@@ -61,7 +61,7 @@ def _get_project(world: World, params: dict[str, Any]) -> Project:
     return project
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
     "branch": create_branch,
     "restored": restore_main_branch,
     "snapshot": create_snapshot,

@@ -31,7 +31,7 @@ def list_operations(world: World, request: Request, project: str) -> Response:
         serialize_operation(project_record, operation, world.now_ms())
         for operation in operations[offset : offset + limit]
     ]
-    body: dict[str, Any] = {"operations": page}
+    body: dict[str, object] = {"operations": page}
     if offset + limit < len(operations):
         body["pagination"] = {"cursor": str(offset + limit)}
     return json_response(200, body)

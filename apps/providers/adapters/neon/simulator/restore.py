@@ -1,7 +1,5 @@
 """Instant restore: resets a branch to an earlier point and preserves its old content under another name."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -77,7 +75,7 @@ def apply_restore(
 
 
 def _validate_restore_request(
-    project: Project, target: Branch, source: Branch, body: dict[str, Any], preserved_name: str
+    project: Project, target: Branch, source: Branch, body: dict[str, object], preserved_name: str
 ) -> None:
     is_self_restore = source["id"] == target["id"]
     if is_self_restore and not (body.get("source_timestamp") or body.get("source_lsn")):

@@ -45,13 +45,13 @@ def get_main_branch_id(organisation: Organisation) -> str:
     return f"br-main-{organisation.slug}"
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {organisation.slug: _describe_organisation(state, organisation) for organisation in ORGANISATIONS}
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def build_branch(name: str, *, at_ms: int, history: list[dict[str, Any]], **overrides: Any) -> dict[str, Any]:
+def build_branch(name: str, *, at_ms: int, history: list[dict[str, Any]], **overrides: object) -> dict[str, object]:
     """Build a stored branch record. `history` lists its writes, oldest first."""
     return {
         "id": "",
@@ -71,7 +71,7 @@ def build_branch(name: str, *, at_ms: int, history: list[dict[str, Any]], **over
     }
 
 
-def _describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+def _describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
     project = state["projects"][get_project_id(organisation)]
     return {
         "settings": {"project_id": project["id"], "branch_id": get_main_branch_id(organisation)},
@@ -83,7 +83,7 @@ def _describe_organisation(state: State, organisation: Organisation) -> dict[str
     }
 
 
-def _build_project(organisation: Organisation, epoch: float) -> dict[str, Any]:
+def _build_project(organisation: Organisation, epoch: float) -> dict[str, object]:
     created_ms = int((epoch - PROJECT_AGE) * 1000)
     history = [{"at": created_ms, "sql": INITIAL_SCHEMA_SQL}]
     for release in organisation.releases:

@@ -14,7 +14,7 @@ USAGE_COUNTERS = {
 }  # fmt: skip
 
 
-def serialize_project(world: World, record: Project) -> dict[str, Any]:
+def serialize_project(world: World, record: Project) -> dict[str, object]:
     """Serialize a project, including its owner and history retention."""
     settings, created_at = world.settings("neon"), format_timestamp(record["created"])
     return {
@@ -47,7 +47,7 @@ def serialize_project(world: World, record: Project) -> dict[str, Any]:
     }
 
 
-def serialize_project_list_item(world: World, record: Project) -> dict[str, Any]:
+def serialize_project_list_item(world: World, record: Project) -> dict[str, object]:
     omitted_fields = ("data_storage_bytes_hour", "consumption_period_start", "consumption_period_end", "owner")
     payload = {name: value for name, value in serialize_project(world, record).items() if name not in omitted_fields}
     return {**payload, "active_time": 100}
@@ -91,7 +91,7 @@ def serialize_branch(world: World, project: Project, record: Branch) -> dict[str
     return payload
 
 
-def serialize_endpoint(world: World, project: Project, record: dict[str, Any]) -> dict[str, Any]:
+def serialize_endpoint(world: World, project: Project, record: dict[str, Any]) -> dict[str, object]:
     return {
         "host": f"{record['id']}.eu-central-1.aws.neon.example",
         "id": record["id"],
@@ -117,7 +117,7 @@ def serialize_endpoint(world: World, project: Project, record: dict[str, Any]) -
     }
 
 
-def serialize_snapshot(project: Project, record: dict[str, Any]) -> dict[str, Any]:
+def serialize_snapshot(project: Project, record: dict[str, Any]) -> dict[str, object]:
     return {
         "id": record["id"],
         "name": record["name"],

@@ -124,7 +124,7 @@ def finalize_restore(world: World, request: Request, project: str, branch: str) 
 
 def take_snapshot(
     world: World, project: Project, source: Branch, at_ms: int, name: str = "", expires_at: str = ""
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Store the branch's content as of `at_ms` as a snapshot."""
     project["serial"] += 1
     snapshot = {

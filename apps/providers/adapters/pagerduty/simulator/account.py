@@ -44,7 +44,7 @@ def get_account(world: World, request: Request) -> Account:
     return account
 
 
-def get_acting_user(world: World, request: Request) -> dict[str, Any]:
+def get_acting_user(world: World, request: Request) -> dict[str, object]:
     """Return the user in the `From` header. Raises a 400 with code 1008 if there is no such user."""
     from_email = request.headers.get("from", "")
     for user in get_account(world, request)["users"].values():

@@ -10,7 +10,7 @@ from .factories import add_incident, change_status
 from .seed import add_organisation, describe_organisation
 
 
-def resolve_incident(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def resolve_incident(world: World, params: dict[str, object]) -> dict[str, object]:
     """Simulate a user resolving an incident in the PagerDuty UI."""
     for account in world.state("pagerduty")["accounts"].values():
         if params["incident"] in account["incidents"]:
@@ -20,20 +20,20 @@ def resolve_incident(world: World, params: dict[str, Any]) -> dict[str, Any]:
     raise LookupError(f"Incident {params['incident']!r} not found.")
 
 
-def open_incident(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def open_incident(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Simulate a user opening an incident."""
     new_incident = add_incident(world.state("pagerduty"), params["organisation"], params["title"], world.now())
     return {"incident": new_incident["id"]}
 
 
-def create_account(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def create_account(world: World, params: dict[str, object]) -> dict[str, object]:
     """Create an account for a new organisation and return its connection details."""
     state, organisation = world.state("pagerduty"), organisation_from_params(params)
     add_organisation(state, organisation)
     return describe_organisation(state, organisation)
 
 
-def archive_incidents(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def archive_incidents(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Remove all but the account's latest `keep` incidents, simulating archival after long use."""
     incidents = world.state("pagerduty")["accounts"][params["organisation"]]["incidents"]
     archived_ids = list(incidents)[: -int(params["keep"])]
@@ -42,7 +42,7 @@ def archive_incidents(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"archived": len(archived_ids)}
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
     "resolve": resolve_incident,
     "open": open_incident,
     "join": create_account,

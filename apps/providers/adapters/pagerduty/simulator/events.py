@@ -50,7 +50,7 @@ def enqueue_change_event(world: World, request: Request) -> Response:
     return json_response(202, {"status": "success", "message": "Change event processed"})
 
 
-def _validate_event(state: dict[str, Any], body: dict[str, Any]) -> list[str]:
+def _validate_event(state: dict[str, Any], body: dict[str, object]) -> list[str]:
     errors = []
     if body.get("routing_key") not in state["routing"]:
         errors.append("'routing_key' is invalid")
@@ -66,7 +66,7 @@ def _validate_event(state: dict[str, Any], body: dict[str, Any]) -> list[str]:
     return errors
 
 
-def _validate_payload(payload: dict[str, Any]) -> list[str]:
+def _validate_payload(payload: dict[str, object]) -> list[str]:
     missing_fields = [name for name in ("summary", "source") if not payload.get(name)]
     errors = [f"'payload.{name}' is missing or blank" for name in missing_fields]
     if payload.get("severity") not in SEVERITIES:

@@ -13,7 +13,7 @@ def format_timestamp(epoch_seconds: float) -> str:
 
 def add_incident(
     state: State, organisation_slug: str, title: str, timestamp: float, incident_key: str = "", by_event: bool = False
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Add a triggered incident to an account and return it."""
     account = state["accounts"][organisation_slug]
     state["last_number"] += 1
@@ -69,7 +69,7 @@ def change_status(record: dict[str, Any], status: str, timestamp: float, by: str
     )
 
 
-def serialize_incident(record: dict[str, Any], base_url: str, settings: dict[str, Any]) -> dict[str, Any]:
+def serialize_incident(record: dict[str, Any], base_url: str, settings: dict[str, Any]) -> dict[str, object]:
     """Serialize an incident for the REST API. Notes, status updates and log entries have separate endpoints.
 
     The `event_keys` setting controls whether an incident created by an event exposes its key. Responder fields require

@@ -119,7 +119,7 @@ def list_alerts(world: World, request: Request, name: str) -> Response:
     return json_response(200, {"alerts": alerts, "limit": 25, "offset": 0, "more": False, "total": None})
 
 
-def _serialize_for_request(world: World, request: Request, record: dict[str, Any]) -> dict[str, Any]:
+def _serialize_for_request(world: World, request: Request, record: dict[str, Any]) -> dict[str, object]:
     payload = serialize_incident(record, request.base_url, world.settings("pagerduty"))
     if "body" not in request.query.get("include[]", []):
         del payload["body"]
@@ -127,7 +127,7 @@ def _serialize_for_request(world: World, request: Request, record: dict[str, Any
 
 
 def _apply_update(
-    world: World, request: Request, record: dict[str, Any], fields: dict[str, Any], user: dict[str, Any]
+    world: World, request: Request, record: dict[str, Any], fields: dict[str, object], user: dict[str, Any]
 ) -> None:
     status = fields.get("status")
     if status is not None and status not in STATUSES:

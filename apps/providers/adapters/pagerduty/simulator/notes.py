@@ -110,5 +110,5 @@ def list_log_entries(world: World, request: Request, name: str) -> Response:
     return json_response(200, {"log_entries": entries, "limit": 25, "offset": 0, "more": False, "total": None})
 
 
-def _build_user_reference(user: dict[str, Any]) -> dict[str, Any]:
+def _build_user_reference(user: dict[str, Any]) -> dict[str, object]:
     return {"id": user["id"], "type": "user_reference", "summary": user["name"]}

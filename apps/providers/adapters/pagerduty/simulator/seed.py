@@ -1,7 +1,5 @@
 """Seed data and connection details for the PagerDuty simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import MINUTE, MOTION_MAVERICKS, ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
@@ -45,13 +43,13 @@ def build_initial_state(epoch: float) -> State:
     return state
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+def describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
     """Return one organisation's settings, credentials and objects."""
     account = state["accounts"][organisation.slug]
     return {
@@ -71,7 +69,7 @@ def add_organisation(state: State, organisation: Organisation) -> None:
     state["accounts"][organisation.slug] = _build_account(organisation)
 
 
-def _build_account(organisation: Organisation) -> dict[str, Any]:
+def _build_account(organisation: Organisation) -> dict[str, object]:
     id_prefix = organisation.id_fragment[:6]
     roles = ("rollback-portal", "incident-commander", "reliability-partner", "technical-lead", "admin")
     users = {

@@ -1,5 +1,6 @@
 """Authentication: scoped personal API keys for the private API, project tokens for the public API."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
@@ -10,7 +11,7 @@ ROUTES = Routes()
 PUBLIC_PATH_PREFIXES = ("/flags", "/decide", "/batch", "/capture", "/i/v0/", "/e/")
 
 
-def build_error_body(error_type: str, code: str, detail: str, attr: str | None = None) -> dict[str, Any]:
+def build_error_body(error_type: str, code: str, detail: str, attr: str | None = None) -> dict[str, object]:
     return {"type": error_type, "code": code, "detail": detail, "attr": attr}
 
 
@@ -38,7 +39,7 @@ def require_project_access(world: World, request: Request, project_id: str, scop
     return project_record
 
 
-def paginated_response(request: Request, items: list[Any], max_page_size: int) -> Response:
+def paginated_response(request: Request, items: Sequence[object], max_page_size: int) -> Response:
     """Return one page of `items` with next and previous URLs."""
     page_size, offset = min(request.int_query_param("limit", 100), max_page_size), request.int_query_param("offset", 0)
     url_prefix = f"{request.base_url}{request.original_path}?limit={page_size}&offset="

@@ -73,14 +73,14 @@ def evaluate_flags(world: World, request: Request) -> Response:
     )
 
 
-def _evaluate_flag(flag_key: str, flag: dict[str, Any]) -> dict[str, Any]:
+def _evaluate_flag(flag_key: str, flag: dict[str, Any]) -> dict[str, object]:
     code = "condition_match" if flag["active"] else "no_condition_match"
     reason = {"code": code, "description": code, "condition_index": 0}
     metadata = {"id": flag["id"], "version": 1, "payload": None, "description": None}
     return {"key": flag_key, "enabled": flag["active"], "variant": None, "reason": reason, "metadata": metadata}
 
 
-def _serialize_flag(flag_key: str, flag: dict[str, Any]) -> dict[str, Any]:
+def _serialize_flag(flag_key: str, flag: dict[str, Any]) -> dict[str, object]:
     return {
         "id": flag["id"],
         "key": flag_key,

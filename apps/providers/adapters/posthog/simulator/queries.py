@@ -61,7 +61,7 @@ def get_query_status(world: World, request: Request, project: str, name: str) ->
     )
 
 
-def _build_cache_fields(world: World, cached: bool) -> dict[str, Any]:
+def _build_cache_fields(world: World, cached: bool) -> dict[str, object]:
     refreshed_at = format_timestamp(world.now() - (900 if cached else 0))
     return {"is_cached": cached, "cache_key": "cache_simulated", "last_refresh": refreshed_at, "timings": []}
 
@@ -79,7 +79,7 @@ def _bind_placeholders(query: dict[str, Any]) -> str:
     return re.sub(r"\{(\w+)\}", quote_value, str(query.get("query") or "")).strip()
 
 
-def _execute_query(world: World, slug: str, hogql: str) -> dict[str, Any]:
+def _execute_query(world: World, slug: str, hogql: str) -> dict[str, object]:
     if hogql.lower() == "select 1":
         return {"results": [[1]], "columns": ["1"], "types": [["1", "UInt8"]]}
     match = SELECT_RE.fullmatch(hogql)
@@ -108,7 +108,7 @@ def _parse_columns(select_list: str) -> list[str]:
     return [re.sub(r"\)\s+(?:as\s+)?\w+$", ")", part.strip()) for part in parts]
 
 
-def _evaluate_column(expression: str, minute_stats: list[MinuteStats]) -> Any:
+def _evaluate_column(expression: str, minute_stats: list[MinuteStats]) -> object:
     normalised = re.sub(r"\s+", " ", expression)
     if normalised == "now()" or normalised.startswith(("max(timestamp", "toStartOfMinute(timestamp")):
         return format_timestamp(minute_stats[-1].start) if minute_stats else None

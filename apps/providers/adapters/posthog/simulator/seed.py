@@ -1,7 +1,6 @@
 """Seed data for the PostHog simulator: one project per organisation, with release annotations and flags."""
 
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
@@ -52,7 +51,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {
         organisation.slug: {
@@ -77,7 +76,7 @@ def format_timestamp(epoch_seconds: float) -> str:
     return datetime.fromtimestamp(epoch_seconds, UTC).isoformat(timespec="microseconds").replace("+00:00", "Z")
 
 
-def build_annotation(annotation_id: int, content: str, timestamp: float, **overrides: Any) -> dict[str, Any]:
+def build_annotation(annotation_id: int, content: str, timestamp: float, **overrides: object) -> dict[str, object]:
     """Build an annotation record, which is also its API representation."""
     return {
         "id": annotation_id,

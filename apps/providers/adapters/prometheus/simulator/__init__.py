@@ -7,8 +7,6 @@ Metrics come from the shared traffic model: the release that hosting serves, and
 `fall` and `silence`.
 """
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
@@ -29,7 +27,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {
         organisation.slug: {

@@ -1,7 +1,5 @@
 """Routes for series, metadata, targets, the site's alerting rule and its alert."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response
 from apps.providers.simulation.site_metrics import build_error_rate_alert
 from apps.providers.simulation.world import World
@@ -93,7 +91,7 @@ def list_alerts(world: World, request: Request) -> Response:
     return success_response(world, {"alerts": _get_firing_alerts(world, request)})
 
 
-def _get_firing_alerts(world: World, request: Request) -> list[dict[str, Any]]:
+def _get_firing_alerts(world: World, request: Request) -> list[dict[str, object]]:
     site_alert = build_error_rate_alert(world, get_organisation_slug(world, request))
     if site_alert["status"] != "firing":
         return []

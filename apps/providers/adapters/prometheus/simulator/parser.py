@@ -51,7 +51,7 @@ class _TokenStream:
         return token[1]
 
 
-def parse_expression(text: str) -> Any:
+def parse_expression(text: str) -> object:
     """Parse PromQL into a tree of `Selector`, `Operation` and floats. Raises ParseError."""
     tokens, position = [], 0
     while position < len(text.rstrip()):
@@ -67,21 +67,21 @@ def parse_expression(text: str) -> Any:
     return tree
 
 
-def _parse_sum(stream: _TokenStream) -> Any:
+def _parse_sum(stream: _TokenStream) -> object:
     tree = _parse_product(stream)
     while stream.peek() in ("+", "-"):
         tree = Operation(stream.consume(), (tree, _parse_product(stream)))
     return tree
 
 
-def _parse_product(stream: _TokenStream) -> Any:
+def _parse_product(stream: _TokenStream) -> object:
     tree = _parse_primary(stream)
     while stream.peek() in ("*", "/"):
         tree = Operation(stream.consume(), (tree, _parse_primary(stream)))
     return tree
 
 
-def _parse_primary(stream: _TokenStream) -> Any:
+def _parse_primary(stream: _TokenStream) -> object:
     if stream.peek() == "(":
         stream.consume()
         tree = _parse_sum(stream)

@@ -56,7 +56,7 @@ def range_query(world: World, request: Request) -> Response:
     step = _parse_duration(_get_param(request, "step"))
     if step <= 0 or (end - start) / step > MAX_POINTS:
         raise api_error(400, "bad_data", "exceeded maximum resolution of 11,000 points per timeseries")
-    values_by_labels: dict[tuple[tuple[str, str], ...], list[Any]] = {}
+    values_by_labels: dict[tuple[tuple[str, str], ...], list[object]] = {}
     for step_index in range(int((end - start) // step) + 1):
         eval_time = start + step_index * step
         result_type, result = _execute_query(world, request, eval_time)
@@ -156,7 +156,7 @@ def _format_sample_value(value: float) -> str:
     return f"{value:.12g}"
 
 
-def success_response(world: World, data: Any) -> Response:
+def success_response(world: World, data: object) -> Response:
     """Wrap `data` in Prometheus' response envelope, with any configured warnings."""
     warnings = world.settings("prometheus")["warnings"]
     return json_response(200, {"status": "success", "data": data, **({"warnings": warnings} if warnings else {})})

@@ -179,7 +179,7 @@ def _seed(state: State) -> None:
     )
 
 
-def _change_variables(world: World, params: dict[str, Any]) -> Any:
+def _change_variables(world: World, params: dict[str, Any]) -> dict[str, object]:
     app = HostedApp(world, SLUG)
     previous = app.releases[0]
     release = add_release(app.state, params["version"], app.now, **params["variables"])

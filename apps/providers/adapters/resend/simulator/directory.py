@@ -1,7 +1,5 @@
 """Domain and webhook routes, which require a full-access key."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -49,7 +47,7 @@ def create_webhook(world: World, request: Request) -> Response:
     return json_response(201, {**body, "signing_secret": "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3"})
 
 
-def _serialize_domain(world: World, slug: str) -> dict[str, Any]:
+def _serialize_domain(world: World, slug: str) -> dict[str, object]:
     domain = world.state("resend")["domains"][slug]
     return {
         "id": domain["id"],

@@ -3,6 +3,7 @@
 import json
 import re
 import uuid
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -81,7 +82,7 @@ def cancel_email(world: World, request: Request, key: str) -> Response:
     return json_response(200, {"object": "email", "id": key})
 
 
-def _run_idempotently(world: World, request: Request, handler: Any) -> Response:
+def _run_idempotently(world: World, request: Request, handler: Callable[[], dict[str, object]]) -> Response:
     """Run `handler` once per idempotency key. A repeat replays the response, or gets 409 if its body differs."""
     idempotency_key = request.headers.get("idempotency-key")
     if idempotency_key is None:
@@ -124,7 +125,7 @@ def _accept_emails(world: World, request: Request, emails: list[Any]) -> list[st
     return email_ids
 
 
-def _validate_email(email: Any) -> tuple[str, str]:
+def _validate_email(email: object) -> tuple[str, str]:
     """Return the error name and message for an invalid email, or two empty strings."""
     if not isinstance(email, dict):
         return "validation_error", "Every email must be an object."
@@ -156,7 +157,7 @@ def _require_verified_sender(world: World, slug: str, sender: str) -> None:
         raise api_error(403, "validation_error", message)
 
 
-def _require_daily_quota(world: World, slug: str, emails: list[Any]) -> None:
+def _require_daily_quota(world: World, slug: str, emails: Sequence[object]) -> None:
     quota = world.settings("resend")["daily_quota"]
     window_start = world.now() - 24 * 3600
     recent_emails = [
@@ -175,7 +176,7 @@ def _get_email_or_404(world: World, request: Request, email_id: str) -> dict[str
     return email
 
 
-def _serialize_email(world: World, email: dict[str, Any]) -> dict[str, Any]:
+def _serialize_email(world: World, email: dict[str, Any]) -> dict[str, object]:
     payload = json.loads(json.dumps(email["sent"]))
     return {
         "object": "email",
@@ -209,7 +210,7 @@ def _get_last_event(world: World, email: dict[str, Any]) -> str:
     )
 
 
-def _as_list(value: Any) -> list[Any]:
+def _as_list(value: object) -> list[Any]:
     return value if isinstance(value, list) else [value]
 
 

@@ -145,7 +145,7 @@ def matches_query_filters(world: World, request: Request, organization: str) -> 
     return all(environment in ("production", "") for environment in request.query.get("environment", []))
 
 
-def _serialize_organisation(organization: str) -> dict[str, Any]:
+def _serialize_organisation(organization: str) -> dict[str, object]:
     policy_flags = {f"allow{policy}": True for policy in ("MemberInvite", "MemberProjectCreation", "SuperuserAccess")}
     return {
         **_serialize_organisation_summary(organization),
@@ -159,7 +159,7 @@ def _serialize_organisation(organization: str) -> dict[str, Any]:
     }
 
 
-def _serialize_organisation_summary(organization: str) -> dict[str, Any]:
+def _serialize_organisation_summary(organization: str) -> dict[str, object]:
     organisation_id = [candidate.slug for candidate in ORGANISATIONS].index(organization) + 1
     name = next(candidate.name for candidate in ORGANISATIONS if candidate.slug == organization)
     return {

@@ -4,7 +4,6 @@ import gzip
 import json
 import re
 import zlib
-from typing import Any
 
 from apps.providers.simulation.messages import HttpError, MalformedRequestError, Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS
@@ -60,7 +59,7 @@ def _decompress_body(request: Request) -> bytes:
         raise MalformedRequestError(str(error)) from error
 
 
-def _parse_line(line: bytes) -> dict[str, Any]:
+def _parse_line(line: bytes) -> dict[str, object]:
     """Parse one envelope line. Return an empty dict for other content, such as attachment bytes."""
     try:
         payload = json.loads(line)

@@ -1,5 +1,6 @@
 """Release and deploy routes."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from apps.providers.simulation.messages import HttpError, Request, Response, empty_response, json_response
@@ -107,7 +108,7 @@ def list_deploys(world: World, request: Request, organization: str, version: str
     )
 
 
-def serialize_release(organization: str, record: dict[str, Any]) -> dict[str, Any]:
+def serialize_release(organization: str, record: dict[str, Any]) -> dict[str, object]:
     latest_deploy = record["deploys"][-1] if record["deploys"] else None
     package, _, version_number = record["version"].rpartition("@")
     project_fields = serialize_project(organization)
@@ -134,7 +135,7 @@ def serialize_release(organization: str, record: dict[str, Any]) -> dict[str, An
     }
 
 
-def paginated_response(world: World, request: Request, items: list[Any]) -> Response:
+def paginated_response(world: World, request: Request, items: Sequence[object]) -> Response:
     """Return one page of `items`, with previous and next cursors in the `Link` header."""
     page_size = min(request.int_query_param("per_page", 100), world.settings("sentry")["page"])
     offset = int((request.query_param("cursor") or "0:0:0").split(":")[1])
@@ -149,7 +150,7 @@ def paginated_response(world: World, request: Request, items: list[Any]) -> Resp
     return json_response(200, items[offset : offset + page_size], link=link)
 
 
-def _update_fields(record: dict[str, Any], body: dict[str, Any]) -> None:
+def _update_fields(record: dict[str, Any], body: dict[str, object]) -> None:
     for field in ("ref", "url", "dateReleased", "status"):
         if body.get(field):
             record[field] = body[field]

@@ -1,7 +1,6 @@
 """Seed data for the Sentry simulator: an organisation and project per customer, with promoted releases."""
 
 from datetime import UTC, datetime
-from typing import Any
 from zlib import crc32
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
@@ -28,7 +27,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {
         organisation.slug: {
@@ -54,7 +53,7 @@ def format_timestamp(epoch_seconds: float) -> str:
     return datetime.fromtimestamp(epoch_seconds, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
-def build_release(version: str, project_slug: str, timestamp: float, **overrides: Any) -> dict[str, Any]:
+def build_release(version: str, project_slug: str, timestamp: float, **overrides: object) -> dict[str, object]:
     """Build a stored release record."""
     return {
         "id": crc32(version.encode()),
@@ -70,7 +69,7 @@ def build_release(version: str, project_slug: str, timestamp: float, **overrides
     }
 
 
-def build_deploy(deploy_id: int, environment: str, timestamp: float, **overrides: Any) -> dict[str, Any]:
+def build_deploy(deploy_id: int, environment: str, timestamp: float, **overrides: object) -> dict[str, object]:
     """Build a deploy record, which is also its API representation."""
     return {
         "id": str(deploy_id),
@@ -83,7 +82,7 @@ def build_deploy(deploy_id: int, environment: str, timestamp: float, **overrides
     }
 
 
-def _seed_releases(organisation: Organisation, epoch: float) -> dict[str, Any]:
+def _seed_releases(organisation: Organisation, epoch: float) -> dict[str, dict[str, object]]:
     releases = {}
     for deploy_id, release in enumerate(organisation.releases, start=1):
         if release.state != "PROMOTED":

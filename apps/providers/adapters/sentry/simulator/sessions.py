@@ -1,7 +1,5 @@
 """Session health, aggregated by the hour as in Sentry."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.site_metrics import iter_minutes
@@ -51,7 +49,7 @@ def get_session_stats(world: World, request: Request, organization: str) -> Resp
 
 def _compute_totals(
     world: World, organization: str, fields: list[str], since: float, until: float, request: Request
-) -> dict[str, Any]:
+) -> dict[str, object]:
     minute_stats = (
         list(iter_minutes(world, organization, since, until))
         if matches_query_filters(world, request, organization)

@@ -11,19 +11,19 @@ from .messages import next_ts
 from .seed import add_organisation, describe_organisation
 
 
-def archive_channel(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def archive_channel(world: World, params: dict[str, object]) -> dict[str, object]:
     """Simulate a user archiving a channel."""
     _get_channel(world, params)["is_archived"] = True
     return {"archived": params["channel"]}
 
 
-def remove_bot(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def remove_bot(world: World, params: dict[str, object]) -> dict[str, object]:
     """Simulate a user removing the bot from a channel."""
     _get_channel(world, params)["is_member"] = False
     return {"left": params["channel"]}
 
 
-def post_as_user(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def post_as_user(world: World, params: dict[str, object]) -> dict[str, object]:
     """Simulate a user posting a message, in a thread if `thread` is given."""
     channel = _get_channel(world, params)
     user_id = params.get("user") or channel["members"][0]
@@ -39,7 +39,7 @@ def post_as_user(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return message
 
 
-def _get_channel(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def _get_channel(world: World, params: dict[str, object]) -> dict[str, Any]:
     for channel in world.state("slack")["workspaces"][params["organisation"]]["channels"].values():
         if params["channel"] in (channel["id"], channel["name"]):
             matching_channel: dict[str, Any] = channel
@@ -47,14 +47,14 @@ def _get_channel(world: World, params: dict[str, Any]) -> dict[str, Any]:
     raise LookupError(f"Channel {params['channel']!r} not found.")
 
 
-def create_workspace(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def create_workspace(world: World, params: dict[str, object]) -> dict[str, object]:
     """Create a workspace for a new organisation and return its connection details."""
     state, organisation = world.state("slack"), organisation_from_params(params)
     add_organisation(state, organisation, world.now())
     return describe_organisation(state, organisation)
 
 
-def expire_messages(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def expire_messages(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Delete all but the latest `keep` messages of each channel, simulating the plan's retention limit."""
     removed_count = 0
     for channel in world.state("slack")["workspaces"][params["organisation"]]["channels"].values():
@@ -63,7 +63,7 @@ def expire_messages(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"removed": removed_count}
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
     "archive": archive_channel,
     "leave": remove_bot,
     "say": post_as_user,

@@ -26,7 +26,7 @@ SCOPE_PREFIX_BY_TYPE = {"public_channel": "channels", "private_channel": "groups
 
 
 @register_method("conversations.list")
-def list_channels(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def list_channels(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Return a page of channels of the given `types`, each of which needs a scope. The cursor is an offset."""
     channel_types = str(fields.get("types") or "public_channel").split(",")
     if not set(channel_types) <= SCOPE_PREFIX_BY_TYPE.keys():
@@ -46,14 +46,14 @@ def list_channels(world: World, request: Request, workspace: Workspace, fields: 
 
 
 @register_method("conversations.info")
-def get_channel_info(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def get_channel_info(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     channel = get_channel(workspace, fields)
     require_channel_scope(world, channel, "read")
     return {"channel": serialize_channel(channel)}
 
 
 @register_method("conversations.history")
-def get_history(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def get_history(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Return messages, newest first. Metadata is included only with `include_all_metadata`."""
     channel = get_channel(workspace, fields)
     require_channel_scope(world, channel, "history")
@@ -68,7 +68,7 @@ def get_history(world: World, request: Request, workspace: Workspace, fields: Fi
 
 
 @register_method("conversations.replies")
-def get_replies(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def get_replies(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Return a thread's messages, oldest first."""
     channel = get_channel(workspace, fields)
     require_channel_scope(world, channel, "history")
@@ -87,7 +87,7 @@ def get_replies(world: World, request: Request, workspace: Workspace, fields: Fi
 
 
 @register_method("conversations.open", "im:write")
-def open_conversation(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def open_conversation(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Return the direct message channel for a user id. Idempotent."""
     channel = open_direct_channel(workspace, str(fields.get("users", "")), int(world.now()))
     if channel is None:
@@ -96,12 +96,12 @@ def open_conversation(world: World, request: Request, workspace: Workspace, fiel
 
 
 @register_method("conversations.members", "channels:read")
-def list_members(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def list_members(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     return {"members": get_channel(workspace, fields)["members"], "response_metadata": {"next_cursor": ""}}
 
 
 @register_method("conversations.join", "channels:join", writes=True)
-def join_channel(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def join_channel(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Add the bot to a channel. If it is already a member, return a warning rather than an error."""
     channel = get_channel(workspace, fields)
     if channel["is_archived"]:
@@ -114,7 +114,7 @@ def join_channel(world: World, request: Request, workspace: Workspace, fields: F
 
 
 @register_method("conversations.create", writes=True)
-def create_channel(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def create_channel(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Create a channel. The name must be unique, including among archived channels."""
     name = str(fields.get("name", ""))
     require_scopes(world, {"groups:write" if get_bool_argument(fields, "is_private") else "channels:manage"})
@@ -144,7 +144,7 @@ def create_channel(world: World, request: Request, workspace: Workspace, fields:
 
 
 @register_method("conversations.invite", writes=True)
-def invite_users(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def invite_users(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Add users to a channel. One unknown user rejects the whole request."""
     channel = get_channel(workspace, fields)
     require_scopes(world, {"groups:write" if channel["is_private"] else "channels:manage"})
@@ -161,7 +161,7 @@ def invite_users(world: World, request: Request, workspace: Workspace, fields: F
 
 
 @register_method("conversations.setTopic", "channels:manage", writes=True)
-def set_topic(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def set_topic(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     channel = get_channel(workspace, fields)
     channel["topic"] = str(fields.get("topic", ""))
     request.record_effect("topic", channel=channel["id"])
@@ -169,7 +169,7 @@ def set_topic(world: World, request: Request, workspace: Workspace, fields: Fiel
 
 
 @register_method("conversations.archive", "channels:manage", writes=True)
-def archive_channel(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def archive_channel(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     channel = get_channel(workspace, fields)
     if channel["is_archived"]:
         raise api_error("already_archived")
@@ -180,7 +180,7 @@ def archive_channel(world: World, request: Request, workspace: Workspace, fields
     return {}
 
 
-def serialize_channel(channel: dict[str, Any]) -> dict[str, Any]:
+def serialize_channel(channel: dict[str, Any]) -> dict[str, object]:
     """Serialize a channel for the API, without its messages."""
     hidden_fields = ("messages", "members", "topic")
     public_fields = {name: value for name, value in channel.items() if name not in hidden_fields}
@@ -192,7 +192,9 @@ def serialize_channel(channel: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _add_thread_summary(channel: dict[str, Any], message: dict[str, Any], payload: dict[str, Any]) -> dict[str, Any]:
+def _add_thread_summary(
+    channel: dict[str, Any], message: dict[str, Any], payload: dict[str, object]
+) -> dict[str, object]:
     """Add the reply count and participants to a serialized message that has replies."""
     ts = message["ts"]
     replies = [reply for reply in channel["messages"] if reply.get("thread_ts") == ts and reply["ts"] != ts]
@@ -208,7 +210,7 @@ def _add_thread_summary(channel: dict[str, Any], message: dict[str, Any], payloa
     return {**payload, **thread_fields, "latest_reply": replies[-1]["ts"], "subscribed": False}
 
 
-def _paginate_history(channel: dict[str, Any], messages: list[dict[str, Any]], fields: Fields) -> dict[str, Any]:
+def _paginate_history(channel: dict[str, Any], messages: list[dict[str, Any]], fields: Fields) -> dict[str, object]:
     """Return messages between `oldest` and `latest`, newest first. The cursor is an exclusive upper `ts`."""
     inclusive = get_bool_argument(fields, "inclusive")
     oldest, latest = str(fields.get("oldest") or "0"), str(fields.get("latest") or "9" * 10)
@@ -225,7 +227,7 @@ def _paginate_history(channel: dict[str, Any], messages: list[dict[str, Any]], f
     page = matches[:limit]
     has_more = len(matches) > limit
     include_metadata = get_bool_argument(fields, "include_all_metadata")
-    payload: dict[str, Any] = {
+    payload: dict[str, object] = {
         "messages": [
             _add_thread_summary(channel, message, serialize_message(message, include_metadata=include_metadata))
             for message in page

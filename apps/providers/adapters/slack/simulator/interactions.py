@@ -6,6 +6,7 @@ connection. Otherwise the caller delivers it.
 
 from typing import Any
 
+from apps.providers.simulation.websocket import WebSocketConnection
 from apps.providers.simulation.world import World
 
 from . import modals, socket_mode
@@ -13,7 +14,7 @@ from .messages import next_ts
 from .workspace import Workspace
 
 
-def click_button(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def click_button(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: `user` clicks the button `action` on the message `ts`, or on an ephemeral `message`."""
     workspace = _get_workspace(world, params)
     if "message" in params:
@@ -25,7 +26,7 @@ def click_button(world: World, params: dict[str, Any]) -> dict[str, Any]:
     button_fields: dict[str, Any] = {
         name: button[name] for name in ("action_id", "value", "text", "type") if name in button
     }
-    payload: dict[str, Any] = {
+    payload: dict[str, object] = {
         **_build_payload(world, workspace, "block_actions", params["user"]),
         "container": {"type": "message", "message_ts": message["ts"], "channel_id": channel["id"]},
         "channel": {"id": channel["id"], "name": channel["name"]},
@@ -36,7 +37,7 @@ def click_button(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return payload
 
 
-def run_slash_command(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def run_slash_command(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: `user` runs `command` with `text` in `channel`."""
     workspace = _get_workspace(world, params)
     channel, user = _get_channel(workspace, params["channel"]), workspace["users"][params["user"]]
@@ -56,7 +57,7 @@ def run_slash_command(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return payload
 
 
-def run_message_shortcut(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def run_message_shortcut(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: `user` runs the shortcut `callback_id` on the message `ts`."""
     workspace = _get_workspace(world, params)
     channel, message = _get_message(workspace, params["ts"])
@@ -71,7 +72,7 @@ def run_message_shortcut(world: World, params: dict[str, Any]) -> dict[str, Any]
     return payload
 
 
-def submit_modal(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def submit_modal(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: the user enters `values` (by block ID) in the modal `view` and submits it."""
     workspace = _get_workspace(world, params)
     modal = _get_open_modal(workspace, params["view"])
@@ -88,7 +89,7 @@ def submit_modal(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return payload
 
 
-def respond_to_submission(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def respond_to_submission(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: apply the app's HTTP `response` to the modal `view`. Without one, close the modal."""
     workspace = _get_workspace(world, params)
     modal = _get_open_modal(workspace, params["view"])
@@ -96,7 +97,7 @@ def respond_to_submission(world: World, params: dict[str, Any]) -> dict[str, Any
     return modal
 
 
-def receive_acknowledgement(world: World, connection: Any, acknowledgement: dict[str, Any]) -> None:
+def receive_acknowledgement(world: World, connection: WebSocketConnection, acknowledgement: dict[str, Any]) -> None:
     """Record a Socket Mode acknowledgement and, if it is for a submission, apply it to the modal."""
     world.websocket_messages.append({"slug": "slack", "name": connection.name, "said": acknowledgement})
     workspace = world.state("slack")["workspaces"][connection.name]
@@ -106,7 +107,7 @@ def receive_acknowledgement(world: World, connection: Any, acknowledgement: dict
             world.save("slack")
 
 
-def list_command_responses(world: World, slug: str) -> list[dict[str, Any]]:
+def list_command_responses(world: World, slug: str) -> list[dict[str, object]]:
     """Return the app's Socket Mode responses to slash commands, oldest first."""
     payloads = [
         entry["said"].get("payload") or {}
@@ -116,19 +117,19 @@ def list_command_responses(world: World, slug: str) -> list[dict[str, Any]]:
     return [{"blocks": [], **payload} for payload in payloads if "text" in payload]
 
 
-def _get_workspace(world: World, params: dict[str, Any]) -> Workspace:
+def _get_workspace(world: World, params: dict[str, object]) -> Workspace:
     workspace: Workspace = world.state("slack")["workspaces"][params["organisation"]]
     return workspace
 
 
-def _get_channel(workspace: Workspace, id_or_name: str) -> dict[str, Any]:
+def _get_channel(workspace: Workspace, id_or_name: str) -> dict[str, object]:
     for channel in workspace["channels"].values():
         if id_or_name in (channel["id"], channel["name"]):
             return dict(channel)
     raise LookupError(f"Channel {id_or_name!r} not found.")
 
 
-def _get_message(workspace: Workspace, ts: str) -> tuple[dict[str, Any], dict[str, Any]]:
+def _get_message(workspace: Workspace, ts: str) -> tuple[dict[str, object], dict[str, object]]:
     for channel in workspace["channels"].values():
         for message in channel["messages"]:
             if message["ts"] == ts:
@@ -152,7 +153,7 @@ def _require_button(message: dict[str, Any], action_id: str) -> dict[str, Any]:
     raise LookupError(f"Button {action_id!r} is no longer on the message.")
 
 
-def _build_input_state(block: dict[str, Any], value: str) -> dict[str, Any]:
+def _build_input_state(block: dict[str, Any], value: str) -> dict[str, object]:
     element = block["element"]
     if element["type"] == "plain_text_input":
         return {"type": element["type"], "value": value or None}
@@ -164,7 +165,7 @@ def _build_input_state(block: dict[str, Any], value: str) -> dict[str, Any]:
     return {"type": element["type"], "selected_option": next(iter(selected), None)}
 
 
-def _build_payload(world: World, workspace: Workspace, payload_type: str, user_id: str) -> dict[str, Any]:
+def _build_payload(world: World, workspace: Workspace, payload_type: str, user_id: str) -> dict[str, object]:
     """Return the fields that all interactive payloads share."""
     name, team = workspace["users"][user_id]["name"], workspace["team"]
     return {
@@ -176,7 +177,9 @@ def _build_payload(world: World, workspace: Workspace, payload_type: str, user_i
     }
 
 
-def _deliver_if_requested(world: World, params: dict[str, Any], envelope_type: str, payload: dict[str, Any]) -> str:
+def _deliver_if_requested(
+    world: World, params: dict[str, object], envelope_type: str, payload: dict[str, object]
+) -> str:
     """Send the payload over Socket Mode if `over_line` is set, and return the envelope's ID or ""."""
     if not params.get("over_line"):
         return ""

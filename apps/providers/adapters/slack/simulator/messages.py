@@ -36,7 +36,7 @@ BLOCK_TYPES = frozenset(
 
 
 @register_method("chat.postMessage", "chat:write", writes=True)
-def post_message(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def post_message(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Post to a direct message channel, or to a channel that the bot has joined."""
     channel = open_direct_channel(workspace, str(fields.get("channel")), int(world.now())) or _get_writable_channel(
         workspace, fields
@@ -52,7 +52,7 @@ def post_message(world: World, request: Request, workspace: Workspace, fields: F
 
 
 @register_method("chat.update", "chat:write", writes=True)
-def update_message(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def update_message(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Update one of the bot's own messages. Idempotent."""
     channel = get_channel(workspace, fields)
     message = _require_message(channel, fields)
@@ -70,7 +70,7 @@ def update_message(world: World, request: Request, workspace: Workspace, fields:
 
 
 @register_method("chat.delete", "chat:write", writes=True)
-def delete_message(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def delete_message(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Delete one of the bot's own messages."""
     channel = get_channel(workspace, fields)
     message = _require_message(channel, fields)
@@ -82,7 +82,7 @@ def delete_message(world: World, request: Request, workspace: Workspace, fields:
 
 
 @register_method("chat.postEphemeral", "chat:write", writes=True)
-def post_ephemeral(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def post_ephemeral(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Post a message that only one member of the channel sees."""
     channel = _get_writable_channel(workspace, fields)
     if fields.get("user") not in channel["members"]:
@@ -97,7 +97,7 @@ def post_ephemeral(world: World, request: Request, workspace: Workspace, fields:
 
 
 @register_method("chat.getPermalink")
-def get_permalink(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def get_permalink(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Return a message's permalink, which points to the simulator's channel view."""
     channel = get_channel(workspace, fields)
     ts = str(fields.get("message_ts", ""))
@@ -116,7 +116,7 @@ def next_ts(world: World) -> str:
     return f"{micros // 1_000_000}.{micros % 1_000_000:06d}"
 
 
-def serialize_message(message: dict[str, Any], *, include_metadata: bool) -> dict[str, Any]:
+def serialize_message(message: dict[str, Any], *, include_metadata: bool) -> dict[str, object]:
     return {
         name: value
         for name, value in message.items()
@@ -133,14 +133,14 @@ def _get_writable_channel(workspace: Workspace, fields: Fields) -> dict[str, Any
     return channel
 
 
-def _parse_content(fields: Fields) -> dict[str, Any]:
+def _parse_content(fields: Fields) -> dict[str, object]:
     text, blocks = str(fields.get("text") or ""), fields.get("blocks") or []
     if not text and not blocks and not fields.get("attachments") and not fields.get("markdown_text"):
         raise api_error("no_text")
     if len(text) > MAX_TEXT_LENGTH:
         raise api_error("msg_too_long")
     _validate_blocks(blocks)
-    content: dict[str, Any] = {"text": text or str(fields.get("markdown_text") or ""), "blocks": blocks}
+    content: dict[str, object] = {"text": text or str(fields.get("markdown_text") or ""), "blocks": blocks}
     if metadata := fields.get("metadata"):
         if not isinstance(metadata, dict) or not {"event_type", "event_payload"} <= set(metadata):
             raise api_error("invalid_metadata_format")
@@ -151,7 +151,7 @@ def _parse_content(fields: Fields) -> dict[str, Any]:
     return content
 
 
-def _validate_blocks(blocks: Any) -> None:
+def _validate_blocks(blocks: object) -> None:
     """Raise `invalid_blocks` if the blocks exceed the Block Kit limits that are relevant to the portal."""
     if not isinstance(blocks, list) or len(blocks) > MAX_BLOCKS:
         raise api_error("invalid_blocks")
@@ -166,7 +166,7 @@ def _validate_blocks(blocks: Any) -> None:
             raise api_error("invalid_blocks", response_metadata={"messages": ["[ERROR] too many items"]})
 
 
-def _build_author_fields(workspace: Workspace) -> dict[str, Any]:
+def _build_author_fields(workspace: Workspace) -> dict[str, object]:
     bot = workspace["bot"]
     return {
         "user": bot["user_id"],

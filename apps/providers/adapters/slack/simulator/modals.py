@@ -24,7 +24,7 @@ def issue_trigger(world: World, workspace: Workspace, user_id: str) -> str:
 
 
 @register_method("views.open", writes=True)
-def open_view(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def open_view(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Open a modal in exchange for a trigger. It replaces the user's open modal, if any."""
     trigger = workspace.get("triggers", {}).get(str(fields.get("trigger_id")))
     if trigger is None:
@@ -43,7 +43,7 @@ def open_view(world: World, request: Request, workspace: Workspace, fields: Fiel
 
 
 @register_method("views.update", writes=True)
-def update_view(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def update_view(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Replace the view of an open modal."""
     modal = workspace.get("modals", {}).get(str(fields.get("view_id")))
     if modal is None or not modal["is_open"]:
@@ -98,7 +98,7 @@ def _store(workspace: Workspace, collection: str, key: str, item: dict[str, Any]
         del items[next(iter(items))]
 
 
-def _validate_view(view: Any) -> dict[str, Any]:
+def _validate_view(view: object) -> dict[str, object]:
     """Return the view. Raises `invalid_arguments` if it breaks a rule that is relevant to the portal."""
     if not isinstance(view, dict) or view.get("type") != "modal" or not isinstance(view.get("title"), dict):
         raise api_error("invalid_arguments")

@@ -1,7 +1,5 @@
 """Seed data and connection details for the Slack simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
@@ -28,13 +26,13 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+def describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
     """Return one organisation's settings, credentials and objects."""
     workspace = state["workspaces"][organisation.slug]
     return {
@@ -60,7 +58,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
     state["workspaces"][organisation.slug] = _build_workspace(organisation, epoch)
 
 
-def _build_workspace(organisation: Organisation, epoch: float) -> dict[str, Any]:
+def _build_workspace(organisation: Organisation, epoch: float) -> dict[str, object]:
     id_prefix = organisation.id_fragment[:6]
     channel_names = [*organisation.channels, "general", "random"]
     member_names = [*sorted({release.author for release in organisation.releases}), *organisation.members]
@@ -96,7 +94,7 @@ def _build_workspace(organisation: Organisation, epoch: float) -> dict[str, Any]
     }
 
 
-def _build_greeting(id_prefix: str) -> dict[str, Any]:
+def _build_greeting(id_prefix: str) -> dict[str, object]:
     """Build the bot's first message, which tests can update and reply to."""
     return {
         "type": "message",
@@ -111,7 +109,7 @@ def _build_greeting(id_prefix: str) -> dict[str, Any]:
     }
 
 
-def _build_user(user_id: str, name: str, organisation: Organisation) -> dict[str, Any]:
+def _build_user(user_id: str, name: str, organisation: Organisation) -> dict[str, object]:
     handle = name.lower().replace(" ", ".")
     email = f"{handle}@{organisation.slug}.example"
     return {

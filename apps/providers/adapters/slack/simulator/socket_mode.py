@@ -6,6 +6,7 @@ import uuid
 from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.websocket import WebSocketConnection
 from apps.providers.simulation.world import World
 
 from .workspace import api_error, get_token, parse_arguments
@@ -32,7 +33,7 @@ def open_connection(world: World, request: Request) -> Response:
     )
 
 
-def accept_websocket(world: World, request: Request) -> dict[str, Any] | None:
+def accept_websocket(world: World, request: Request) -> dict[str, object] | None:
     """Return the ticket's organisation and Slack's hello message, or None for an invalid ticket."""
     workspaces = world.state("slack")["workspaces"]
     slug = next(
@@ -51,7 +52,7 @@ def accept_websocket(world: World, request: Request) -> dict[str, Any] | None:
     return {"name": slug, "hello": hello}
 
 
-def deliver_envelope(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def deliver_envelope(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: send `envelope` {type, payload, …} over the workspace's latest connection."""
     envelope = {"envelope_id": str(uuid.uuid4()), "accepts_response_payload": False, **params["envelope"]}
     connections = _list_connections(world, params)
@@ -61,7 +62,7 @@ def deliver_envelope(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"envelope_id": envelope["envelope_id"]}
 
 
-def request_reconnect(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def request_reconnect(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action: ask the app to reconnect, and close its connections."""
     connections = _list_connections(world, params)
     for connection in connections:
@@ -70,7 +71,7 @@ def request_reconnect(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"ended": len(connections)}
 
 
-def inspect_connections(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def inspect_connections(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action: return the number of open connections and the messages received on them."""
     slug = params["organisation"]
     received_messages = [
@@ -79,7 +80,7 @@ def inspect_connections(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"open": len(_list_connections(world, params)), "heard": received_messages}
 
 
-def _list_connections(world: World, params: dict[str, Any]) -> list[Any]:
+def _list_connections(world: World, params: dict[str, object]) -> list[WebSocketConnection]:
     return [
         connection
         for connection in world.websockets

@@ -1,7 +1,5 @@
 """The `auth.test`, `team.info` and `users.*` methods."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request
 from apps.providers.simulation.world import World
 
@@ -9,7 +7,7 @@ from .workspace import Fields, Workspace, api_error, register_method
 
 
 @register_method("auth.test")
-def auth_test(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def auth_test(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Return the identity of the token's bot and workspace."""
     bot, team = workspace["bot"], workspace["team"]
     return {
@@ -24,12 +22,12 @@ def auth_test(world: World, request: Request, workspace: Workspace, fields: Fiel
 
 
 @register_method("team.info")
-def get_team_info(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def get_team_info(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     return {"team": workspace["team"]}
 
 
 @register_method("users.info", "users:read")
-def get_user_info(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def get_user_info(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     user = workspace["users"].get(fields.get("user"))
     if user is None:
         raise api_error("user_not_found")
@@ -37,12 +35,12 @@ def get_user_info(world: World, request: Request, workspace: Workspace, fields: 
 
 
 @register_method("users.list", "users:read")
-def list_users(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def list_users(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     return {"members": list(workspace["users"].values()), "response_metadata": {"next_cursor": ""}}
 
 
 @register_method("users.lookupByEmail", "users:read.email")
-def lookup_user_by_email(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def lookup_user_by_email(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     for user in workspace["users"].values():
         if user["profile"]["email"] == fields.get("email"):
             return {"user": user}

@@ -243,7 +243,7 @@ def _render_button(element: dict[str, Any]) -> str:
     return f'<button name="action" value="{escape(str(element.get("action_id", "")))}">{label}</button>'
 
 
-def _render_text_object(text: Any) -> str:
+def _render_text_object(text: object) -> str:
     if isinstance(text, dict):
         content = str(text.get("text", ""))
         return _render_plain_text(content) if text.get("type") == "plain_text" else _render_mrkdwn(content)

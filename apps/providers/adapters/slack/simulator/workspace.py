@@ -39,7 +39,7 @@ def require_channel_scope(world: World, channel: dict[str, Any], permission: str
     require_scopes(world, {f"{channel_type}:{permission}"})
 
 
-def api_error(error: str, **extra: Any) -> HttpError:
+def api_error(error: str, **extra: object) -> HttpError:
     """Build a Web API error (HTTP 200 with `ok: false`) for the caller to raise."""
     return HttpError(json_response(200, {"ok": False, "error": error, **extra}))
 
@@ -58,7 +58,7 @@ def parse_arguments(request: Request) -> Fields:
     return fields
 
 
-def _decode_json_field(name: str, text: str) -> Any:
+def _decode_json_field(name: str, text: str) -> object:
     try:
         return json.loads(text)
     except ValueError:

@@ -18,7 +18,7 @@ from .account import check_request, error_response
 from .seed import build_initial_state, describe_connections
 
 
-def inspect_page(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def inspect_page(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action: return the page's public state and the number of subscriber emails sent."""
     page: dict[str, Any] = world.state("statuspage")["pages"][params["organisation"]]
     return page

@@ -37,7 +37,7 @@ def check_request(world: World, request: Request) -> Response | None:
     return None
 
 
-def get_authenticated_page(world: World, request: Request) -> dict[str, Any]:
+def get_authenticated_page(world: World, request: Request) -> dict[str, object]:
     """Return the page that the request's API key belongs to."""
     state = world.state("statuspage")
     status_page: dict[str, Any] = state["pages"][state["keys"][_get_api_key(request)]]
@@ -52,12 +52,12 @@ def require_page(world: World, request: Request, page_id: str) -> dict[str, Any]
     return status_page
 
 
-def parse_body_object(request: Request, name: str) -> dict[str, Any]:
+def parse_body_object(request: Request, name: str) -> dict[str, object]:
     """Return the object under `name` in a JSON body or a form body such as `incident[name]=…`."""
     if "json" in request.headers.get("content-type", ""):
         payload = request.json_object().get(name)
         return payload if isinstance(payload, dict) else {}
-    form: dict[str, Any] = {}
+    form: dict[str, object] = {}
     for field, value in parse_qsl(request.body.decode("utf-8", "replace"), keep_blank_values=True):
         parts = re.findall(r"[^\[\]]+|(?<=\[)(?=\])", field)
         _set_nested_field(form, parts, value)

@@ -177,7 +177,7 @@ def _apply_changes(
     incident["incident_updates"].insert(0, update)
 
 
-def _serialize_incident(status_page: dict[str, Any], incident: dict[str, Any]) -> dict[str, Any]:
+def _serialize_incident(status_page: dict[str, Any], incident: dict[str, Any]) -> dict[str, object]:
     affected_components = [status_page["components"][component_id] for component_id in incident["component_ids"]]
     worst_impact = max(
         (IMPACT_BY_COMPONENT_STATUS.get(component["status"], "none") for component in affected_components),
@@ -203,7 +203,7 @@ def _get_search_text(incident: dict[str, Any]) -> str:
     return "\n".join([incident["name"], incident["status"], *updates]).lower()
 
 
-def _list_newest_first(status_page: dict[str, Any]) -> list[dict[str, Any]]:
+def _list_newest_first(status_page: dict[str, Any]) -> list[dict[str, object]]:
     return list(status_page["incidents"].values())[::-1]
 
 

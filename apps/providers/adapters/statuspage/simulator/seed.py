@@ -1,7 +1,6 @@
 """Seed data and connection details for the Statuspage simulator."""
 
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
@@ -29,7 +28,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {
         organisation.slug: {
@@ -47,7 +46,7 @@ def describe_connections(state: State) -> dict[str, Any]:
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _build_page(organisation: Organisation, epoch: float) -> dict[str, Any]:
+def _build_page(organisation: Organisation, epoch: float) -> dict[str, object]:
     component_ids = [
         f"comp{number}{organisation.id_fragment.lower():x<7.7}" for number in range(1, len(COMPONENT_NAMES) + 1)
     ]
@@ -73,7 +72,7 @@ def _build_page(organisation: Organisation, epoch: float) -> dict[str, Any]:
     }
 
 
-def _build_open_incidents(organisation: Organisation, component_id: str, epoch: float) -> dict[str, Any]:
+def _build_open_incidents(organisation: Organisation, component_id: str, epoch: float) -> dict[str, object]:
     """Seed Motion Mavericks with an open incident that carries another integration's metadata."""
     if organisation is not MOTION_MAVERICKS:
         return {}

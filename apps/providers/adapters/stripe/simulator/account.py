@@ -16,7 +16,7 @@ ERROR_CODES = {429: "rate_limit", 403: "more_permissions_required"}
 def error_response(refusal: ErrorDetails) -> Response:
     """Build an error response in Stripe's format."""
     error_type = ERROR_TYPES.get(refusal.status, "api_error" if refusal.status >= 500 else "invalid_request_error")
-    error: dict[str, Any] = {"message": refusal.message, "type": error_type}
+    error: dict[str, object] = {"message": refusal.message, "type": error_type}
     if code := ERROR_CODES.get(refusal.status):
         error["code"] = code
     headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}

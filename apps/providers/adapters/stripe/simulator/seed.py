@@ -1,7 +1,5 @@
 """Seed data and connection details for the Stripe simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
@@ -27,7 +25,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {
         organisation.slug: {
@@ -40,7 +38,7 @@ def describe_connections(state: State) -> dict[str, Any]:
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _build_account(organisation: Organisation, number: int) -> dict[str, Any]:
+def _build_account(organisation: Organisation, number: int) -> dict[str, object]:
     return {
         "id": f"acct_{organisation.id_fragment[:10]}{number}",
         "available": [{"amount": 184_250 * number, "currency": "eur"}],

@@ -93,6 +93,6 @@ def _get_error_status(world: World) -> int:
     return int(world.settings("supabase")["refusal_status"])
 
 
-def _serialize_backup(backup: dict[str, Any]) -> dict[str, Any]:
+def _serialize_backup(backup: dict[str, Any]) -> dict[str, object]:
     inserted_at = datetime.fromtimestamp(backup["at"] / 1000, UTC).isoformat()
     return {"id": backup["id"], "is_physical_backup": True, "status": "COMPLETED", "inserted_at": inserted_at}

@@ -10,14 +10,14 @@ from .restoring import Project, apply_finished_restore, get_project_status, star
 from .seed import get_project_ref
 
 
-def restore_externally(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def restore_externally(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Simulate a restore started from the Supabase dashboard."""
     project = _get_project(world, params)
     start_restore(world, project, "pitr", world.now_ms() - int(float(params["seconds_ago"]) * 1000))
     return {"restores": project["restores"]}
 
 
-def inspect_project(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def inspect_project(world: World, params: dict[str, object]) -> dict[str, object]:
     """Return the project's database contents, status, restore points and restore count."""
     project = _get_project(world, params)
     return {
@@ -35,7 +35,7 @@ def _get_project(world: World, params: dict[str, Any]) -> Project:
     return project
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
     "restored": restore_externally,
     "look": inspect_project,
 }

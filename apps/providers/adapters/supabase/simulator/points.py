@@ -70,9 +70,9 @@ def _parse_name(request: Request) -> str:
     return name
 
 
-def _serialize_point(world: World, name: str, point: dict[str, Any]) -> dict[str, Any]:
+def _serialize_point(world: World, name: str, point: dict[str, Any]) -> dict[str, object]:
     is_complete = point["completes"] <= world.now_ms()
-    payload: dict[str, Any] = {"name": name, "status": point["status"] if is_complete else "PENDING"}
+    payload: dict[str, object] = {"name": name, "status": point["status"] if is_complete else "PENDING"}
     if world.settings("supabase")["completed_on"]:
         completed_at = datetime.fromtimestamp(point["completes"] / 1000, UTC).isoformat()
         payload["completed_on"] = completed_at if is_complete else None

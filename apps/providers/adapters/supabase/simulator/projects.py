@@ -2,7 +2,6 @@
 
 import json
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
@@ -146,7 +145,7 @@ def unpause_project(world: World, request: Request, ref: str) -> Response:
     return empty_response(200)
 
 
-def _serialize_project(world: World, project: Project) -> dict[str, Any]:
+def _serialize_project(world: World, project: Project) -> dict[str, object]:
     created_at = datetime.fromtimestamp(project["created"] / 1000, UTC).isoformat()
     return {
         "id": project["ref"],
@@ -166,7 +165,7 @@ def _serialize_project(world: World, project: Project) -> dict[str, Any]:
     }
 
 
-def _get_service_health(world: World, project: Project, name: str) -> dict[str, Any]:
+def _get_service_health(world: World, project: Project, name: str) -> dict[str, object]:
     project_status = get_project_status(world, project)
     if project_status in ("COMING_UP", "RESTARTING"):
         return {"name": name, "healthy": False, "status": "COMING_UP"}

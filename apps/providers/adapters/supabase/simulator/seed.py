@@ -1,7 +1,5 @@
 """Seed data and connection details for the Supabase simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import DAY, MINUTE, ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
@@ -50,13 +48,13 @@ def get_project_ref(organisation: Organisation) -> str:
     return f"{organisation.id_fragment.lower()}abcdefghijklmnopqrst"[:20]
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {organisation.slug: _describe_connection(state, organisation) for organisation in ORGANISATIONS}
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _describe_connection(state: State, organisation: Organisation) -> dict[str, Any]:
+def _describe_connection(state: State, organisation: Organisation) -> dict[str, object]:
     project = state["projects"][get_project_ref(organisation)]
     return {
         "settings": {"project_ref": project["ref"]},
@@ -69,7 +67,7 @@ def _describe_connection(state: State, organisation: Organisation) -> dict[str, 
     }
 
 
-def _build_project(organisation: Organisation, epoch: float) -> dict[str, Any]:
+def _build_project(organisation: Organisation, epoch: float) -> dict[str, object]:
     created_ms = int((epoch - PROJECT_AGE) * 1000)
     history = [{"at": created_ms, "text": "initial schema"}]
     for release in organisation.releases:

@@ -92,7 +92,7 @@ def _require_message(world: World, channel: str, message_id: str) -> dict[str, A
     raise _api_error(404, "ActivityNotFoundInConversation", "The message was not found.")
 
 
-def _require_card(activity: Any) -> dict[str, Any]:
+def _require_card(activity: object) -> dict[str, Any]:
     card = extract_card(activity or {})
     if card is None:
         raise _api_error(400, "BadSyntax", "Bad format of attachment, or a message that is too large.")

@@ -34,7 +34,7 @@ def invoke_workflow(world: World, request: Request, workflow: str) -> Response:
     return Response(202)
 
 
-def extract_card(activity: Any) -> dict[str, Any] | None:
+def extract_card(activity: Any) -> dict[str, object] | None:
     """Return the activity's card, or None if Teams could not render it."""
     attachments = activity.get("attachments") if isinstance(activity, dict) else None
     if activity.get("type") != "message" or not isinstance(attachments, list) or len(attachments) != 1:
@@ -53,7 +53,7 @@ def extract_card(activity: Any) -> dict[str, Any] | None:
     return card if all(element.get("type") in SUPPORTED_ELEMENTS for element in card.get("body") or []) else None
 
 
-def add_message(world: World, channel: str, card: dict[str, Any], thread: str = "") -> dict[str, Any]:
+def add_message(world: World, channel: str, card: dict[str, Any], thread: str = "") -> dict[str, object]:
     """Add a message to a channel. Its ID is its arrival time in milliseconds."""
     state = world.state("teams")
     state["last"] = max(world.now_ms(), state["last"] + 1)

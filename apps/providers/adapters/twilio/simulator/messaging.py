@@ -94,7 +94,7 @@ def get_message_or_call(world: World, request: Request, account: str, sid: str) 
     return json_response(200, {**delivery["shown"], "status": status})
 
 
-def build_status_callback(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def build_status_callback(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: return the form and signature that Twilio would send for this status and URL."""
     delivery = world.state("twilio")["orders"][params["sid"]]
     kind = "Message" if params["sid"].startswith("SM") else "Call"
@@ -138,7 +138,7 @@ def _list_numbers(world: World, account_state: dict[str, Any]) -> list[str]:
     return [account_state["number"], *world.settings("twilio").get("extra_numbers", [])]
 
 
-def _authenticate(world: World, request: Request, account_sid: str) -> dict[str, Any]:
+def _authenticate(world: World, request: Request, account_sid: str) -> dict[str, object]:
     account_state: dict[str, Any] | None = world.state("twilio")["accounts"].get(account_sid)
     encoded_credentials = (
         base64.b64encode(f"{account_sid}:{account_state['token']}".encode()).decode() if account_state else ""

@@ -34,7 +34,7 @@ def error_response(refusal: ErrorDetails) -> Response:
     return json_response(refusal.status, {"error": f"ERR {refusal.message}"}, **headers)
 
 
-def fill_cache(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def fill_cache(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: add keys as if the site had cached pages again."""
     keys = world.state("upstash")["databases"][params["organisation"]]
     for number in range(int(params["count"])):

@@ -11,7 +11,7 @@ WRITE_COMMANDS = frozenset(
 )  # fmt: skip
 
 
-def execute_command(command: list[str], keys: Keys, settings: dict[str, Any]) -> Any:
+def execute_command(command: list[str], keys: Keys, settings: dict[str, Any]) -> object:
     """Run one command against `keys`. Raises `CommandError`."""
     if not command:
         raise CommandError("ERR empty command")
@@ -24,7 +24,7 @@ def execute_command(command: list[str], keys: Keys, settings: dict[str, Any]) ->
     return handler(keys, arguments)
 
 
-def get_command_spec(name: str) -> tuple[int, Callable[[Keys, list[str]], Any]]:
+def get_command_spec(name: str) -> tuple[int, Callable[[Keys, list[str]], object]]:
     """Return a command's minimum argument count and handler. Raises `CommandError` if it is unknown."""
     if name == "SCAN":
         return 1, lambda keys, arguments: None
@@ -87,7 +87,7 @@ def _list_matching_keys(keys: Keys, arguments: list[str]) -> list[str]:
     return [key for key in keys if pattern.fullmatch(key)]
 
 
-COMMANDS: dict[str, tuple[int, Callable[[Keys, list[str]], Any]]] = {
+COMMANDS: dict[str, tuple[int, Callable[[Keys, list[str]], object]]] = {
     "PING": (0, lambda keys, arguments: arguments[0] if arguments else "PONG"),
     "ECHO": (1, lambda keys, arguments: arguments[0]),
     "GET": (1, lambda keys, arguments: keys.get(arguments[0])),

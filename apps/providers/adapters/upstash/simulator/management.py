@@ -124,7 +124,7 @@ def set_daily_backups(world: World, request: Request, switch: str, database: str
     return json_response(200, "OK")
 
 
-def _require_backup(world: World, organisation: str, backup_id: Any) -> dict[str, Any]:
+def _require_backup(world: World, organisation: str, backup_id: object) -> dict[str, Any]:
     matches = [
         candidate for candidate in world.state("upstash")["backups"][organisation] if candidate["id"] == backup_id
     ]
@@ -141,7 +141,7 @@ def _require_database_owner(world: World, request: Request, database_id: str) ->
     return organisation
 
 
-def _serialize_database(world: World, organisation: str, *, hide_credentials: bool) -> dict[str, Any]:
+def _serialize_database(world: World, organisation: str, *, hide_credentials: bool) -> dict[str, object]:
     token = next(candidate for candidate, owner in world.state("upstash")["tokens"].items() if owner == organisation)
     credentials = (
         {} if hide_credentials else {"rest_token": token, "read_only_rest_token": f"{token}-read-only", "password": "x"}

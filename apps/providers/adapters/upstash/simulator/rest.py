@@ -1,6 +1,7 @@
 """Simulated Redis REST endpoints: single, pipelined and in-path commands, authentication and encoding."""
 
 from base64 import b64encode
+from collections.abc import Sequence
 from typing import Any
 
 from apps.providers.simulation.messages import MalformedRequestError, Request, Response, json_response
@@ -85,14 +86,14 @@ def _get_token(request: Request) -> str:
     return request.bearer_token() or request.query_param("_token")
 
 
-def _parse_command(request: Request, body: Any) -> list[Any]:
+def _parse_command(request: Request, body: object) -> list[Any]:
     if request.path != "/":
         path_parts = request.path.strip("/").split("/")
         return [*path_parts, request.body.decode()] if request.body else path_parts
     return body if isinstance(body, list) else []
 
 
-def get_queue_error(command: list[Any]) -> str:
+def get_queue_error(command: Sequence[object]) -> str:
     """Return the error if a command is unknown and cannot be queued, otherwise an empty string."""
     try:
         get_command_spec(str(command[0]).upper())
@@ -101,7 +102,7 @@ def get_queue_error(command: list[Any]) -> str:
     return ""
 
 
-def _run_command(world: World, request: Request, command: list[Any]) -> dict[str, Any]:
+def _run_command(world: World, request: Request, command: Sequence[object]) -> dict[str, object]:
     state = world.state("upstash")
     token = _get_token(request)
     read_only = token in state["read_only_tokens"] or state["simulation"]["read_only"]
@@ -123,7 +124,7 @@ def _run_command(world: World, request: Request, command: list[Any]) -> dict[str
     return {"result": result}
 
 
-def _encode_base64(result: Any) -> Any:
+def _encode_base64(result: object) -> object:
     """Base64-encode strings recursively, as the official clients request. `OK` is not encoded."""
     if isinstance(result, str):
         return result if result == "OK" else b64encode(result.encode()).decode()

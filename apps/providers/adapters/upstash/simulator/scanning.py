@@ -15,7 +15,7 @@ class CommandError(ValueError):
     """A Redis error reply, with Redis's message text."""
 
 
-def scan(arguments: list[str], keys: Keys, settings: dict[str, Any]) -> list[Any]:
+def scan(arguments: list[str], keys: Keys, settings: dict[str, Any]) -> list[object]:
     """Return the next cursor and a batch, which may be empty mid-scan or contain a duplicate."""
     options = {arguments[i].upper(): arguments[i + 1] for i in range(1, len(arguments) - 1, 2)}
     try:

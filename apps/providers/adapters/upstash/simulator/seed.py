@@ -1,7 +1,5 @@
 """Seed data and connection details for the Upstash simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
@@ -42,7 +40,7 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {}
     for organisation in ORGANISATIONS:

@@ -13,11 +13,11 @@ VERSION_PREFIX_RE = re.compile(r"^/v\d+(?=/)")
 class VercelApiError(messages.HttpError):
     """Raised by a handler to return an error response in Vercel's format."""
 
-    def __init__(self, status: int, code: str, message: str, **extra: Any) -> None:
+    def __init__(self, status: int, code: str, message: str, **extra: object) -> None:
         super().__init__(build_error_response(status, code, message, **extra))
 
 
-def build_error_response(status: int, code: str, message: str, **extra: Any) -> Response:
+def build_error_response(status: int, code: str, message: str, **extra: object) -> Response:
     """Build an error response in Vercel's format: `{"error": {"code", "message", …}}`."""
     return json_response(status, {"error": {"code": code, "message": message, **extra}})
 
@@ -51,7 +51,7 @@ def check_request(world: World, request: Request) -> Response | None:
     return None
 
 
-def get_authenticated_team(world: World, request: Request) -> dict[str, Any]:
+def get_authenticated_team(world: World, request: Request) -> dict[str, object]:
     """Return the team that owns the request's token, which `check_request` has already validated."""
     state = world.state("vercel")
     team: dict[str, Any] = state["teams"][state["tokens"][request.bearer_token()]]

@@ -86,7 +86,7 @@ def list_members(world: World, request: Request, name: str) -> Response:
     )
 
 
-def _serialize_team(world: World, team: dict[str, Any]) -> dict[str, Any]:
+def _serialize_team(world: World, team: dict[str, Any]) -> dict[str, object]:
     plan = world.settings("vercel")["plan"]
     role = ROLE_BY_ACCESS_LEVEL[world.settings("vercel")["rights"]]
     return {

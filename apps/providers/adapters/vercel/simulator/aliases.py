@@ -88,7 +88,7 @@ def delete_alias(world: World, request: Request, name: str) -> Response:
     return json_response(200, {"status": "SUCCESS"})
 
 
-def _list_team_projects(world: World, request: Request) -> list[dict[str, Any]]:
+def _list_team_projects(world: World, request: Request) -> list[dict[str, object]]:
     team = get_authenticated_team(world, request)
     project_id = request.query_param("projectId")
     team_projects = [
@@ -99,7 +99,9 @@ def _list_team_projects(world: World, request: Request) -> list[dict[str, Any]]:
     return [candidate for candidate in team_projects if project_id in ("", candidate["id"])]
 
 
-def _list_alias_entries(project: dict[str, Any], *, production_only: bool = False) -> list[tuple[str, dict[str, Any]]]:
+def _list_alias_entries(
+    project: dict[str, Any], *, production_only: bool = False
+) -> list[tuple[str, dict[str, object]]]:
     return [*project["aliases"].items(), *([] if production_only else project["others"].items())]
 
 
@@ -120,5 +122,5 @@ def _is_used_by_other_project(world: World, project: dict[str, Any], alias: str)
     )
 
 
-def _build_alias_entry(alias: str) -> dict[str, Any]:
+def _build_alias_entry(alias: str) -> dict[str, object]:
     return {"uid": f"als_{alias.replace('.', '')}", "deployment": None, "before": None, "moved_at": 0}

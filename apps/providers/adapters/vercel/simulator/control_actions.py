@@ -12,7 +12,7 @@ from . import routes, variables, webhooks
 from .seed import add_organisation, build_deployment, describe_connection
 
 
-def push_release(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def push_release(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Create a production deployment. It goes live unless the project is pinned, where it stays STAGED."""
     state = world.state("vercel")
     project = state["projects"][params["project"]]
@@ -37,13 +37,13 @@ def push_release(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"deployment": release.deployment, "substate": deployment["substate"]}
 
 
-def delete_deployment(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def delete_deployment(world: World, params: dict[str, object]) -> dict[str, object]:
     """Delete a deployment, so that it returns 410 afterwards."""
     world.state("vercel")["deployments"][params["deployment"]]["removed"] = True
     return {"removed": params["deployment"]}
 
 
-def fail_build(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def fail_build(world: World, params: dict[str, object]) -> dict[str, object]:
     """Fail the build of a deployment that is not ready yet."""
     deployment = world.state("vercel")["deployments"][params["deployment"]]
     if deployment["state"] == "READY":
@@ -52,7 +52,7 @@ def fail_build(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"state": "ERROR"}
 
 
-def switch_production(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def switch_production(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Point every production alias at a deployment immediately, without an alias job.
 
     Any running job is finished first; otherwise its remaining moves would leave the aliases permanently inconsistent.
@@ -68,7 +68,7 @@ def switch_production(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"live": traffic.get_current_deployment_id(project)}
 
 
-def finish_alias_jobs(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def finish_alias_jobs(world: World, params: dict[str, object]) -> dict[str, object]:
     """Finish every project's running alias job now, including jobs configured never to end."""
     now_ms = world.now_ms()
     busy_projects = [
@@ -81,14 +81,14 @@ def finish_alias_jobs(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"arrived": [project["id"] for project in busy_projects]}
 
 
-def add_customer(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def add_customer(world: World, params: dict[str, object]) -> dict[str, object]:
     """Add a customer with a new project and return its connection details."""
     state, organisation = world.state("vercel"), organisation_from_params(params)
     add_organisation(state, organisation, world.now())
     return describe_connection(state, organisation)
 
 
-def inspect_project(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def inspect_project(world: World, params: dict[str, object]) -> dict[str, object]:
     """Return the project's live deployment, after applying any alias moves that are due."""
     project = world.state("vercel")["projects"][params["project"]]
     traffic.apply_due_moves(project, world.now_ms())
@@ -98,26 +98,26 @@ def inspect_project(world: World, params: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def pause_project(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def pause_project(world: World, params: dict[str, object]) -> dict[str, object]:
     world.state("vercel")["projects"][params["project"]].update(paused=True, autoAssignCustomDomains=False)
     return {"paused": True}
 
 
-def configure_project(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def configure_project(world: World, params: dict[str, object]) -> dict[str, object]:
     """Update project settings, using the field names of Vercel's API."""
     project_settings = {name: value for name, value in params.items() if name != "project"}
     world.state("vercel")["projects"][params["project"]].update(project_settings)
     return project_settings
 
 
-def start_rolling_release(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def start_rolling_release(world: World, params: dict[str, object]) -> dict[str, object]:
     """Start a rolling release from {deployment, percent, stages}."""
     release = {"deployment": params["deployment"], "percent": params["percent"]}
     world.settings("vercel").update(rolling_release=release, release_stages=params["stages"])
     return release
 
 
-def add_routing_rule(world: World, params: dict[str, Any]) -> dict[str, Any]:
+def add_routing_rule(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Add a routing rule and publish it, unless `draft` is set."""
     project = world.state("vercel")["projects"][params["project"]]
     draft_version = routes.stage_rules(
@@ -128,7 +128,7 @@ def add_routing_rule(world: World, params: dict[str, Any]) -> dict[str, Any]:
     return {"version": draft_version["id"]}
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
     "push": push_release,
     "remove": delete_deployment,
     "fail_build": fail_build,

@@ -179,7 +179,7 @@ def start_alias_job(world: World, request: Request, project: dict[str, Any], tar
     request.record_effect(kind, project=project["id"], to=target["id"], was=project["job"]["fromDeploymentId"])
 
 
-def _serialize_job_alias(project: dict[str, Any], job: dict[str, Any], move: dict[str, Any]) -> dict[str, Any]:
+def _serialize_job_alias(project: dict[str, Any], job: dict[str, Any], move: dict[str, Any]) -> dict[str, object]:
     entry = project["aliases"].get(move["alias"], {"uid": move["alias"], "deployment": None})
     return {
         "id": entry["uid"],

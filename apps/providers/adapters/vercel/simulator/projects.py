@@ -126,7 +126,7 @@ def list_custom_environments(world: World, request: Request, name: str) -> Respo
     return json_response(200, {"environments": []})
 
 
-def _serialize_domain(team: dict[str, Any], created_ms: int, name: str) -> dict[str, Any]:
+def _serialize_domain(team: dict[str, Any], created_ms: int, name: str) -> dict[str, object]:
     return {
         "id": name,
         "name": name,

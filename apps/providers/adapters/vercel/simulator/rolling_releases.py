@@ -66,7 +66,7 @@ def serialize_active_release(world: World, project: dict[str, Any]) -> Any:
     rollout = world.settings("vercel")["rolling_release"]
     if not rollout:
         return None
-    body: dict[str, Any] = {"state": "ACTIVE", "substate": None, "queuedDeploymentId": None}
+    body: dict[str, object] = {"state": "ACTIVE", "substate": None, "queuedDeploymentId": None}
     body["advancementType"] = "manual-approval"
     body |= {"startedAt": world.now_ms(), "updatedAt": world.now_ms()}
     if not isinstance(rollout, dict):
@@ -85,7 +85,7 @@ def serialize_active_release(world: World, project: dict[str, Any]) -> Any:
     }
 
 
-def _build_stages(percentages: list[float]) -> list[dict[str, Any]]:
+def _build_stages(percentages: list[float]) -> list[dict[str, object]]:
     all_percentages = [*percentages, FINAL_PERCENT] if percentages[-1] != FINAL_PERCENT else percentages
     return [
         {
@@ -99,23 +99,18 @@ def _build_stages(percentages: list[float]) -> list[dict[str, Any]]:
     ]
 
 
-def _summarize_deployment(deployments: dict[str, Any], deployment_id: str | None) -> dict[str, Any] | None:
-    deployment = deployments.get(deployment_id or "")
-    defaults = {
+def _summarize_deployment(deployments: dict[str, Any], deployment_id: str | None) -> dict[str, object] | None:
+    if not deployment_id:
+        return None
+    deployment = deployments.get(deployment_id)
+    return {
         "id": deployment_id,
-        "name": "",
-        "url": "",
+        "name": deployment["name"] if deployment else "",
+        "url": deployment["url"] if deployment else "",
         "target": "production",
         "createdAt": 0,
         "readyState": "READY",
     }
-    return (
-        {**defaults, **{name: deployment[name] for name in ("name", "url")}}
-        if deployment
-        else defaults
-        if deployment_id
-        else None
-    )
 
 
 def _parse_release_request(

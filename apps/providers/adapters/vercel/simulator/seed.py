@@ -50,7 +50,7 @@ def get_access_token(organisation: Organisation) -> str:
     return f"vercel_simulated_{organisation.slug.replace('-', '_')}"
 
 
-def describe_connections(state: State) -> dict[str, Any]:
+def describe_connections(state: State) -> dict[str, object]:
     """Return settings, credentials and objects per organisation, with the first one's at the top level."""
     by_organisation = {organisation.slug: describe_connection(state, organisation) for organisation in ORGANISATIONS}
     return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
@@ -133,7 +133,7 @@ def _build_project(organisation: Organisation, epoch: float) -> dict[str, Any]:
     }
 
 
-def describe_connection(state: State, organisation: Organisation) -> dict[str, Any]:
+def describe_connection(state: State, organisation: Organisation) -> dict[str, object]:
     """Return one organisation's settings, credentials and objects."""
     project = state["projects"][organisation.project]
     fields = (

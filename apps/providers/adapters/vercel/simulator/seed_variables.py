@@ -8,7 +8,7 @@ KEY_ROTATION_DEPLOYMENT = "dpl_7Qm2xVtR"  # the Motion Mavericks release with th
 MINUTE_MS = 60_000
 
 
-def build_project_variables(organisation: Organisation, created_ms: int, epoch: float) -> list[dict[str, Any]]:
+def build_project_variables(organisation: Organisation, created_ms: int, epoch: float) -> list[dict[str, object]]:
     """Return plain variables, an encrypted one changed by the latest release, and a sensitive one."""
     changed_ms = int(epoch * 1000) - 20 * MINUTE_MS if organisation is MOTION_MAVERICKS else created_ms
     rows = (

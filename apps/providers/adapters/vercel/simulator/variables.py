@@ -134,7 +134,7 @@ def _list_sensitive_keys(project: dict[str, Any]) -> list[str]:
     return [variable["key"] for variable in project["env"] if variable["type"] == "sensitive"]
 
 
-def _conflicts_with(variable: dict[str, Any], payload: dict[str, Any]) -> bool:
+def _conflicts_with(variable: dict[str, Any], payload: dict[str, object]) -> bool:
     """Return True if the payload has the variable's name and branch and an overlapping target."""
     same_key_and_branch = variable["key"] == payload.get("key") and variable.get("gitBranch") == payload.get(
         "gitBranch"
@@ -153,8 +153,8 @@ def _require_variable(project: dict[str, Any], variable_id: str) -> dict[str, An
 
 
 def _upsert_variable(
-    world: World, project: dict[str, Any], existing: dict[str, Any] | None, payload: dict[str, Any]
-) -> dict[str, Any]:
+    world: World, project: dict[str, Any], existing: dict[str, Any] | None, payload: dict[str, object]
+) -> dict[str, object]:
     variable = existing
     if variable is None:
         variable = {
@@ -171,7 +171,7 @@ def _upsert_variable(
     return _serialize_variable(variable)
 
 
-def _serialize_variable(variable: dict[str, Any], *, decrypt: bool = True) -> dict[str, Any]:
+def _serialize_variable(variable: dict[str, Any], *, decrypt: bool = True) -> dict[str, object]:
     payload = {name: value for name, value in variable.items() if (name, value) != ("gitBranch", None)}
     payload |= {"securityIssues": [], "decrypted": True}
     if variable.get("type") == "sensitive":

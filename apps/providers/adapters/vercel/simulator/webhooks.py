@@ -71,7 +71,7 @@ def delete_webhook(world: World, request: Request, name: str) -> Response:
     return empty_response(204)
 
 
-def record_webhook_event(world: World, event_type: str, project: JsonObject, **payload: Any) -> None:
+def record_webhook_event(world: World, event_type: str, project: JsonObject, **payload: object) -> None:
     """Store an event for subscribed webhooks. A rollback is reported on acceptance, not on completion."""
     state = world.state("vercel")
     event = {
@@ -90,7 +90,7 @@ def record_webhook_event(world: World, event_type: str, project: JsonObject, **p
     state["events"].append(event)
 
 
-def list_deliveries(world: World, params: dict[str, Any]) -> list[dict[str, Any]]:
+def list_deliveries(world: World, params: dict[str, object]) -> list[dict[str, object]]:
     """Control action: return a webhook's deliveries with signed headers, newest first."""
     hook = next(candidate for candidate in world.state("vercel")["webhooks"] if candidate["id"] == params["webhook"])
     matching_events = [event for event in world.state("vercel")["events"] if _is_subscribed(hook, event)]
@@ -107,7 +107,7 @@ def _is_subscribed(hook: JsonObject, event: JsonObject) -> bool:
     )
 
 
-def _build_signed_delivery(hook: JsonObject, event: JsonObject) -> dict[str, Any]:
+def _build_signed_delivery(hook: JsonObject, event: JsonObject) -> dict[str, object]:
     body = json.dumps(event, separators=(",", ":"))
     signature = hmac.new(hook["secret"].encode(), body.encode(), "sha1").hexdigest()
     return {"headers": {"x-vercel-signature": signature, "content-type": "application/json"}, "body": body}
