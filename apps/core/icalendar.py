@@ -1,36 +1,79 @@
-"""Writes iCalendar (RFC 5545) data: line folding, text escaping and timestamps."""
+"""Writes iCalendar (RFC 5545) files. The `icalendar` package is slow to import, so it is loaded on first use."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from datetime import UTC, datetime
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import UTC, date, datetime
+from typing import TYPE_CHECKING, NamedTuple
 
-MAX_LINE_OCTETS = 75  # per RFC 5545
-ESCAPE_TABLE = str.maketrans({"\\": "\\\\", ";": "\\;", ",": "\\,", "\n": "\\n", "\r": ""})
-
-
-def build_calendar(product: str, lines: Iterable[str]) -> str:
-    """Wrap the lines in a VCALENDAR. `product` names the part of the portal in its PRODID."""
-    all_lines = ["BEGIN:VCALENDAR", "VERSION:2.0", f"PRODID:-//Rollback Portal//{product}//EN", *lines, "END:VCALENDAR"]
-    return "".join(f"{part}\r\n" for line in all_lines for part in _fold_line(line))
+if TYPE_CHECKING:
+    import icalendar
 
 
-def escape_text(text: str) -> str:
-    """Escape text for use as a property value."""
-    return text.translate(ESCAPE_TABLE)
+class Participant(NamedTuple):
+    name: str
+    email: str
 
 
-def format_utc(timestamp: datetime) -> str:
-    """Format a time as an iCalendar UTC date-time."""
-    return f"{timestamp.astimezone(UTC):%Y%m%dT%H%M%SZ}"
+@dataclass(frozen=True)
+class Event:
+    """A VEVENT. With dates instead of datetimes, it is an all-day event. `end` is exclusive."""
+
+    uid: str
+    modified_at: datetime
+    start: date
+    end: date
+    summary: str
+    description: str
+    url: str
+    location: str | None = None
+    status: str | None = None
+    sequence: int | None = None
+    organiser: Participant | None = None
+    attendees: Sequence[Participant] = ()
 
 
-def _fold_line(line: str) -> Iterator[str]:
-    """Yield a line in parts of at most 75 octets. Continuation lines start with a space."""
-    part = ""
-    for character in line:
-        if len((part + character).encode()) > MAX_LINE_OCTETS:
-            yield part
-            part = " "
-        part += character
-    yield part
+def render_calendar(product: str, events: Iterable[Event], *, name: str | None = None) -> str:
+    """Return a calendar file. `product` names the part of the portal in its PRODID."""
+    import icalendar
+
+    calendar = icalendar.Calendar()
+    calendar.add("VERSION", "2.0")
+    calendar.add("PRODID", f"-//Rollback Portal//{product}//EN")
+    if name is not None:
+        calendar.add("X-WR-CALNAME", icalendar.vText(name))
+    for event in events:
+        calendar.add_component(_build_component(event))
+    return calendar.to_ical(sorted=False).decode()
+
+
+def _build_component(event: Event) -> icalendar.Event:
+    import icalendar
+
+    properties = {
+        "UID": event.uid,
+        "SEQUENCE": event.sequence,
+        "DTSTAMP": _to_utc(event.modified_at),
+        "DTSTART": _to_utc(event.start),
+        "DTEND": _to_utc(event.end),
+        "SUMMARY": event.summary,
+        "DESCRIPTION": event.description,
+        "LOCATION": event.location,
+        "URL": event.url,
+        "STATUS": event.status,
+    }
+    component = icalendar.Event()
+    for name, value in properties.items():
+        if value is not None:
+            component.add(name, value)
+    if event.organiser:
+        component.add("ORGANIZER", f"mailto:{event.organiser.email}", {"CN": event.organiser.name})
+    for attendee in event.attendees:
+        component.add("ATTENDEE", f"mailto:{attendee.email}", {"CN": attendee.name, "RSVP": "TRUE"})
+    return component
+
+
+def _to_utc(value: date) -> date:
+    """Convert a datetime to UTC, so that the file needs no VTIMEZONE."""
+    return value.astimezone(UTC) if isinstance(value, datetime) else value

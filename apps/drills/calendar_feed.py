@@ -77,20 +77,20 @@ def get_by_token(token: str) -> Calendar:
 
 def render_ics(name: str, drills: Iterable[UpcomingDrill], now: datetime) -> str:
     """Render the next year's drills as all-day iCalendar events."""
-    event_lines = (line for upcoming in drills for line in _iter_event_lines(upcoming, icalendar.format_utc(now)))
-    return icalendar.build_calendar("Drills", [f"X-WR-CALNAME:{icalendar.escape_text(name)}", *event_lines])
+    occurrences = (event for upcoming in drills for event in _iter_events(upcoming, now))
+    return icalendar.render_calendar("Drills", occurrences, name=name)
 
 
-def _iter_event_lines(upcoming: UpcomingDrill, timestamp: str) -> Iterator[str]:
+def _iter_events(upcoming: UpcomingDrill, now: datetime) -> Iterator[icalendar.Event]:
     url = settings.BASE_URL + reverse("drills:drills")
     leader_note = f"Led by {upcoming.leader.name}. " if upcoming.leader else "No leader assigned. "
     for index, day in enumerate(upcoming.iter_dates()):
-        yield "BEGIN:VEVENT"
-        yield f"UID:{upcoming.playbook.pk}-{day:%Y%m%d}@rollback-portal"
-        yield f"DTSTAMP:{timestamp}"
-        yield f"DTSTART;VALUE=DATE:{day:%Y%m%d}"
-        yield f"DTEND;VALUE=DATE:{day + timedelta(days=1):%Y%m%d}"
-        yield f"SUMMARY:{icalendar.escape_text(f'Drill: {upcoming.playbook.name}')}"
-        yield f"DESCRIPTION:{icalendar.escape_text('' if index else leader_note)}{icalendar.escape_text(url)}"
-        yield f"URL:{url}"
-        yield "END:VEVENT"
+        yield icalendar.Event(
+            uid=f"{upcoming.playbook.pk}-{day:%Y%m%d}@rollback-portal",
+            modified_at=now,
+            start=day,
+            end=day + timedelta(days=1),
+            summary=f"Drill: {upcoming.playbook.name}",
+            description=f"{leader_note}{url}" if index == 0 else url,
+            url=url,
+        )

@@ -39,20 +39,18 @@ def list_participants(incident: Incident) -> list[Person]:
 def render_calendar(incident: Incident, starts_at: datetime, people: list[Person], *, by: Person) -> str:
     """Return the iCalendar event with its agenda and attendees."""
     postmortem_url = f"{settings.BASE_URL}{incident.get_absolute_url()}postmortem/"
-    lines = [
-        "BEGIN:VEVENT",
-        f"UID:postmortem-{incident.pk}@rollback-portal",
-        f"DTSTAMP:{icalendar.format_utc(timezone.now())}",
-        f"DTSTART:{icalendar.format_utc(starts_at)}",
-        f"DTEND:{icalendar.format_utc(starts_at + MEETING_DURATION)}",
-        f"SUMMARY:{icalendar.escape_text(f'{incident.reference} post-mortem: {incident.title}')}",
-        f"DESCRIPTION:{icalendar.escape_text(chr(10).join([*AGENDA, '', postmortem_url]))}",
-        f"URL:{postmortem_url}",
-        f"ORGANIZER;CN={_quote_name(by)}:mailto:{by.email}",
-        *(f"ATTENDEE;CN={_quote_name(person)};RSVP=TRUE:mailto:{person.email}" for person in people if person != by),
-        "END:VEVENT",
-    ]
-    return icalendar.build_calendar("Postmortem", lines)
+    event = icalendar.Event(
+        uid=f"postmortem-{incident.pk}@rollback-portal",
+        modified_at=timezone.now(),
+        start=starts_at,
+        end=starts_at + MEETING_DURATION,
+        summary=f"{incident.reference} post-mortem: {incident.title}",
+        description="\n".join([*AGENDA, "", postmortem_url]),
+        url=postmortem_url,
+        organiser=icalendar.Participant(by.name, by.email),
+        attendees=[icalendar.Participant(person.name, person.email) for person in people if person != by],
+    )
+    return icalendar.render_calendar("Postmortem", [event])
 
 
 def build_calendar_response(incident: Incident, starts_at: datetime, *, by: Person) -> HttpResponse:
@@ -60,8 +58,3 @@ def build_calendar_response(incident: Incident, starts_at: datetime, *, by: Pers
     text = render_calendar(incident, starts_at, list_participants(incident), by=by)
     headers = {"Content-Disposition": f'attachment; filename="postmortem-{incident.reference}.ics"'}
     return HttpResponse(text, content_type="text/calendar; charset=utf-8", headers=headers)
-
-
-def _quote_name(person: Person) -> str:
-    """Quote a name as an iCalendar parameter value, which cannot contain double quotes."""
-    return '"' + person.name.replace('"', "'") + '"'

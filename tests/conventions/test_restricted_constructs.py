@@ -34,6 +34,8 @@ RAW_HTML_MODULES = {
 }
 # Function-level imports hide the dependency direction, but some must wait for Django setup.
 LOCAL_IMPORT_MODULES = {
+    "apps/accounts/bulk_import/calendar_file.py": "icalendar is loaded only to read a calendar",
+    "apps/core/icalendar.py": "icalendar is loaded only to write a calendar",
     "rollback_portal/sdk/shared/aws.py": "botocore is loaded only for organisations that use AWS",
     "rollback_portal/sdk/shared/google_cloud.py": "google-auth is loaded only for connections to Google Cloud",
     "rollback_portal/management/utility.py": "the warm-up imports models, so it needs django.setup()",

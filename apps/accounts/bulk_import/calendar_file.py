@@ -1,4 +1,8 @@
-"""Parses all-day events from an iCalendar file (RFC 5545), the usual format for published holidays. No I/O."""
+"""Parses all-day events from an iCalendar file (RFC 5545), the usual format for published holidays. No I/O.
+
+`icalendar` parses single content lines here. Its `Calendar.from_ical()` has no line numbers, and rejects a whole file
+where an import must report one invalid row.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta
 from itertools import islice
+from typing import NamedTuple
 
 from apps.accounts.bulk_import.recurrence import expand_rule
 from apps.accounts.bulk_import.table import Row, Table, require_max_rows
@@ -16,9 +21,7 @@ from apps.core.parsing.datetimes import parse_date
 from apps.core.parsing.durations import SECONDS_PER_UNIT, parse_duration
 from apps.core.parsing.whitespace import excerpt, normalise_whitespace
 
-PROPERTY_RE = re.compile(
-    r'([A-Za-z0-9-]+)((?:;[A-Za-z0-9-]+=(?:"[^"]*"|[^";:,]*)(?:,(?:"[^"]*"|[^";:,]*))*)*):(.*)', re.DOTALL
-)
+LINE_END_RE = re.compile(r"\n(?![ \t])")  # a line that starts with whitespace continues the previous one
 # Some applications write all-day events as 00:00 to 00:00, or to 23:59.
 START_OF_DAY_RE = re.compile(r"\d{8}(?:T000000)?")
 END_OF_DAY_RE = re.compile(r"\d{8}T2359(?:00|59)")
@@ -29,13 +32,22 @@ MAX_YEAR = 9000  # leaves room for date arithmetic
 NOT_ALL_DAY_MESSAGE = "Only all-day events can be imported."
 
 
+class ContentLine(NamedTuple):
+    """An unfolded line with its uppercase property name and raw value."""
+
+    line_number: int
+    name: str
+    value: str
+    changes_future_occurrences: bool  # RANGE=THISANDFUTURE
+
+
 @dataclass
 class CalendarEvent:
     """A VEVENT: its starting line number and its values by uppercase property name."""
 
     line_number: int
     properties: dict[str, list[str]] = field(default_factory=dict)
-    changes_future_occurrences: bool = False  # RANGE=THISANDFUTURE
+    changes_future_occurrences: bool = False
 
     def get(self, name: str) -> str:
         """Return the first value of a property, or ""."""
@@ -48,10 +60,9 @@ class CalendarEvent:
 
     @property
     def name(self) -> str:
-        """The unescaped summary."""
-        return normalise_whitespace(
-            ESCAPE_RE.sub(lambda match: " " if match[1] in "nN" else match[1], self.get("SUMMARY"))
-        )
+        """The unescaped summary. Unlike `icalendar`, this also accepts nonstandard escapes, such as for a quote."""
+        summary = ESCAPE_RE.sub(lambda match: " " if match[1] in "nN" else match[1], self.get("SUMMARY"))
+        return normalise_whitespace(summary)
 
 
 def is_calendar(text: str) -> bool:
@@ -78,38 +89,44 @@ def parse_calendar(text: str, today: date, max_rows: int = 1000) -> Table:
 
 
 def _iter_events(text: str) -> Iterator[CalendarEvent]:
-    event, nesting_depth, is_cancellation = None, 0, False
-    for line_number, line in _unfold_lines(text):
-        match = PROPERTY_RE.fullmatch(line)
-        name, parameters, value = (match[1].upper(), match[2].upper(), match[3].strip()) if match else ("", "", "")
-        if name == "BEGIN" and value.upper() == "VEVENT":
-            event, nesting_depth = CalendarEvent(line_number, {"STATUS": ["CANCELLED"]} if is_cancellation else {}), 0
+    event = None
+    nesting_depth = 0  # a nested VALARM has separate properties
+    is_cancellation = False
+    for line in _iter_content_lines(text):
+        if line.name == "BEGIN" and line.value.upper() == "VEVENT":
+            event = CalendarEvent(line.line_number, {"STATUS": ["CANCELLED"]} if is_cancellation else {})
+            nesting_depth = 0
         elif event is None:
-            is_cancellation = value.upper() == "CANCEL" if name == "METHOD" else is_cancellation
-        elif name == "END" and value.upper() == "VEVENT":
+            if line.name == "METHOD":
+                is_cancellation = line.value.upper() == "CANCEL"
+        elif line.name == "END" and line.value.upper() == "VEVENT":
             yield event
             event = None
-        elif name in ("BEGIN", "END"):
-            nesting_depth += 1 if name == "BEGIN" else -1  # a nested VALARM has separate properties
-        elif name and not nesting_depth:
-            event.properties.setdefault(name, []).append(value)
-            event.changes_future_occurrences |= "RANGE=THISANDFUTURE" in parameters
+        elif line.name in ("BEGIN", "END"):
+            nesting_depth += 1 if line.name == "BEGIN" else -1
+        elif not nesting_depth:
+            event.properties.setdefault(line.name, []).append(line.value)
+            event.changes_future_occurrences |= line.changes_future_occurrences
     if event is not None:
         raise ParseError(f"The event on line {event.line_number} is incomplete. Export the calendar again.")
 
 
-def _unfold_lines(text: str) -> Iterator[tuple[int, str]]:
-    """Yield (line number, unfolded line). A line that starts with whitespace continues the previous one."""
-    unfolded_line, start_line = "", 1
-    for line_number, line in enumerate(text.split("\n"), 1):
-        if line[:1] in (" ", "\t"):
-            unfolded_line += line[1:]
+def _iter_content_lines(text: str) -> Iterator[ContentLine]:
+    """Yield the well-formed lines and skip the others."""
+    from icalendar.parser import Contentline  # slow to import
+
+    next_line_number = 1
+    for folded_line in LINE_END_RE.split(text):
+        line_number = next_line_number
+        next_line_number += folded_line.count("\n") + 1
+        if ":" not in folded_line:
             continue
-        if unfolded_line:
-            yield start_line, unfolded_line
-        unfolded_line, start_line = line, line_number
-    if unfolded_line:
-        yield start_line, unfolded_line
+        try:
+            name, parameters, value = Contentline.from_ical(folded_line).raw_parts()
+        except ValueError:
+            continue
+        changes_future_occurrences = str(parameters.get("RANGE")).upper() == "THISANDFUTURE"
+        yield ContentLine(line_number, name.upper(), value.strip(), changes_future_occurrences)
 
 
 def _build_event_rows(
@@ -124,9 +141,12 @@ def _build_event_rows(
         first_day = _parse_day(start)
         extra_days = timedelta(days=_count_days(event, first_day) - 1)
         days = _list_occurrences(event, first_day, today - extra_days, today)
-        exclusions = _find_exclusions(event, () if event.get("RECURRENCE-ID") else overrides.get(event.get("UID"), ()))
+        own_overrides = () if event.get("RECURRENCE-ID") else overrides.get(event.get("UID"), ())
+        exclusions = _find_exclusions(event, own_overrides)
     except ParseError as error:
         return [Row(event.line_number, cells, str(error))]
+    if not days:
+        return [Row(event.line_number, cells, skip_reason="The recurring event has no upcoming dates.")]
     status = {"status": event.get("STATUS").lower()} if event.get("STATUS") else {}
     return [
         Row(
@@ -135,7 +155,7 @@ def _build_event_rows(
             skip_reason=exclusions.get(day, ""),
         )
         for day in days
-    ] or [Row(event.line_number, cells, skip_reason="The recurring event has no upcoming dates.")]
+    ]
 
 
 def _parse_day(value: str) -> date:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from calendar import monthrange
 from collections.abc import Iterator, Mapping
-from datetime import date
+from datetime import MAXYEAR, date, datetime
 from itertools import islice
+
+from dateutil.rrule import rrulestr
 
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import parse_date
@@ -14,6 +15,7 @@ from apps.core.parsing.whitespace import excerpt
 
 MIN_COUNTED_YEAR = 1970  # a rule with COUNT must be expanded from its start
 WEEKDAYS = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
+DAY_FILTERS = ("BYDAY", "BYMONTHDAY", "BYSETPOS")
 DAYS_PER_PERIOD = {"DAILY": 1, "WEEKLY": 7}
 RULE_PART_RE = re.compile(
     r"FREQ=(?:YEARLY|WEEKLY|DAILY)|(?:INTERVAL|COUNT)=[1-9][0-9]{0,3}|UNTIL=[0-9]{8}(?:T[0-9]{6}Z?)?|WKST=[A-Z]{2}"
@@ -30,12 +32,16 @@ def expand_rule(rule: str, start: date, earliest: date, latest: date) -> list[da
         raise ParseError(f"Unsupported recurrence rule “{excerpt(rule)}”. Add each date as a separate event.")
     if "UNTIL" in parts:
         latest = min(latest, parse_date(parts["UNTIL"][:8]))
-    interval, count = int(parts.get("INTERVAL", 1)), int(parts["COUNT"]) if "COUNT" in parts else None
+    interval = int(parts.get("INTERVAL", 1))
+    count = int(parts["COUNT"]) if "COUNT" in parts else None
     if parts["FREQ"] == "YEARLY":
         years = range(start.year, latest.year + 1, interval)
-        years = years if count else years[max(0, (earliest.year - start.year) // interval) :]
-        days = (day for year in years for day in _iter_days_in_year(parts, start, year) if day >= start)
+        if count is None:
+            past_count = len(range(start.year, earliest.year, interval))
+            years = years[past_count:]
+        days = (day for day in _iter_yearly_days(parts, start, years) if day >= start)
         return [day for day in islice(days, count) if earliest <= day <= latest]
+    # A fixed step needs no iteration. dateutil would visit every occurrence since `start`, which may be in the year 1.
     step = interval * DAYS_PER_PERIOD[parts["FREQ"]]
     ordinals = range(start.toordinal(), latest.toordinal() + 1, step)[:count]
     past_count = len(range(start.toordinal(), earliest.toordinal(), step))
@@ -52,20 +58,17 @@ def _is_supported(parts: Mapping[str, str], start: date) -> bool:
     return "FREQ" in parts and not filters
 
 
-def _iter_days_in_year(parts: Mapping[str, str], start: date, year: int) -> Iterator[date]:
+def _iter_yearly_days(parts: Mapping[str, str], start: date, years: range) -> Iterator[date]:
+    """Yield the matching days of the rule's month in each year.
+
+    Each month is expanded separately, because dateutil searches until the year 9999 for a date that never occurs, such
+    as 30 February, even if the rule has an UNTIL.
+    """
+    filters = [f"{name}={value}" for name, value in parts.items() if name in DAY_FILTERS]
+    if "BYDAY" not in parts and "BYMONTHDAY" not in parts:
+        filters.append(f"BYMONTHDAY={start.day}")
+    single_month_rule = ";".join(["FREQ=MONTHLY", f"INTERVAL={12 * MAXYEAR}", *filters])
     month = int(parts.get("BYMONTH", start.month))
-    first_weekday, day_count = monthrange(year, month)
-    days = list(range(1, day_count + 1))
-    if weekday := parts.get("BYDAY"):
-        days = _select_nth(days[(WEEKDAYS.index(weekday[-2:]) - first_weekday) % 7 :: 7], weekday[:-2])
-    if month_days := parts.get("BYMONTHDAY", "" if weekday else str(start.day)):
-        days = sorted(set(days) & set(map(int, month_days.split(","))))
-    return (date(year, month, day) for day in _select_nth(days, parts.get("BYSETPOS", "")))
-
-
-def _select_nth(days: list[int], position: str) -> list[int]:
-    """Return the day at a 1-based position, counted from the end if negative. An empty position selects all."""
-    if not position:
-        return days
-    number = int(position)
-    return [days[number - 1 if number > 0 else number]] if abs(number) <= len(days) else []
+    for year in years:
+        for occurrence in rrulestr(single_month_rule, dtstart=datetime(year, month, 1)):
+            yield occurrence.date()

@@ -56,21 +56,19 @@ def format_announcement(maintenance: Maintenance) -> MessageText:
 
 def render_ical(calendar_name: str, entries: Sequence[Maintenance], page_url: str) -> str:
     """Render maintenance as a subscribable iCalendar feed (RFC 5545). `page_url` is the status page."""
-    lines = [f"X-WR-CALNAME:{icalendar.escape_text(calendar_name)}"]
-    for maintenance in entries:
-        component_names = ", ".join(affected.component.name for affected in maintenance.components.all())
-        lines += [
-            "BEGIN:VEVENT",
-            f"UID:{maintenance.pk}",
-            f"SEQUENCE:{maintenance.revision}",
-            f"DTSTAMP:{icalendar.format_utc(maintenance.changed_at)}",
-            f"DTSTART:{icalendar.format_utc(maintenance.starts_at)}",
-            f"DTEND:{icalendar.format_utc(maintenance.ends_at)}",
-            f"SUMMARY:{icalendar.escape_text(maintenance.title)}",
-            f"DESCRIPTION:{icalendar.escape_text(maintenance.text)}",
-            f"LOCATION:{icalendar.escape_text(component_names)}",
-            f"URL:{page_url}#maintenance-{maintenance.pk}",
-            f"STATUS:{'CANCELLED' if maintenance.cancelled_at else 'CONFIRMED'}",
-            "END:VEVENT",
-        ]
-    return icalendar.build_calendar("Status", lines)
+    events = [
+        icalendar.Event(
+            uid=str(maintenance.pk),
+            sequence=maintenance.revision,
+            modified_at=maintenance.changed_at,
+            start=maintenance.starts_at,
+            end=maintenance.ends_at,
+            summary=maintenance.title,
+            description=maintenance.text,
+            location=", ".join(affected.component.name for affected in maintenance.components.all()),
+            url=f"{page_url}#maintenance-{maintenance.pk}",
+            status="CANCELLED" if maintenance.cancelled_at else "CONFIRMED",
+        )
+        for maintenance in entries
+    ]
+    return icalendar.render_calendar("Status", events, name=calendar_name)

@@ -156,6 +156,11 @@ def test_recurrence(start: str, rule: str, days: list[str]) -> None:
     assert [row.cells["day"] for row in parse_events(f"DTSTART:{start} RRULE:{rule}")] == days
 
 
+def test_rule_for_a_date_that_never_occurs_is_skipped() -> None:
+    rows = parse_events(*["DTSTART:20200201 RRULE:FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=30"] * 1000)
+    assert [bool(row.skip_reason) for row in rows] == [True] * 1000
+
+
 def test_cancelled_excluded_and_moved_occurrences_are_skipped() -> None:
     rows = parse_events(
         "DTSTART:20270301 RRULE:FREQ=DAILY;COUNT=5 EXDATE:20270302 EXDATE:20270303 RDATE:20270401",
