@@ -58,14 +58,11 @@ class CommunicationsConfig(AppConfig):
         hook_received.connect(phone_reports.handle_webhook, dispatch_uid="communications.calling")
 
     def _register_alert_hooks(self) -> None:
-        """Register the suppression of alerts during maintenance, and the pages for alerts and failed verifications."""
-        from apps.communications.maintenance import suppression
+        """Register the pages for alerts and failed verifications."""
         from apps.communications.notifications import alert_paging, failed_verifications
         from apps.core.periodic_tasks import register_periodic_task
         from apps.detection.failed_verifications import register_failure_notifier
-        from apps.detection.maintenance import register_maintenance_source
 
-        register_maintenance_source(suppression.find_in_progress)
         register_failure_notifier(failed_verifications.notify_of_failure)
         register_periodic_task(
             "page for new alerts",

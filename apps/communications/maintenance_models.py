@@ -53,7 +53,7 @@ class MaintenanceComponent(OrganisationRow):
     """A status page component affected by planned maintenance."""
 
     maintenance = TenantForeignKey(Maintenance, on_delete=models.CASCADE, related_name="components")
-    component = TenantForeignKey("communications.Component", on_delete=models.CASCADE, related_name="+")
+    component = TenantForeignKey("communications.Component", on_delete=models.CASCADE, related_name="maintenance_links")
 
     class Meta:
         db_table = "communications_maintenancepart"

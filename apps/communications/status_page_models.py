@@ -28,7 +28,7 @@ class ComponentQuerySet(models.QuerySet["Component"]):
 class Component(OrganisationRow):
     """A status page component: the public name of an environment."""
 
-    environment = TenantOneToOneField("deployments.Environment", related_name="+")
+    environment = TenantOneToOneField("deployments.Environment", related_name="status_component")
     name = models.CharField(max_length=120)
     position = models.PositiveSmallIntegerField(default=1)
 

@@ -2,25 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection
 from datetime import datetime
 from uuid import UUID
 
-from apps.core.hooks import RequiredHook
+from django.db.models import F
 
-MaintenanceSource = Callable[[Collection[UUID], datetime], Mapping[UUID, str]]
+from apps.deployments.models import Environment
 
-_source: RequiredHook[MaintenanceSource] = RequiredHook("maintenance source")
-
-
-def register_maintenance_source(source: MaintenanceSource) -> None:
-    """Register a function with the signature of `find_maintenance`."""
-    _source.set(source)
+MAINTENANCE = "status_component__maintenance_links__maintenance"  # reverse relations from the communications app
 
 
 def find_maintenance(environment_ids: Collection[UUID], now: datetime) -> dict[UUID, str]:
     """Return the title of the maintenance in progress, for those of the environments that have one."""
-    if not environment_ids:
-        return {}
-    source = _source.get()
-    return dict(source(environment_ids, now))
+    environments = Environment.objects.filter(pk__in=environment_ids).annotate(
+        title=F(f"{MAINTENANCE}__title"),
+        starts_at=F(f"{MAINTENANCE}__starts_at"),
+        ends_at=F(f"{MAINTENANCE}__ends_at"),
+        cancelled_at=F(f"{MAINTENANCE}__cancelled_at"),
+    )
+    in_progress = environments.filter(cancelled_at=None, starts_at__lte=now, ends_at__gt=now)
+    return dict(in_progress.order_by("ends_at").values_list("pk", "title"))

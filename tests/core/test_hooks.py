@@ -19,7 +19,6 @@ from apps.deployments import playbook_lookup
 from apps.deployments.freezes import blocked_runs
 from apps.deployments.production import release_changes
 from apps.deployments.targets import listeners
-from apps.detection import maintenance
 from apps.incidents import next_step
 from apps.providers.connections import allowed_queries, changes
 from apps.providers.runners import attempts, environments
@@ -70,7 +69,6 @@ def look_up_row() -> None:
         (release_changes._cause_resolver, lambda: release_changes.find_cause(ROW, ROW)),
         (listeners._listener, lambda: listeners.notify_target_listeners([uuid4()])),
         (next_step._resolution_blocker, lambda: next_step.get_resolution_block_reason(ROW)),
-        (maintenance._source, lambda: maintenance.find_maintenance([uuid4()], ROW)),
     ],
     ids=lambda value: value.name if isinstance(value, RequiredHook) else "call",
 )
