@@ -20,14 +20,13 @@ class DeploymentsConfig(AppConfig):
         from apps.accounts.dual_control import register_change_handler
         from apps.approvals.requests.lifecycle import register_decision_handlers
         from apps.core.periodic_tasks import register_periodic_task
-        from apps.deployments import lifecycle, runner_assignments
+        from apps.deployments import lifecycle
         from apps.deployments.freezes import blocked_runs, lifting, shared_accounts
         from apps.deployments.production import account_history, host_polling, separation, shared_connections
         from apps.deployments.releases import linking, redeployment
         from apps.deployments.targets import probe as target_probe
         from apps.providers.connections.changes import AccountTracker, register_account_tracker
         from apps.providers.connections.webhooks import hook_received
-        from apps.providers.runners.environments import register_environment_source
 
         # Handlers for decided approval requests. Lifting a freeze consumes the votes itself, after it has locked the
         # organisation.
@@ -43,7 +42,6 @@ class DeploymentsConfig(AppConfig):
         register_account_tracker(
             AccountTracker(shared_accounts.track_connection_change, shared_connections.get_warnings)
         )
-        register_environment_source(runner_assignments.ENVIRONMENT_SOURCE)
 
         # A webhook from a hosting provider triggers an immediate poll for the live release.
         hook_received.connect(host_polling.handle_webhook, dispatch_uid="deployments.host_watch")

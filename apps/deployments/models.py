@@ -24,7 +24,13 @@ from apps.deployments.verification import (
     Verification,
     VerificationState,
 )
-from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
+from apps.providers.runners.environments import EnvironmentRef
+from apps.timeline.isolation.foreign_keys import (
+    CachedColumnForeignKey,
+    OrganisationRow,
+    TenantForeignKey,
+    TenantOneToOneField,
+)
 
 if TYPE_CHECKING:
     from apps.accounts.actors import Principal
@@ -151,6 +157,9 @@ class Environment(OrganisationRow):
       the rollout is stuck.
     """
 
+    organisation = CachedColumnForeignKey(
+        "accounts.Organisation", on_delete=models.PROTECT, related_name="environments", db_index=False
+    )
     service = TenantForeignKey(Service, related_name="environments")
     name = models.SlugField(max_length=60)
     former_names = ArrayField(models.SlugField(max_length=60), default=list, db_default=[])  # maintained by a trigger
@@ -235,6 +244,20 @@ class Environment(OrganisationRow):
         stuck = self.stuck_release
         live = self.live if self.stuck_reason else None
         return stuck if stuck and live and stuck != live and stuck.deployed_at >= live.deployed_at else None
+
+    def to_ref(self) -> EnvironmentRef:
+        """Return the environment as a runner's allowlist sees it."""
+        return EnvironmentRef(
+            id=self.pk,
+            service=self.service.slug,
+            name=self.name,
+            kind=self.kind,
+            is_production=self.is_production,
+            is_archived=self.archived_at is not None,
+            created_at=self.created_at,
+            former_services=self.service.former_slugs,
+            former_names=self.former_names,
+        )
 
     def rollback_source(self, target: Deployment | None = None) -> Deployment | None:
         """Return the release that a rollback to `target` replaces.

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from apps.deployments.runner_assignments import build_environment_ref
 from apps.providers.runners.attempts import AttemptOrigin
 from apps.rollbacks.models import Attempt
 
@@ -16,4 +15,4 @@ def find_origin(organisation_id: UUID, attempt_id: UUID) -> AttemptOrigin | None
     if attempt is None:
         return None
     rollback = attempt.rollback
-    return AttemptOrigin(rollback, attempt.position, rollback.incident_id, build_environment_ref(rollback.environment))
+    return AttemptOrigin(rollback, attempt.position, rollback.incident_id, rollback.environment.to_ref())

@@ -14,7 +14,6 @@ from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import archiving
 from apps.deployments import lifecycle as deployments
-from apps.deployments.runner_assignments import build_environment_ref
 from apps.providers import migrations
 from apps.providers.connections import lifecycle as connections
 from apps.providers.connections.credentials import load_config
@@ -69,7 +68,7 @@ class Team:
 
     def allows(self, environment):
         environment.refresh_from_db()
-        return is_allowed(Runner.objects.get(pk=self.runner.pk), build_environment_ref(environment))
+        return is_allowed(Runner.objects.get(pk=self.runner.pk), environment.to_ref())
 
 
 @pytest.fixture

@@ -14,7 +14,6 @@ from apps.core.clock import database_now
 from apps.deployments.image_models import ImageState, RegistryImage
 from apps.deployments.models import Environment
 from apps.deployments.production.host import get_hosting_connection
-from apps.deployments.runner_assignments import build_environment_ref
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider, list_providers
@@ -131,7 +130,7 @@ class ImageLookup:
 
     def _get_denial(self, connection: Connection | None, registry: str) -> str:
         if connection and connection.runner:
-            return get_denial(connection.runner, build_environment_ref(self.environment))
+            return get_denial(connection.runner, self.environment.to_ref())
         if connection or settings.PUBLIC_REGISTRY_CHECKS or is_loopback_registry(registry):
             return ""
         return "This portal checks only registries that have a connection."

@@ -33,7 +33,7 @@ def lock_runner(runner: Runner) -> Runner:
 
 def set_patterns(runner: Runner, patterns: Sequence[str], *, by: Actor) -> None:
     """Replace the patterns of a new or locked runner, without saving it. A widening may have to wait for approval."""
-    candidates = environments.list_environments(runner.organisation_id)
+    candidates = environments.list_environments(runner.organisation)
     new_patterns = [pattern for pattern in patterns if pattern not in runner.environments]
     exact_patterns = [pattern for pattern in patterns if "/" in pattern and not pattern.endswith("*")]
     requested = resolve_patterns([*new_patterns, *exact_patterns], candidates)
@@ -69,7 +69,7 @@ def record_new_environments(runner: Runner, previous_ids: Collection[UUID], *, b
     added_ids = {*runner.environment_ids} - {*previous_ids}
     if not added_ids:
         return
-    candidates = environments.list_environments(runner.organisation_id)
+    candidates = environments.list_environments(runner.organisation)
     names = ", ".join(str(environment) for environment in candidates if environment.id in added_ids)
     record_event(events.RUNNER_CHANGED, runner, by=by, name=runner.name, changes=f"allowed in {names}")
 
@@ -115,7 +115,7 @@ def authorise_assignments(connection: Connection, *, by: Actor) -> None:
 
 def list_unapproved_matches(runner: Runner) -> list[EnvironmentRef]:
     """Return the active environments that match the runner's patterns and would need approval to use it."""
-    candidates = environments.list_environments(runner.organisation_id)
+    candidates = environments.list_environments(runner.organisation)
     return [
         environment
         for environment in resolve_patterns(runner.environments, candidates)
@@ -133,7 +133,7 @@ def _is_setup(runner: Runner, environment: EnvironmentRef) -> bool:
     patterns = [pattern for pattern in runner.unused_patterns if environment.matches(pattern)]
     if not patterns or environment.is_production:
         return bool(patterns)
-    matches = resolve_patterns(patterns, environments.list_environments(runner.organisation_id))
+    matches = resolve_patterns(patterns, environments.list_environments(runner.organisation))
     return environment.name == environment.kind and not any(match.is_production for match in matches)
 
 

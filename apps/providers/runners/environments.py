@@ -6,13 +6,13 @@ One administrator can choose any name, so patterns are resolved to IDs. `allowli
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
+from apps.accounts.models import Organisation
 from apps.core.exceptions import InvalidInputError
-from apps.core.hooks import RequiredHook
 from apps.providers.models import Connection, Runner
 
 MAX_PATTERNS = 200
@@ -48,30 +48,15 @@ class EnvironmentRef:
         return self.matches(pattern) or pattern in self.former_names
 
 
-@dataclass(frozen=True)
-class EnvironmentSource:
-    """Lists the environments of an organisation, and those that use a connection."""
-
-    list_all: Callable[[UUID], Sequence[EnvironmentRef]]
-    list_assigned: Callable[[Connection], Sequence[EnvironmentRef]]
-
-
-_source: RequiredHook[EnvironmentSource] = RequiredHook("environment source")
-
-
-def register_environment_source(source: EnvironmentSource) -> None:
-    """Register the functions that list environments. Call it from an app's ready()."""
-    _source.set(source)
-
-
-def list_environments(organisation_id: UUID) -> list[EnvironmentRef]:
+def list_environments(organisation: Organisation) -> list[EnvironmentRef]:
     """Return the organisation's environments, including archived ones."""
-    return list(_source.get().list_all(organisation_id))
+    environments = organisation.environments.select_related("service").order_by("service__slug", "name")
+    return [environment.to_ref() for environment in environments]
 
 
 def list_assignments(connection: Connection) -> list[EnvironmentRef]:
     """Return the environments that use the connection."""
-    return list(_source.get().list_assigned(connection))
+    return [link.environment.to_ref() for link in connection.uses.select_related("environment__service")]
 
 
 def clean_patterns(patterns: Sequence[str]) -> list[str]:

@@ -115,7 +115,7 @@ def apply_approved_environments(by: Person, arguments: Mapping[str, Any]) -> Non
     if "environment_ids" in arguments:
         environment_ids = [UUID(text) for text in arguments["environment_ids"]]
     else:  # requested before the upgrade
-        matches = resolve_patterns(arguments["added"], list_environments(runner.organisation_id))
+        matches = resolve_patterns(arguments["added"], list_environments(runner.organisation))
         environment_ids = [environment.id for environment in matches]
     allowlist.widen(runner, arguments["added"], environment_ids)
     _save_changes(runner, previous, by)

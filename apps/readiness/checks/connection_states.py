@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from apps.deployments.models import EnvironmentConnection
-from apps.deployments.runner_assignments import build_environment_ref
 from apps.playbooks.definition.playbook import ActionStep, CheckStep
 from apps.providers import registry
 from apps.providers.connections import checking, credentials
@@ -124,7 +123,7 @@ def _is_runner_usable(context: CheckContext, connection: Connection) -> bool:
     runner = connection.runner
     if runner is None:
         return True
-    return runner.state == RunnerState.ONLINE and is_allowed(runner, build_environment_ref(context.environment))
+    return runner.state == RunnerState.ONLINE and is_allowed(runner, context.environment.to_ref())
 
 
 def _get_oldest_usable_time(context: CheckContext, connection: Connection, is_host: bool) -> datetime:

@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from django.urls import reverse
 
 from apps.approvals.rules.slots import join_names
-from apps.deployments.runner_assignments import build_environment_ref
 from apps.providers.models import Runner, RunnerState
 from apps.providers.runners import access_check
 from apps.providers.runners.environments import get_denial
@@ -48,7 +47,7 @@ def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult 
         message = f"The runner “{runner}” is {str(runner_state.label).lower()}."
         fix = Fix(INSTRUCTION_BY_STATE[runner_state], runner_url)
         return CheckResult(CheckName.RUNNER, ReadinessState.AT_RISK, message, get_runner_cause(runner), fix)
-    if denial := get_denial(runner, build_environment_ref(context.environment)):
+    if denial := get_denial(runner, context.environment.to_ref()):
         cause = f"runner_denied:{runner.pk}:{context.environment.pk}"
         _attribute_failures(context, state, cause)
         fix = Fix("Allow the runner in this environment.", runner_url)

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from apps.deployments.models import Environment
-from apps.deployments.runner_assignments import build_environment_ref
 from apps.providers.models import Runner, RunnerState
 from apps.providers.runners.environments import get_denial
 from apps.rollbacks.planning.plan_types import StepSpec
@@ -46,7 +45,7 @@ def list_runner_warnings(environment: Environment, steps: Sequence[StepSpec]) ->
         f"{entry.steps_label}: runner “{entry.runner}” was {entry.state_label} when this plan was created."
         for entry in list_unavailable_runners(steps)
     ]
-    warnings += [get_denial(runner, build_environment_ref(environment)) for runner in _load_runners(steps)]
+    warnings += [get_denial(runner, environment.to_ref()) for runner in _load_runners(steps)]
     return [{"level": "warning", "text": text, "code": FINDING_CODE} for text in warnings if text]
 
 
