@@ -15,7 +15,6 @@ class RollbacksConfig(AppConfig):
         """Register callbacks. Imports are deferred because models cannot be loaded earlier."""
         self._register_approval_handlers()
         self._register_webhook_handlers()
-        self._register_runner_hooks()
         self._register_approval_tasks()
         self._register_periodic_tasks()
         self._register_page_hooks()
@@ -57,13 +56,6 @@ class RollbacksConfig(AppConfig):
         from apps.rollbacks import wake
 
         hook_received.connect(wake.on_webhook_received)
-
-    def _register_runner_hooks(self) -> None:
-        """Register the lookup that ties a runner's job to its rollback."""
-        from apps.providers.runners.attempts import register_attempt_resolver
-        from apps.rollbacks import runner_attempts
-
-        register_attempt_resolver(runner_attempts.find_origin)
 
     def _register_approval_tasks(self) -> None:
         """Register the periodic tasks that keep approval requests consistent with their runs."""

@@ -29,7 +29,7 @@ from apps.rollbacks.states import (
     StepApprovalState,
     StepState,
 )
-from apps.timeline.isolation.foreign_keys import FrequentRow, OrganisationRow, TenantForeignKey
+from apps.timeline.isolation.foreign_keys import CachedColumnForeignKey, FrequentRow, OrganisationRow, TenantForeignKey
 
 if TYPE_CHECKING:
     from apps.accounts.actors import Principal
@@ -282,6 +282,9 @@ class FollowUpStage(OrganisationRow):
 class Attempt(FrequentRow):
     """One request to a provider, written before it is sent and closed with its outcome. Never deleted."""
 
+    organisation = CachedColumnForeignKey(
+        "accounts.Organisation", on_delete=models.PROTECT, related_name="attempts", db_index=False, db_constraint=False
+    )
     rollback = TenantForeignKey(Rollback, related_name="attempts")
     step = TenantForeignKey(Step, related_name="attempts", db_index=False)
     position = models.PositiveSmallIntegerField()

@@ -21,7 +21,6 @@ from apps.deployments.production import release_changes
 from apps.deployments.targets import listeners
 from apps.incidents import next_step
 from apps.providers.connections import allowed_queries, changes
-from apps.providers.runners import attempts
 from apps.timeline.live import stream
 
 ROW = MagicMock()
@@ -58,7 +57,6 @@ def look_up_row() -> None:
         (references._lookup_check, look_up_row),
         (allowed_queries._query_source, check_query),
         (changes._tracker, change_connection),
-        (attempts._resolver, lambda: attempts.find_origin(uuid4(), str(uuid4()))),
         (reminders._channel_provider, lambda: reminders.find_unreachable(ROW)),
         (procedures._provider, lambda: procedures.list_procedures(uuid4())),
         (playbook_lookup._lookup, lambda: playbook_lookup.validate_playbook_slug(ROW, "unknown")),

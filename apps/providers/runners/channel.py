@@ -133,7 +133,7 @@ class DatabaseChannel:
         """Check the rollback's environment. Any other change needs all of the connection's environments."""
         if not Connection.objects.filter(pk=self._connection.pk, version=self._connection.version).exists():
             return f"The connection “{self._connection}” or its runner changed while the rollback was running."
-        if origin := attempts.find_origin(runner.organisation_id, row.attempt_id):
+        if origin := attempts.find_origin(runner.organisation, row.attempt_id):
             return environments.get_denial(runner, origin.environment)
         return next(filter(None, self._list_denials(runner)), "")
 

@@ -60,7 +60,7 @@ def record_late_result(job: RunnerJob) -> None:
     """Mark a locked, finished job as late, and write its result to the timeline of its rollback's incident."""
     assert job.result is not None
     RunnerJob.objects.filter(pk=job.pk).update(is_late=True, collected_at=Now(), encrypted_response="")
-    origin = attempts.find_origin(job.organisation_id, job.attempt_id)
+    origin = attempts.find_origin(job.organisation, job.attempt_id)
     record_event(
         events.LATE_RESULT_RECEIVED,
         origin.rollback if origin else job.runner,
