@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Self
+from typing import Self
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
@@ -12,11 +12,11 @@ from django.db.models import F, Q
 from django.db.models.functions import Collate
 
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
-from apps.accounts.visibility import filter_visible_to
 from apps.approvals.rules.matching import is_production
 from apps.deployments.former_names import OrFormer
 from apps.deployments.history_models import LivePeriod, ProductionAccount  # noqa: F401 (registers the models)
 from apps.deployments.image_models import DeploymentImageFields
+from apps.deployments.querysets import ArchivableQuerySet, VisibleQuerySet
 from apps.deployments.schedule_models import ReleaseWindow, Reservation  # noqa: F401 (registers the models)
 from apps.deployments.verification import (
     DEFAULT_VERIFICATION_MINUTES,
@@ -31,29 +31,6 @@ from apps.timeline.isolation.foreign_keys import (
     TenantForeignKey,
     TenantOneToOneField,
 )
-
-if TYPE_CHECKING:
-    from apps.accounts.actors import Principal
-
-
-class VisibleQuerySet(models.QuerySet[Any]):
-    """Visibility filtering shared by services, environments, deployments and freezes."""
-
-    def visible_to(self, person: Principal) -> Self:
-        """Filter to the rows of the person's organisation that they may see."""
-        return filter_visible_to(self, person)
-
-
-class ArchivableQuerySet(VisibleQuerySet):
-    """Query helpers for services and environments."""
-
-    def active(self) -> Self:
-        """Filter to rows that are not archived. Archiving a service also archives its environments."""
-        return self.filter(archived_at=None)
-
-    def archived(self) -> Self:
-        """Filter to archived rows."""
-        return self.exclude(archived_at=None)
 
 
 class FreezeQuerySet(VisibleQuerySet):

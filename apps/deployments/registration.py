@@ -12,11 +12,10 @@ from django.db.models import Q
 from django.utils import timezone
 
 from apps.accounts.actors import Actor
-from apps.core.exceptions import ApplicationError
+from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import events, permissions, validation
 from apps.deployments.archive_guard import require_locked_active
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.playbook_lookup import validate_playbook_slug
 from apps.deployments.production import matching
 from apps.deployments.production.confirmation import confirm_deployments, list_candidates
 from apps.deployments.production.deployment_identity import build_unique_reference, free_reference_if_gone
@@ -129,7 +128,7 @@ def register_deployment(
         migrations_reported=migrations is not None,
         env_changes=validation.clean_env_changes(env_changes),
         losses=[validation.clean_text(loss, "losses", limit=300) for loss in losses],
-        playbook=validate_playbook_slug(environment, playbook),
+        playbook=_clean_playbook_slug(environment, playbook),
         reference=validation.clean_name(reference, "reference", limit=200) if reference.strip() else "",
     )
     return _store_registration(environment, registration, None if report is None or report.problem else report, by)
@@ -355,3 +354,11 @@ def _build_duplicate_error(environment: Environment, reference: str) -> Applicat
     return ApplicationError(
         f"Deployment {reference} is already registered in {environment}. Nothing was changed.", code="already_there"
     )
+
+
+def _clean_playbook_slug(environment: Environment, slug: str) -> str:
+    """Return the stripped slug, which may be empty. Raises InvalidInputError if there is no such playbook."""
+    slug = slug.strip()
+    if slug and not environment.organisation.playbooks.filter(slug=slug).exists():
+        raise InvalidInputError("Playbook not found.", code="unknown_reference", field="playbook")
+    return slug

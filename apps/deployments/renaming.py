@@ -9,10 +9,10 @@ from __future__ import annotations
 from django.db import IntegrityError, transaction
 
 from apps.accounts.actors import Actor
+from apps.approvals.rules.procedures import list_procedures
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, validation
 from apps.deployments.models import Environment, Service
-from apps.deployments.playbook_lookup import list_captured_playbooks
 from apps.timeline.audit_log import record_event
 
 
@@ -24,7 +24,7 @@ def rename_service(service: Service, slug: str, *, by: Actor) -> None:
     previous, slug = service.slug, validation.clean_slug(slug, "slug")
     if slug == previous:
         return
-    if playbook_names := list_captured_playbooks(service, slug):
+    if playbook_names := _list_captured_playbooks(service, slug):
         raise ApplicationError(
             f"The playbook “{playbook_names[0]}” lists the slug “{slug}” and would start to apply to this service. "
             f"Nothing was changed. Choose another slug, or first publish a revision that also lists “{previous}”.",
@@ -47,6 +47,15 @@ def rename_environment(environment: Environment, name: str, *, by: Actor) -> Non
     record_event(
         events.ENVIRONMENT_RENAMED, environment, by=by, service=service_name, previous=previous, environment=name
     )
+
+
+def _list_captured_playbooks(service: Service, slug: str) -> list[str]:
+    """Return the names of the published playbooks that list `slug`, but none of the service's own slugs."""
+    return [
+        playbook.name
+        for playbook in list_procedures(service.organisation_id)
+        if slug in playbook.service_slugs and service.known_slugs.isdisjoint(playbook.service_slugs)
+    ]
 
 
 def _save_unique(instance: Service | Environment, field: str, value: str, conflict_message: str) -> None:

@@ -19,7 +19,6 @@ class PlaybooksConfig(AppConfig):
         from apps.accounts.search.registry import ResultKind, register_search_source
         from apps.approvals.requests.lifecycle import register_decision_handlers
         from apps.approvals.rules.procedures import register_procedure_provider
-        from apps.deployments.playbook_lookup import register_playbook_lookup
         from apps.playbooks import library, lifecycle, pickers, review, search, shipped
         from apps.playbooks.editor import unsaved
         from apps.playbooks.views import contexts
@@ -58,11 +57,6 @@ class PlaybooksConfig(AppConfig):
         # People: data to delete when a person is erased.
         register_erasure_cleanup(unsaved.discard_all)
 
-        # Pages: unfilled roles, approval rules, and a service's rollback plans.
+        # Pages: unfilled roles, and the playbooks that approval rules and service slugs refer to.
         register_role_requirements(library.iter_required_roles)
         register_procedure_provider(library.list_procedures)
-        register_playbook_lookup(
-            exists=library.exists,
-            list_applicable=library.list_applicable_slugs,
-            list_captured=library.list_captured_names,
-        )

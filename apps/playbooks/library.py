@@ -20,7 +20,7 @@ from apps.accounts.models import Role, RoleAssignment
 from apps.accounts.roles.staffing import RoleRequirement
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.approvals.rules.procedures import Procedure
-from apps.deployments.models import Environment, EnvironmentConnection, Service
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
 from apps.playbooks.definition.catalogue import Catalogue, OrganisationContext, get_installed_catalogue
 from apps.playbooks.definition.drill_dates import can_run_in
@@ -156,16 +156,6 @@ def list_applicable(environment: Environment, kind: PlaybookKind = PlaybookKind.
     ]
 
 
-def list_captured_names(service: Service, slug: str) -> list[str]:
-    """Return the names of the published playbooks that list `slug`, but none of the service's own slugs."""
-    return [
-        playbook.name
-        for playbook in list_published(service.organisation_id)
-        if slug in playbook.definition.fits.services
-        and not playbook.definition.fits.includes_service(service.known_slugs)
-    ]
-
-
 def preference_key(definition: Definition) -> tuple[Any, ...]:
     """Return a sort key that puts the best default playbook first.
 
@@ -241,8 +231,16 @@ def list_applicable_slugs(environment: Environment) -> list[str]:
     return [playbook.slug for playbook in list_applicable(environment)]
 
 
+def has_rollback_playbook(environment: Environment, deployment: Deployment | None) -> bool:
+    """Return True if the deployment's own playbook fits the environment or, without one, any published one does."""
+    applicable_slugs = list_applicable_slugs(environment)
+    if deployment and deployment.playbook:
+        return deployment.playbook in applicable_slugs
+    return bool(applicable_slugs)
+
+
 def list_procedures(organisation_id: Any) -> list[Procedure]:
-    """Return the published playbooks as `Procedure` objects for the approval rules."""
+    """Return the published playbooks as `Procedure` objects."""
     return [_build_procedure(playbook) for playbook in list_published(organisation_id)]
 
 
@@ -265,6 +263,7 @@ def _build_procedure(published: PublishedPlaybook) -> Procedure:
     return Procedure(
         published.slug,
         published.name,
+        frozenset(published.definition.fits.services),
         get_own_rule,
         partial(get_playbook_impacts, published.definition, get_installed_catalogue()),
     )

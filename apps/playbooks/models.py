@@ -5,7 +5,12 @@ from urllib.parse import quote, urlsplit
 from django.db import models
 from django.db.models import Q
 
-from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
+from apps.timeline.isolation.foreign_keys import (
+    CachedColumnForeignKey,
+    OrganisationRow,
+    TenantForeignKey,
+    TenantOneToOneField,
+)
 
 
 class Playbook(OrganisationRow):
@@ -15,6 +20,9 @@ class Playbook(OrganisationRow):
     run) and `review_due_at`.
     """
 
+    organisation = CachedColumnForeignKey(
+        "accounts.Organisation", on_delete=models.PROTECT, related_name="playbooks", db_index=False
+    )
     slug = models.SlugField(max_length=100)
     name = models.CharField(max_length=200)
     kind = models.CharField(max_length=12, default="rollback")

@@ -14,8 +14,9 @@ from typing import Any
 import pytest
 import yaml
 
-from apps.deployments import lifecycle, playbook_lookup
+from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
+from apps.playbooks import library
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.instance.data_dir import ROOT
 from tests.accounts.factories import PersonFactory, TokenFactory
@@ -86,13 +87,7 @@ def runner(
 ) -> Iterator[Runner]:
     """A runner for each CI platform, pointed at a live server where every release has a rollback plan."""
     settings.ALLOWED_HOSTS = ["127.0.0.1"]
-    monkeypatch.setattr(
-        playbook_lookup._lookup,
-        "implementation",
-        playbook_lookup.PlaybookLookup(
-            exists=lambda *_: True, list_captured=lambda *_: [], list_applicable=lambda _: ("rollback",)
-        ),
-    )
+    monkeypatch.setattr(library, "list_applicable_slugs", lambda environment: ["rollback"])
     for name in ("python", "python3"):
         (tmp_path / name).symlink_to(sys.executable)
     (tmp_path / "wget").write_text('#!/bin/sh\nexec curl --fail --silent --output "$3" "$4"\n')  # wget -q -O FILE URL

@@ -15,7 +15,6 @@ from apps.accounts.rest_api import references
 from apps.approvals.requests import reminders
 from apps.approvals.rules import procedures
 from apps.core.hooks import RequiredHook
-from apps.deployments import playbook_lookup
 from apps.deployments.freezes import blocked_runs
 from apps.deployments.production import release_changes
 from apps.deployments.targets import listeners
@@ -59,9 +58,6 @@ def look_up_row() -> None:
         (changes._tracker, change_connection),
         (reminders._channel_provider, lambda: reminders.find_unreachable(ROW)),
         (procedures._provider, lambda: procedures.list_procedures(uuid4())),
-        (playbook_lookup._lookup, lambda: playbook_lookup.validate_playbook_slug(ROW, "unknown")),
-        (playbook_lookup._lookup, lambda: playbook_lookup.has_rollback_playbook(ROW, ROW)),
-        (playbook_lookup._lookup, lambda: playbook_lookup.list_captured_playbooks(ROW, "shop")),
         (blocked_runs._source, lambda: blocked_runs.list_blockable_work(uuid4())),
         (release_changes._cause_resolver, lambda: release_changes.find_cause(ROW, ROW)),
         (listeners._listener, lambda: listeners.notify_target_listeners([uuid4()])),

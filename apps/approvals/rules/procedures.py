@@ -1,4 +1,4 @@
-"""The playbooks that rules can refer to, as value objects. The playbooks app registers their provider."""
+"""The published playbooks, as value objects for lower apps. The playbooks app registers their provider."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ class Procedure:
 
     slug: str
     name: str
+    service_slugs: frozenset[str]  # empty if it applies to every service
     get_policy: Callable[[str], SubjectPolicy]
     impacts: Callable[[], frozenset[str]]
 

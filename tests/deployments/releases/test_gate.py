@@ -1,8 +1,10 @@
 """The deployment gate that pipelines query."""
 
 from apps.accounts.models import Person
-from apps.deployments import lifecycle, playbook_lookup
+from apps.deployments import lifecycle
 from apps.deployments.models import Environment
+from apps.playbooks import library
+from apps.playbooks.models import Playbook
 from apps.readiness import deploy_gate
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory
@@ -13,13 +15,8 @@ def check_gate(environment: Environment, version: str = "v2") -> deploy_gate.Gat
 
 
 def stub_playbooks(monkeypatch, *slugs: str) -> None:
-    """Make these the only playbooks that exist, each applicable to every environment."""
-    stub_plans = playbook_lookup.PlaybookLookup(
-        exists=lambda organisation, slug: slug in slugs,
-        list_captured=lambda *_: [],
-        list_applicable=lambda environment: slugs,
-    )
-    monkeypatch.setattr(playbook_lookup._lookup, "implementation", stub_plans)
+    """Make these the only playbooks that apply to any environment."""
+    monkeypatch.setattr(library, "list_applicable_slugs", lambda environment: slugs)
 
 
 def test_release_without_rollback_plan_is_blocked(production: Environment, monkeypatch) -> None:
@@ -38,7 +35,7 @@ def test_applicable_playbook_counts_as_plan(production: Environment, monkeypatch
 
 
 def test_inapplicable_named_playbook_does_not_count_as_plan(production: Environment, monkeypatch) -> None:
-    stub_playbooks(monkeypatch, "portal-release-rollback", "draft-only")
+    Playbook.objects.create(organisation=production.organisation, slug="draft-only", name="Draft only")
     DeploymentFactory(environment=production, version="v2", playbook="draft-only")
     # The playbook that v2 names no longer applies. v3 names none, so the general playbook covers it.
     stub_playbooks(monkeypatch, "portal-release-rollback")

@@ -6,9 +6,10 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
-from apps.deployments import lifecycle, playbook_lookup
+from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.live_release import mark_rolled_back
+from apps.playbooks import library
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import RunCli, run_cli
@@ -22,13 +23,7 @@ GOOD, BAD, FIX = "a1" * 20, "b2" * 20, "c3" * 20
 
 @pytest.fixture(autouse=True)
 def _every_release_has_a_plan(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(
-        playbook_lookup._lookup,
-        "implementation",
-        playbook_lookup.PlaybookLookup(
-            exists=lambda *_: True, list_captured=lambda *_: [], list_applicable=lambda _: ("rollback",)
-        ),
-    )
+    monkeypatch.setattr(library, "list_applicable_slugs", lambda environment: ["rollback"])
 
 
 def roll_back(environment: Environment, *, target: tuple[str, str], bad: tuple[str, str]) -> None:

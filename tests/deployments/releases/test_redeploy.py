@@ -10,8 +10,9 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.deployments import lifecycle, playbook_lookup
+from apps.deployments import lifecycle
 from apps.deployments.models import Environment
+from apps.playbooks import library
 from apps.readiness import deploy_gate
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -24,12 +25,7 @@ from tests.html import compact_html
 
 @pytest.fixture(autouse=True)
 def _every_release_has_a_plan(monkeypatch: pytest.MonkeyPatch) -> None:
-    stub_plans = playbook_lookup.PlaybookLookup(
-        exists=lambda organisation, slug: True,
-        list_captured=lambda *_: [],
-        list_applicable=lambda environment: ("portal-release-rollback",),
-    )
-    monkeypatch.setattr(playbook_lookup._lookup, "implementation", stub_plans)
+    monkeypatch.setattr(library, "list_applicable_slugs", lambda environment: ["portal-release-rollback"])
 
 
 @pytest.fixture
