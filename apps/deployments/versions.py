@@ -40,11 +40,6 @@ def is_same_commit(first: str, second: str) -> bool:
     return longer.startswith(shorter) if len(shorter) >= SHORT_COMMIT_LENGTH else bool(shorter) and shorter == longer
 
 
-def is_sha_of(version: str, commit: str) -> bool:
-    """Return whether a version label is the full or abbreviated SHA of `commit`."""
-    return bool(COMMIT_HASH_RE.fullmatch(version)) and is_same_commit(version, commit)
-
-
 def list_spellings(version: str) -> tuple[str, ...]:
     """Return every spelling under which a version may be registered, starting with the given one."""
     unprefixed = _strip_v_prefix(version)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
+from typing import Self
 
 _PLACEHOLDER_RE = re.compile(r"\{(\w+)\}")
 
@@ -25,6 +26,21 @@ class EventKind:
     def render(self, values: Mapping[str, object]) -> str:
         """Fill in the template. A placeholder without a value is left unchanged."""
         return _PLACEHOLDER_RE.sub(lambda match: str(values.get(match[1], match[0])), self.template)
+
+
+@dataclass(frozen=True)
+class EventDetails:
+    """Base class for the typed details of an event. Declare a subclass next to its event kinds.
+
+    A field is read from the key of the same name, or from `metadata["key"]`. It needs a default if some events lack the
+    key, including events written by an earlier version.
+    """
+
+    @classmethod
+    def parse(cls, details: Mapping[str, object]) -> Self:
+        """Read the declared fields from an event's `details`, and ignore other keys."""
+        keys = {field.name: field.metadata.get("key", field.name) for field in fields(cls)}
+        return cls(**{name: details[key] for name, key in keys.items() if key in details})
 
 
 EVENT_KINDS: dict[str, EventKind] = {}

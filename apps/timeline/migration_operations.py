@@ -8,10 +8,12 @@ from __future__ import annotations
 from copy import copy
 from typing import Any
 
+from django.apps.registry import Apps
 from django.db import models
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from django.db.migrations.operations import CreateModel
 from django.db.migrations.operations.base import Operation
+from django.db.migrations.state import ProjectState
 
 from apps.core.ids import new_id
 from apps.timeline.isolation.foreign_keys import TenantForeignKey, TenantOneToOneField
@@ -60,13 +62,13 @@ class MakeTables(Operation):
     def __init__(self, *tables: CreateModel) -> None:
         self.tables = tables
 
-    def state_forwards(self, app_label: str, state: Any) -> None:
+    def state_forwards(self, app_label: str, state: ProjectState) -> None:
         state.__dict__.pop("apps", None)  # a model cannot be rendered before the models that it refers to are added
         for operation in self.tables:
             operation.state_forwards(app_label, state)
 
     def database_forwards(
-        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
         for operation in self.tables:
             operation.database_forwards(app_label, schema_editor, from_state, to_state)
@@ -87,18 +89,18 @@ class UpdateModelState(Operation):
     def __init__(self, *operations: Operation) -> None:
         self.operations = operations
 
-    def state_forwards(self, app_label: str, state: Any) -> None:
+    def state_forwards(self, app_label: str, state: ProjectState) -> None:
         state.__dict__.pop("apps", None)
         for operation in self.operations:
             operation.state_forwards(app_label, state)
 
     def database_forwards(
-        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
         """Do nothing: the schema is unchanged."""
 
     def database_backwards(
-        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
         """Do nothing: the schema is unchanged."""
 
@@ -118,14 +120,14 @@ class AddTenantConstraints(Operation):
     def __init__(self, *app_labels: str) -> None:
         self.app_labels = app_labels
 
-    def deconstruct(self) -> tuple[str, list[str], dict[str, Any]]:
+    def deconstruct(self) -> tuple[str, list[str], dict[str, object]]:
         return (self.__class__.__qualname__, list(self.app_labels), {})
 
-    def state_forwards(self, app_label: str, state: Any) -> None:
+    def state_forwards(self, app_label: str, state: ProjectState) -> None:
         """Do nothing: the constraints exist only in the database."""
 
     def database_forwards(
-        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
         tenant_models = [model for label in self.app_labels for model in _list_tenant_models(label, to_state)]
         for model in tenant_models:
@@ -142,7 +144,7 @@ class AddTenantConstraints(Operation):
                     )
 
     def database_backwards(
-        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
         """Do nothing: the constraints are dropped with their tables."""
 
@@ -150,7 +152,7 @@ class AddTenantConstraints(Operation):
         return "Add tenant isolation constraints"
 
 
-def _list_tenant_models(app_label: str, state: Any) -> list[type[models.Model]]:
+def _list_tenant_models(app_label: str, state: ProjectState) -> list[type[models.Model]]:
     return [model for model in state.apps.get_app_config(app_label).get_models() if _is_tenant_model(model)]
 
 
@@ -185,11 +187,11 @@ class EnableRowLevelSecurity(Operation):
     reversible = True
     reduces_to_sql = True
 
-    def state_forwards(self, app_label: str, state: Any) -> None:
+    def state_forwards(self, app_label: str, state: ProjectState) -> None:
         """Do nothing: the policies exist only in the database."""
 
     def database_forwards(
-        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
         with schema_editor.connection.cursor() as cursor:
             cursor.execute(UNPROTECTED_TABLES_SQL)
@@ -201,7 +203,7 @@ class EnableRowLevelSecurity(Operation):
             )
 
     def database_backwards(
-        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
         for table in _list_protected_tables(schema_editor):
             schema_editor.execute(f'DROP POLICY {POLICY_NAME} ON "{table}"')
@@ -211,7 +213,7 @@ class EnableRowLevelSecurity(Operation):
         return "Enable row-level security"
 
 
-def update_policies(_: Any, schema_editor: BaseDatabaseSchemaEditor) -> None:
+def update_policies(_: Apps, schema_editor: BaseDatabaseSchemaEditor) -> None:
     """Rewrite existing policies with the current, equivalent `POLICY_SQL`. For use with RunPython."""
     for table in _list_protected_tables(schema_editor):
         schema_editor.execute(f'ALTER POLICY {POLICY_NAME} ON "{table}" USING ({POLICY_SQL}) WITH CHECK ({POLICY_SQL})')
@@ -235,20 +237,20 @@ class RenameConstraints(Operation):
         self.model_name = model_name.lower()
         self.new_by_old = new_by_old
 
-    def state_forwards(self, app_label: str, state: Any) -> None:
+    def state_forwards(self, app_label: str, state: ProjectState) -> None:
         options = state.models[app_label, self.model_name].options
         for option in ("constraints", "indexes"):
             options[option] = [self._copy_with_new_name(definition) for definition in options[option]]
         state.reload_model(app_label, self.model_name, delay=True)
 
     def database_forwards(
-        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
         table = to_state.apps.get_model(app_label, self.model_name)._meta.db_table
         _rename_constraints(schema_editor, table, self.new_by_old)
 
     def database_backwards(
-        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
         table = to_state.apps.get_model(app_label, self.model_name)._meta.db_table
         _rename_constraints(schema_editor, table, {new: old for old, new in self.new_by_old.items()})
@@ -283,16 +285,16 @@ class RenameTriggers(Operation):
         self.table = table
         self.new_by_old = new_by_old
 
-    def state_forwards(self, app_label: str, state: Any) -> None:
+    def state_forwards(self, app_label: str, state: ProjectState) -> None:
         """Do nothing: the triggers exist only in the database."""
 
     def database_forwards(
-        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
         _rename_triggers(schema_editor, self.table, self.new_by_old)
 
     def database_backwards(
-        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
         _rename_triggers(schema_editor, self.table, {new: old for old, new in self.new_by_old.items()})
 

@@ -4,6 +4,7 @@ from typing import Any, TypeAlias
 
 from django.db import models
 from django.db.models import Q
+from django.db.models.sql.compiler import SQLCompiler
 
 from apps.timeline.isolation.foreign_keys import FrequentRow, TenantForeignKey
 
@@ -33,7 +34,7 @@ class EventQuerySet(models.QuerySet["Event"]):
 class ClampedDateTimeField(models.DateTimeField):  # type: ignore[type-arg]
     """Reads an extreme time as the nearest ordinary one, since Python cannot load it and the row cannot be repaired."""
 
-    def select_format(self, compiler: Any, sql: str, params: Any) -> tuple[str, Any]:
+    def select_format(self, compiler: SQLCompiler, sql: str, params: Any) -> tuple[str, Any]:
         """Clamp the column when it is selected. Filters and the audit log's verification see the stored value."""
         if not sql.endswith(f'."{self.column}"'):
             return sql, params
@@ -52,7 +53,7 @@ class Event(FrequentRow):
     seq = models.BigIntegerField(null=True, editable=False)
     kind = models.CharField(max_length=80)
     text = models.TextField()
-    # Written as JSON values. Read as Any, because the type of each value depends on `kind`.
+    # The keys depend on `kind`. Read them through a subclass of `EventDetails`.
     details: "models.JSONField[dict[str, JsonValue], dict[str, Any]]" = models.JSONField(default=dict)
     visibility = models.CharField(max_length=12, choices=Visibility, default=Visibility.INTERNAL)
     actor = TenantForeignKey("accounts.Person", null=True, related_name="+", db_index=False)

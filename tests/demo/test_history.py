@@ -54,7 +54,7 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     assert open_incident.number == Incident.objects.count() == len(data.INCIDENTS) + len(data.DRILLS) + 1
     assert set(Notification.objects.values_list("incident", flat=True)) == {open_incident.pk}
     assert simulators.effects() == []
-    assert verify_chain(open_incident.organisation_id)[1] is None
+    assert verify_chain(open_incident.organisation_id).fault is None
 
     past_events = Event.objects.exclude(incident=None).exclude(incident=open_incident)
     assert not past_events.filter(occurred_at__gt=timezone.now() - timedelta(days=7)).exists()

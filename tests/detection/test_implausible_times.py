@@ -125,7 +125,7 @@ def test_audit_event_with_an_unreadable_time_can_be_read_and_verified(environmen
 
     assert Event.objects.get(pk=event.pk).occurred_at.year == 2200
     assert Event.objects.none().aggregate(at=Max("occurred_at")) == {"at": None}
-    assert verify_chain(organisation.pk)[1] is None
+    assert verify_chain(organisation.pk).fault is None
     assert api_client_for(administrator).get("/audit").status_code == 200
     assert browser_for(administrator).get(incident.get_absolute_url()).status_code == 200
 

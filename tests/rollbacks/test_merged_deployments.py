@@ -34,7 +34,7 @@ def test_paused_run_finishes_after_its_target_is_merged(scenario):
     assert hashlib.sha256(merged.plan.canonical).hexdigest() == rollback.plan_hash
     lifecycle.resume(merged, by=scenario.rae, reason="Upgraded")
     assert scenario.run(merged).state == "succeeded"
-    assert verify_chain(scenario.organisation.pk)[1] is None
+    assert verify_chain(scenario.organisation.pk).fault is None
 
 
 def test_postponed_merge_keeps_targets_unambiguous_and_completes_later(scenario):

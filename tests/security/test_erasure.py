@@ -90,8 +90,7 @@ def test_erasure_removes_personal_data_from_every_table(tenant: Tenant) -> None:
     assert _find_rows_containing("Zelda", EMAIL, PHONE) == []
     with connection.cursor() as cursor:
         cursor.execute("SET CONSTRAINTS ALL IMMEDIATE")  # run the deferred constraint checks
-    # verify_chain returns (entries checked, first fault or None).
-    assert verify_chain(tenant.organisation.pk)[1] is None
+    assert verify_chain(tenant.organisation.pk).fault is None
     run.plan.refresh_from_db()
     assert run.plan.hash == run.plan_hash, "the approved plan hash must survive erasure"
 

@@ -77,7 +77,7 @@ def test_failed_delivery_is_logged_stored_and_retried(
     status = webhooks.load_state(webhook.url)
     # `trouble` is the last delivery error, or an empty string.
     assert "returned HTTP 503" in status.trouble
-    assert webhooks.count_pending_bytes(webhook.url) > 0
+    assert status.offset < settings.ANCHOR_FILE.stat().st_size
     # The repeated failure is logged once, and the secret part of the URL is never logged or stored.
     assert caplog.text.count("returned HTTP 503") == 1
     assert "very-secret-path" not in caplog.text + json.dumps(vars(status))
@@ -85,7 +85,7 @@ def test_failed_delivery_is_logged_stored_and_retried(
     assert deliver_anchors() == 2
     assert webhook.bodies[-2:] == settings.ANCHOR_FILE.read_bytes().splitlines()[-2:]
     assert webhooks.load_state(webhook.url).trouble == ""
-    assert webhooks.count_pending_bytes(webhook.url) == 0
+    assert webhooks.load_state(webhook.url).offset == settings.ANCHOR_FILE.stat().st_size
 
 
 def test_private_webhook_url_is_not_called(

@@ -41,8 +41,7 @@ def erased_person(audited_org: Organisation) -> Person:
 
 def test_chain_verifies_after_erasure_and_reports_redacted_count(erased_person: Person, capsys: Any) -> None:
     organisation = erased_person.organisation
-    # verify_chain returns (entries checked, first fault or None).
-    assert verify_chain(organisation.pk)[1] is None
+    assert verify_chain(organisation.pk).fault is None
     texts = list(Event.objects.filter(organisation=organisation).order_by("seq").values_list("text", flat=True))
     name = f"Erased user {str(erased_person.pk)[-6:]}"
     assert f"{name} noted a first line" in texts
@@ -74,10 +73,9 @@ def test_exports_from_before_and_after_erasure_verify_offline(
 def test_legacy_unsalted_entries_verify_and_can_be_redacted(audited_org: Organisation, tmp_path: Path) -> None:
     person = PersonFactory(organisation=audited_org, name="Ida Noddack")
     forging.remove_salts(audited_org)
-    # verify_chain returns (entries checked, first fault or None).
-    assert verify_chain(audited_org.pk)[1] is None
+    assert verify_chain(audited_org.pk).fault is None
     erasure.erase(person, by=SYSTEM)
-    assert verify_chain(audited_org.pk)[1] is None
+    assert verify_chain(audited_org.pk).fault is None
     export_path = export(audited_org, tmp_path / "whole.jsonl")
     # The offline verifier exits with 0, and the name is gone.
     assert (verify_record(export_path)[0], "Ida" in export_path.read_text()) == (0, False)

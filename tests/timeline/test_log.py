@@ -47,8 +47,7 @@ def test_concurrent_writes_keep_sequence_gapless_and_chain_valid(team: Organisat
         list(pool.map(write, range(60)))
     seqs = list(Event.objects.filter(organisation=team).order_by("seq").values_list("seq", flat=True))
     assert seqs == list(range(1, len(seqs) + 1))
-    # verify_chain returns (entries checked, first fault or None).
-    assert verify_chain(team.pk)[1] is None
+    assert verify_chain(team.pk).fault is None
 
 
 @pytest.mark.parametrize(
@@ -97,5 +96,4 @@ def test_arbitrary_text_can_be_recorded_and_verified(team: Organisation, texts: 
             )
         event.refresh_from_db()
         assert event.seq
-    # verify_chain returns (entries checked, first fault or None).
-    assert verify_chain(team.pk)[1] is None
+    assert verify_chain(team.pk).fault is None

@@ -110,7 +110,6 @@ def test_concurrent_writers_leave_no_gaps_and_a_valid_chain(racer_pool: RacePool
         seqs = list(Event.objects.filter(organisation=team).order_by("seq").values_list("seq", flat=True))
         assert seqs == list(range(1, expected + 1))
         assert ChainHead.objects.get(organisation=team).seq == expected
-        # verify_chain returns (entries checked, first fault or None).
         assert verify_chain(team.pk) == (expected, None)
 
 

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import BinaryIO
 from urllib.parse import urlsplit
 
 from django.conf import settings
@@ -65,14 +65,6 @@ def load_state(url: str) -> DeliveryState:
         return DeliveryState(**{**asdict(initial), **json.loads(_get_state_path(url).read_text())})
     except (FileNotFoundError, ValueError, TypeError):
         return initial
-
-
-def count_pending_bytes(url: str) -> int:
-    """Return how many bytes of anchors have not yet been delivered to a webhook."""
-    try:
-        return max(0, settings.ANCHOR_FILE.stat().st_size - load_state(url).offset)
-    except FileNotFoundError:
-        return 0
 
 
 def _get_state_path(url: str) -> Path:
@@ -126,7 +118,7 @@ def _read_pending_lines(state: DeliveryState) -> list[bytes]:
     return [line[:-1] for line in lines if line.endswith(b"\n")]
 
 
-def _matches_saved_offset(file: Any, state: DeliveryState) -> bool:
+def _matches_saved_offset(file: BinaryIO, state: DeliveryState) -> bool:
     """Return True if the line that ends at the saved offset is still the last one delivered."""
     start = max(0, state.offset - 65536)
     file.seek(start)

@@ -14,9 +14,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
-from operator import itemgetter
 from pathlib import Path
-from typing import Any
 
 from django.conf import settings
 
@@ -63,33 +61,30 @@ def _write_anchors(path: Path, urgent_kinds: Collection[str]) -> int:
             return 0
         index, now = _refresh_index(path, fd), database_now()
         build_anchor = partial(_build_anchor_if_due, index=index, now=now, key=key, urgent_kinds=urgent_kinds)
-        lines = list(filter(None, process_each(_list_chain_heads(), build_anchor, key=itemgetter("organisation_id"))))
-        _append_lines(path, fd, lines)
-        return len(lines)
-
-
-def _list_chain_heads() -> list[dict[str, Any]]:
-    heads: Any = ChainHead.objects.filter(seq__gt=0).order_by("organisation_id")
-    return list(heads.values("organisation_id", "organisation__slug", "seq", "hash"))
+        heads = ChainHead.objects.filter(seq__gt=0).select_related("organisation").order_by("organisation_id")
+        new_lines = process_each(list(heads.only("seq", "hash", "organisation__slug")), build_anchor)
+        due_lines = [line for line in new_lines if line]
+        _append_lines(path, fd, due_lines)
+        return len(due_lines)
 
 
 def _build_anchor_if_due(
-    head: dict[str, Any], index: AnchorIndex, now: datetime, key: SigningKey, urgent_kinds: Collection[str]
+    head: ChainHead, index: AnchorIndex, now: datetime, key: SigningKey, urgent_kinds: Collection[str]
 ) -> bytes | None:
     """Return the signed anchor line for a chain head, or None if no anchor is due."""
-    last_anchor = index.by_organisation.get(str(head["organisation_id"]))
-    head_hash = bytes(head["hash"]).hex()
+    last_anchor = index.by_organisation.get(str(head.organisation_id))
+    head_hash = bytes(head.hash).hex()
     if last_anchor:
-        is_unchanged = (head["seq"], head_hash) == (last_anchor.seq, last_anchor.hash)
+        is_unchanged = (head.seq, head_hash) == (last_anchor.seq, last_anchor.hash)
         if is_unchanged or not _is_due(last_anchor, now, urgent_kinds):
             return None
         _log_if_rewritten(head, last_anchor)
-        if head["seq"] <= last_anchor.seq:
+        if head.seq <= last_anchor.seq:
             return None
     payload = {
-        "organisation": str(head["organisation_id"]),
-        "slug": head["organisation__slug"],
-        "seq": head["seq"],
+        "organisation": str(head.organisation_id),
+        "slug": head.organisation.slug,
+        "seq": head.seq,
         "hash": head_hash,
         "at": format_timestamp(now),
         "previous": last_anchor.digest if last_anchor else None,
@@ -104,16 +99,19 @@ def _is_due(last_anchor: Anchor, now: datetime, urgent_kinds: Collection[str]) -
     return new_events.filter(kind__in=urgent_kinds).exists()
 
 
-def _log_if_rewritten(head: dict[str, Any], last_anchor: Anchor) -> None:
+def _log_if_rewritten(head: ChainHead, last_anchor: Anchor) -> None:
     """Log an error, once, if the chain no longer contains its last anchor. The evidence stays in the file."""
-    mismatch = (last_anchor.organisation, last_anchor.seq, head["seq"])
+    mismatch = (last_anchor.organisation, last_anchor.seq, head.seq)
     if matches_chain(last_anchor) or mismatch in _reported_mismatches:
         return
     _reported_mismatches.add(mismatch)
     logger.error(
         "Audit log mismatch for %s: entry %s does not match the anchor written at %s. The log was modified "
         "or restored from an older backup. Run %s.",
-        *(last_anchor.slug, last_anchor.seq, last_anchor.at, settings.CALLED("portal audit verify")),
+        last_anchor.slug,
+        last_anchor.seq,
+        last_anchor.at,
+        settings.CALLED("portal audit verify"),
     )
 
 

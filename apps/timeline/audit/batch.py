@@ -8,19 +8,19 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import cache
 from itertools import groupby
-from typing import Any
+from typing import NamedTuple
 
 from django.db import DEFAULT_DB_ALIAS, connection, connections, models, transaction
 
-Statement = tuple[str, list[Any]]
+Statement = tuple[str, list[object]]
 
 
 @dataclass
 class Batch:
     """Buffered writes: rows, rows that must be written last, and callbacks to run after the commit."""
 
-    rows: list[tuple[InsertTemplate | str, list[Any]]] = field(default_factory=list)
-    final_rows: list[tuple[InsertTemplate | str, list[Any]]] = field(default_factory=list)
+    rows: list[tuple[InsertTemplate | str, list[object]]] = field(default_factory=list)
+    final_rows: list[tuple[InsertTemplate | str, list[object]]] = field(default_factory=list)
     on_commit: list[Callable[[], object]] = field(default_factory=list)
 
     def iter_statements(self) -> Iterator[Statement]:
@@ -89,7 +89,7 @@ def insert(row: models.Model, *, last: bool = False) -> None:
 
 def update(row: models.Model, field_names: tuple[str, ...]) -> None:
     """Update the given fields of an existing row now, or add the update to the current batch."""
-    sql, columns = _build_update(type(row), field_names)
+    sql, columns = _get_update_template(type(row), field_names)
     values = [*(_get_db_value(row, column, add=False) for column in columns), row.pk]
     if (batch := _current_batch.get()) is None:
         _execute(sql, values)
@@ -97,7 +97,7 @@ def update(row: models.Model, field_names: tuple[str, ...]) -> None:
         batch.rows.append((sql, values))
 
 
-def _execute(sql: str, values: list[Any]) -> None:
+def _execute(sql: str, values: list[object]) -> None:
     with connection.cursor() as cursor:
         cursor.execute(sql, values)
 
@@ -108,7 +108,7 @@ class Column:
 
     name: str
     attribute: str
-    field: Any
+    field: models.Field
     is_plain: bool
 
 
@@ -118,17 +118,17 @@ PLAIN_FIELD_TYPES = (
 )  # fmt: skip
 
 
-def _build_column(field: Any) -> Column:
+def _build_column(field: models.Field) -> Column:
     is_auto_timestamp = getattr(field, "auto_now", False) or getattr(field, "auto_now_add", False)
     return Column(field.column, field.attname, field, isinstance(field, PLAIN_FIELD_TYPES) and not is_auto_timestamp)
 
 
-def _is_filled_by_postgres(field: Any) -> bool:
+def _is_filled_by_postgres(field: models.Field) -> bool:
     """Return True if a trigger sets the column, as for an event's sequence number. Primary keys are set by us."""
     return not field.editable and field.null
 
 
-def _get_db_value(row: models.Model, column: Column, *, add: bool) -> Any:
+def _get_db_value(row: models.Model, column: Column, *, add: bool) -> object:
     if column.is_plain:
         return getattr(row, column.attribute)
     return column.field.get_db_prep_save(column.field.pre_save(row, add), connections[DEFAULT_DB_ALIAS])
@@ -160,8 +160,17 @@ def _get_insert_template(model: type[models.Model]) -> InsertTemplate:
     return InsertTemplate(model)
 
 
+class UpdateTemplate(NamedTuple):
+    """An UPDATE statement for one row. Its parameters are the values of `columns`, then the primary key."""
+
+    sql: str
+    columns: list[Column]
+
+
 @cache
-def _build_update(model: type[models.Model], field_names: tuple[str, ...]) -> tuple[str, list[Column]]:
-    columns = [_build_column(model._meta.get_field(name)) for name in field_names]
+def _get_update_template(model: type[models.Model], field_names: tuple[str, ...]) -> UpdateTemplate:
+    fields_by_name = {name: field for field in model._meta.concrete_fields for name in (field.name, field.attname)}
+    columns = [_build_column(fields_by_name[name]) for name in field_names]
     assignments = ", ".join(f'"{column.name}" = %s' for column in columns)
-    return f'UPDATE "{model._meta.db_table}" SET {assignments} WHERE "{model._meta.pk.column}" = %s', columns  # nosec B608 # only our own identifiers
+    sql = f'UPDATE "{model._meta.db_table}" SET {assignments} WHERE "{model._meta.pk.column}" = %s'  # nosec B608 # only our own identifiers
+    return UpdateTemplate(sql, columns)

@@ -14,6 +14,7 @@ from typing import Any
 from uuid import UUID
 
 from django.conf import settings
+from django.db.models import Model
 from django.utils import timezone
 
 from apps.core.clock import is_recent
@@ -41,7 +42,7 @@ class VerificationReport:
     faults: list[str] = field(default_factory=list)
     broken: list[str] = field(default_factory=list)  # ids of organisations with faults
 
-    def for_organisation(self, organisation: Any) -> dict[str, Any]:
+    def for_organisation(self, organisation: Model) -> dict[str, object]:
         """Return what an organisation's members see: when the check ran and whether their log is intact."""
         return {"at": datetime.fromisoformat(self.at), "whole": str(organisation.pk) not in self.broken}
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from datetime import date, datetime, time, timedelta
-from typing import Any
-from zoneinfo import ZoneInfo
+from datetime import datetime
+from typing import Protocol
+from uuid import UUID
 
 from django.db.models import Max
 
@@ -31,7 +31,18 @@ ERASURE_HASH_RECIPE = (
 )
 
 
-def iter_lines(organisation: Any, since: datetime | None = None, until: datetime | None = None) -> Iterator[str]:
+class ExportedOrganisation(Protocol):
+    """The attributes of an organisation that an export needs. The model is in a higher layer."""
+
+    pk: UUID
+    slug: str
+    name: str
+    time_zone: str
+
+
+def iter_lines(
+    organisation: ExportedOrganisation, since: datetime | None = None, until: datetime | None = None
+) -> Iterator[str]:
     """Yield an organisation's export in constant memory: a header line, then one line per entry.
 
     Entries recorded after the export began are omitted. `since` (inclusive) and `until` (exclusive) select a segment of
@@ -39,61 +50,40 @@ def iter_lines(organisation: Any, since: datetime | None = None, until: datetime
     erased during the export, because earlier lines may still name them.
     """
     erasure_count = count_erasures(organisation.pk)
-    head = ChainHead.objects.filter(organisation_id=organisation.pk).first() or ChainHead(
-        organisation_id=organisation.pk
-    )
-    if since is None and until is None:
-        yield _format_line(_build_header(organisation, erasure_count, head.seq, _get_hash_at(organisation, head.seq)))
-        after_seq, last_seq = 0, head.seq
-    else:
-        after_seq, last_seq = _get_seq_range(organisation, head.seq, since, until)
-        range_fields = {
+    head = ChainHead.objects.filter(organisation_id=organisation.pk).first()
+    head_seq = head.seq if head else 0
+    after_seq = _get_last_seq_before(organisation, since, head_seq) if since else 0
+    last_seq = max(after_seq, _get_last_seq_before(organisation, until, head_seq)) if until else head_seq
+    header = _build_header(organisation, erasure_count, last_seq - after_seq, _get_hash_at(organisation, last_seq))
+    if since or until:
+        header |= {
             "after": after_seq,
             "after_hash": _get_hash_at(organisation, after_seq).hex(),
             "since": format_timestamp(since),
             "until": format_timestamp(until),
         }
-        yield _format_line(
-            {
-                **_build_header(
-                    organisation, erasure_count, last_seq - after_seq, _get_hash_at(organisation, last_seq)
-                ),
-                **range_fields,
-            }
-        )
+    yield _format_line(header)
     for row in iter_entries(organisation.pk, last_seq, after_seq):
         yield _format_line(_serialize_entry(row))
     if count_erasures(organisation.pk) != erasure_count:
         raise ApplicationError("A user was erased from the audit log during the export. Run the export again.")
 
 
-def get_period_bounds(
-    organisation: Any, first_day: date | None, last_day: date | None
-) -> tuple[datetime | None, datetime | None]:
-    """Return the start and exclusive end of a range of whole days in the organisation's time zone."""
-    zone = ZoneInfo(organisation.time_zone)
-    start = datetime.combine(first_day, time(), zone) if first_day else None
-    return start, datetime.combine(last_day + timedelta(days=1), time(), zone) if last_day else None
+def _get_last_seq_before(organisation: ExportedOrganisation, timestamp: datetime, head_seq: int) -> int:
+    """Return the sequence number of the last entry recorded before `timestamp`, or 0."""
+    events = Event.objects.filter(organisation_id=organisation.pk, seq__lte=head_seq, recorded_at__lt=timestamp)
+    return events.aggregate(last=Max("seq"))["last"] or 0
 
 
-def _get_seq_range(organisation: Any, head_seq: int, since: datetime | None, until: datetime | None) -> tuple[int, int]:
-    """Return the sequence numbers of the entry before the period and of the period's last entry."""
-    events = Event.objects.filter(organisation_id=organisation.pk, seq__lte=head_seq)
-    after_seq, last_seq = 0, head_seq
-    if since is not None:
-        after_seq = events.filter(recorded_at__lt=since).aggregate(last=Max("seq"))["last"] or 0
-    if until is not None:
-        last_seq = events.filter(recorded_at__lt=until).aggregate(last=Max("seq"))["last"] or 0
-    return after_seq, max(after_seq, last_seq)
-
-
-def _get_hash_at(organisation: Any, seq: int) -> bytes:
+def _get_hash_at(organisation: ExportedOrganisation, seq: int) -> bytes:
     """Return the hash of entry `seq`, or the genesis hash before the first entry."""
     event = Event.objects.filter(organisation_id=organisation.pk, seq=seq).only("hash").first() if seq else None
     return bytes(event.hash or b"") if event else compute_genesis_hash(organisation.pk)
 
 
-def _build_header(organisation: Any, erasure_count: int, entry_count: int, last_hash: bytes) -> dict[str, Any]:
+def _build_header(
+    organisation: ExportedOrganisation, erasure_count: int, entry_count: int, last_hash: bytes
+) -> dict[str, object]:
     return {
         "format": FORMAT,
         "version": VERSION_WITH_ERASURES if erasure_count else VERSION,
@@ -107,7 +97,7 @@ def _build_header(organisation: Any, erasure_count: int, entry_count: int, last_
     }
 
 
-def _serialize_entry(row: ChainEntry) -> dict[str, Any]:
+def _serialize_entry(row: ChainEntry) -> dict[str, object]:
     return {
         "seq": row.seq,
         "recorded_at": row.recorded_micros,
@@ -118,5 +108,5 @@ def _serialize_entry(row: ChainEntry) -> dict[str, Any]:
     }
 
 
-def _format_line(payload: dict[str, Any]) -> str:
+def _format_line(payload: dict[str, object]) -> str:
     return json.dumps(payload, ensure_ascii=False, separators=(",", ":")) + "\n"

@@ -14,6 +14,7 @@ from typing import Any
 import psycopg
 import psycopg.errors
 from django.db import DatabaseError, connection
+from psycopg.rows import TupleRow
 
 from apps.timeline.audit.batch import Batch, Statement
 
@@ -22,8 +23,8 @@ from apps.timeline.audit.batch import Batch, Statement
 class PendingTransaction:
     """An in-flight transaction: the cursors of its first statement and its COMMIT, and its callbacks."""
 
-    first_cursor: psycopg.Cursor[Any]
-    commit_cursor: psycopg.Cursor[Any]
+    first_cursor: psycopg.Cursor[TupleRow]
+    commit_cursor: psycopg.Cursor[TupleRow]
     on_commit: Sequence[Callable[[], object]]
     on_success: Callable[[Any], None]
     on_failure: Callable[[], None]
@@ -38,7 +39,7 @@ class TransactionPipeline:
     """The transactions that this thread has sent on Django's connection and not yet seen the results of."""
 
     def __init__(self) -> None:
-        self._pipeline: AbstractContextManager[Any] | None = None
+        self._pipeline: AbstractContextManager[psycopg.Pipeline] | None = None
         self._pending: list[PendingTransaction] = []
         self.error: Exception | None = None  # the first failure; raised by `flush`
 
@@ -86,7 +87,7 @@ class TransactionPipeline:
             with connection.wrap_database_errors:
                 raise error
 
-    def _enter_pipeline(self) -> Any:
+    def _enter_pipeline(self) -> psycopg.Connection[TupleRow]:
         if self._pipeline is None:
             connection.ensure_connection()
             pipeline = connection.connection.pipeline()

@@ -8,7 +8,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, NamedTuple
+from typing import NamedTuple
+from uuid import UUID
 
 from django.db import connection
 
@@ -43,9 +44,16 @@ SEQ_STATS_SQL = "SELECT count(*) FILTER (WHERE seq <= %s), max(seq), count(*) - 
 class ChainFault:
     """The first invalid entry of a chain and what is wrong with it."""
 
-    organisation_id: Any
+    organisation_id: UUID
     seq: int
     message: str
+
+
+class ChainVerification(NamedTuple):
+    """The number of entries that were found valid, and the first fault, if any."""
+
+    checked_count: int
+    fault: ChainFault | None = None
 
 
 class ChainEntry(NamedTuple):
@@ -72,7 +80,7 @@ class ErasureSummary(NamedTuple):
     digest_matches: bool
 
 
-def compute_genesis_hash(organisation_id: Any) -> bytes:
+def compute_genesis_hash(organisation_id: UUID) -> bytes:
     """Return the hash that precedes an organisation's first entry."""
     return hashlib.sha256(str(organisation_id).encode()).digest()
 
@@ -94,7 +102,7 @@ def to_microseconds(timestamp: datetime) -> int:
     return (since_epoch.days * 86_400 + since_epoch.seconds) * 1_000_000 + since_epoch.microseconds
 
 
-def iter_entries(organisation_id: Any, last_seq: int, after_seq: int = 0) -> Iterator[ChainEntry]:
+def iter_entries(organisation_id: UUID, last_seq: int, after_seq: int = 0) -> Iterator[ChainEntry]:
     """Yield an organisation's entries in (`after_seq`, `last_seq`] in order, using keyset pagination."""
     with connection.cursor() as cursor:
         while True:
@@ -105,44 +113,52 @@ def iter_entries(organisation_id: Any, last_seq: int, after_seq: int = 0) -> Ite
             after_seq = page[-1][0]
 
 
-def verify_chain(organisation_id: Any, anchors: Iterable[Anchor] = ()) -> tuple[int, ChainFault | None]:
-    """Return the number of an organisation's entries checked, and the first fault or None.
+def verify_chain(organisation_id: UUID, anchors: Iterable[Anchor] = ()) -> ChainVerification:
+    """Verify an organisation's entries up to the first fault.
 
     Entries recorded during verification are left for the next run. `anchors` must be read before this call.
     """
+
+    def fail_after(valid_count: int, message: str) -> ChainVerification:
+        return ChainVerification(valid_count, ChainFault(organisation_id, valid_count + 1, message))
+
     head = ChainHead.objects.filter(organisation_id=organisation_id).first()
-    last_seq = head.seq if head else 0
     anchors_by_seq: dict[int, list[Anchor]] = defaultdict(list)
     for anchor in anchors:
         anchors_by_seq[anchor.seq].append(anchor)
-    previous_hash, checked_count, last_anchored_seq, has_erasures = compute_genesis_hash(organisation_id), 0, 0, False
-    for row in iter_entries(organisation_id, last_seq):
-        fault = _find_link_fault(row, previous_hash, checked_count + 1) or _find_anchor_mismatch(
-            anchors_by_seq.get(row.seq, ()), row, last_anchored_seq
-        )
-        fault = fault or ("" if row.columns_match else _describe_column_mismatch(organisation_id, row.seq))
-        if fault:
-            return checked_count, ChainFault(organisation_id, checked_count + 1, fault)
-        last_anchored_seq = row.seq if row.seq in anchors_by_seq else last_anchored_seq
+    previous_hash = compute_genesis_hash(organisation_id)
+    checked_count = last_anchored_seq = 0
+    has_erasures = False
+    for row in iter_entries(organisation_id, head.seq if head else 0):
+        if fault := _find_link_fault(row, previous_hash, checked_count + 1):
+            return fail_after(checked_count, fault)
+        if row.seq in anchors_by_seq:
+            if fault := _find_anchor_mismatch(anchors_by_seq[row.seq], row, last_anchored_seq):
+                return fail_after(checked_count, fault)
+            last_anchored_seq = row.seq
+        if not row.columns_match and (fault := _describe_column_mismatch(organisation_id, row.seq)):
+            return fail_after(checked_count, fault)
         previous_hash = bytes(row.hash or b"")
         checked_count += 1
         has_erasures = has_erasures or row.erased
-    if tail_fault := _find_tail_fault(organisation_id, head, checked_count, previous_hash) or _find_anchor_past_end(
-        anchors_by_seq, checked_count
-    ):
-        return checked_count, ChainFault(organisation_id, checked_count + 1, tail_fault)
-    if has_erasures and not (summary := summarize_erasures(organisation_id)).digest_matches:
-        return summary.first_seq - 1, ChainFault(organisation_id, summary.first_seq, ERASURE_MISMATCH_MESSAGE)
-    return checked_count, None
+    if fault := _find_tail_fault(organisation_id, head, checked_count, previous_hash):
+        return fail_after(checked_count, fault)
+    if fault := _find_anchor_past_end(anchors_by_seq, checked_count):
+        return fail_after(checked_count, fault)
+    if has_erasures:
+        erasures = summarize_erasures(organisation_id)
+        if not erasures.digest_matches:
+            return fail_after(erasures.first_seq - 1, ERASURE_MISMATCH_MESSAGE)
+    return ChainVerification(checked_count)
 
 
-def count_erasures(organisation_id: Any) -> int:
+def count_erasures(organisation_id: UUID) -> int:
     """Return how many people have been erased from an organisation."""
     events = Event.objects.filter(organisation_id=organisation_id, subject_kind="person", kind="person.erased")
     return events.count()
 
 
-def summarize_erasures(organisation_id: Any) -> ErasureSummary:
+def summarize_erasures(organisation_id: UUID) -> ErasureSummary:
     """Count an organisation's erased entries and check them against the digest of the latest erasure."""
     with connection.cursor() as cursor:
         cursor.execute(ERASURE_DIGEST_SQL, [organisation_id, organisation_id])
@@ -176,7 +192,7 @@ def _find_anchor_mismatch(anchors: Iterable[Anchor], row: ChainEntry, last_ancho
     return ""
 
 
-def _find_tail_fault(organisation_id: Any, head: ChainHead | None, checked_count: int, last_hash: bytes) -> str:
+def _find_tail_fault(organisation_id: UUID, head: ChainHead | None, checked_count: int, last_hash: bytes) -> str:
     """Describe a chain that does not end at its head or has stray entries; empty if it is sound."""
     if head and (head.seq != checked_count or bytes(head.hash) != last_hash):
         return "The latest entries are missing: the last entry does not match the chain head."
@@ -203,7 +219,7 @@ def _find_anchor_past_end(anchors_by_seq: dict[int, list[Anchor]], checked_count
     )
 
 
-def _describe_column_mismatch(organisation_id: Any, seq: int) -> str:
+def _describe_column_mismatch(organisation_id: UUID, seq: int) -> str:
     """Name the columns of an entry that differ from its hashed body; empty if none does."""
     event = Event.objects.get(organisation_id=organisation_id, seq=seq)
     hashed_body = json.loads(event.body or "{}")

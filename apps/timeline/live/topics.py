@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any
 from uuid import UUID
 
 from apps.timeline.live.fragment import Fragment
@@ -55,7 +54,7 @@ def register_topic(
     RENDERERS[name] = Renderer(concerns, render, serialize_event, needs_refresh, render_changes)
 
 
-def get_latest_seq(organisation_id: Any) -> int:
+def get_latest_seq(organisation_id: UUID) -> int:
     """Return the sequence number of an organisation's latest event, or 0 if it has none."""
     sequence_numbers = (
         Event.objects.filter(organisation_id=organisation_id, seq__isnull=False)

@@ -61,7 +61,7 @@ def test_deferred_writes_are_applied_in_order(scenario: Any) -> None:
         for number in range(5):
             write_message_deferred(leased_run, str(number))
     assert list_logged_messages(leased_run) == list("01234")
-    assert verify_chain(leased_run.rollback.organisation_id)[1] is None  # no fault in the audit log's hash chain
+    assert verify_chain(leased_run.rollback.organisation_id).fault is None
     assert leased_run.rollback.steps.get(position=1).message == "4"
 
 

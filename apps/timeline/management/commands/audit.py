@@ -4,21 +4,30 @@ from __future__ import annotations
 
 import os
 from argparse import ArgumentParser
-from datetime import date
+from collections.abc import Iterator
+from datetime import date, datetime, time, timedelta
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
+from zoneinfo import ZoneInfo
 
 from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 from django.db import transaction
+from django.db.models import Model
 
 from apps.core.exceptions import ApplicationError
 from apps.timeline.anchors import signatures
 from apps.timeline.audit import daily_check, export
+from apps.timeline.audit.export import ExportedOrganisation
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.events import AUDIT_LOG_EXPORTED
 
-DateRange = tuple[date | None, date | None]  # first and last day; None means unbounded
+
+class DateRange(NamedTuple):
+    """An inclusive range of days. None means unbounded."""
+
+    first: date | None
+    last: date | None
 
 
 class Command(BaseCommand):
@@ -28,7 +37,7 @@ class Command(BaseCommand):
     requires_system_checks = []  # the checks load every URL, which is slow
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument("deed", choices=["verify", "export", "key"], help="action to perform")
+        parser.add_argument("action", choices=["verify", "export", "key"], help="action to perform")
         parser.add_argument("--organisation", metavar="SLUG", help="export only this organisation (default: all)")
         for name, boundary in (("--since", "first"), ("--until", "last")):
             parser.add_argument(
@@ -36,11 +45,11 @@ class Command(BaseCommand):
             )
         parser.add_argument("--output", metavar="FILE", type=Path, help="file to export to (default: standard output)")
 
-    def handle(self, *args: Any, **options: Any) -> None:
-        if options["deed"] == "verify":
+    def handle(self, *args: str, **options: Any) -> None:
+        if options["action"] == "verify":
             self._verify()
-        elif options["deed"] == "export":
-            self._export(options["organisation"], options["output"], (options["since"], options["until"]))
+        elif options["action"] == "export":
+            self._export(options["organisation"], options["output"], DateRange(options["since"], options["until"]))
         else:
             self._print_public_key()
 
@@ -58,7 +67,7 @@ class Command(BaseCommand):
         )
 
     def _export(self, slug: str | None, output: Path | None, days: DateRange) -> None:
-        if days[0] and days[1] and days[0] > days[1]:
+        if days.first and days.last and days.first > days.last:
             raise CommandError("--since must not be later than --until. Nothing was exported.")
         organisations = daily_check.OrganisationModel.objects.order_by("slug")
         organisations = list(organisations.filter(slug=slug) if slug else organisations)
@@ -71,10 +80,10 @@ class Command(BaseCommand):
         except ApplicationError as error:
             raise CommandError(error.message) from None
 
-    def _write_export(self, organisations: list[Any], output: Path | None, days: DateRange) -> None:
+    def _write_export(self, organisations: list[ExportedOrganisation], output: Path | None, days: DateRange) -> None:
         if output is None:
             for organisation in organisations:
-                for line in export.iter_lines(organisation, *export.get_period_bounds(organisation, *days)):
+                for line in _iter_lines(organisation, days):
                     self.stdout.write(line, ending="")
             return
         path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / output.expanduser()).resolve()
@@ -98,23 +107,30 @@ def _describe_anchors(anchor_count: int) -> str:
 
 
 @transaction.atomic
-def _record_export(organisation: Any, days: DateRange) -> None:
+def _record_export(organisation: Model, days: DateRange) -> None:
     """Record the export in the audit log first, so that the export includes this event."""
-    since, until = days
-    period = f"{f', from {since}' if since else ''}{f', until {until}' if until else ''}"
+    period = f", from {days.first}" if days.first else ""
+    if days.last:
+        period += f", until {days.last}"
     record_event(AUDIT_LOG_EXPORTED, organisation, by=SYSTEM, period=period)
 
 
-def _write_file(path: Path, organisations: list[Any], days: DateRange) -> int:
+def _iter_lines(organisation: ExportedOrganisation, days: DateRange) -> Iterator[str]:
+    """Export whole days in the organisation's time zone."""
+    zone = ZoneInfo(organisation.time_zone)
+    since = datetime.combine(days.first, time(), zone) if days.first else None
+    until = datetime.combine(days.last + timedelta(days=1), time(), zone) if days.last else None
+    return export.iter_lines(organisation, since, until)
+
+
+def _write_file(path: Path, organisations: list[ExportedOrganisation], days: DateRange) -> int:
     """Write the export atomically with mode 0600 and return the number of entries."""
     temp_path = path.with_name(path.name + ".part")
     temp_path.unlink(missing_ok=True)
     entry_count = 0
     with os.fdopen(os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
         for organisation in organisations:
-            for index, line in enumerate(
-                export.iter_lines(organisation, *export.get_period_bounds(organisation, *days))
-            ):
+            for index, line in enumerate(_iter_lines(organisation, days)):
                 file.write(line)
                 entry_count += index > 0  # the first line is the header
         file.flush()
