@@ -18,7 +18,7 @@ from django.db.models.functions import Now
 
 from apps.accounts.actors import Actor
 from apps.accounts.dual_control import CHANGE_HANDLERS, PendingChange, SensitiveChange
-from apps.accounts.events import PERSON_DEACTIVATED, ROLE_CHANGED, ROLE_REVOKED
+from apps.accounts.events import PERSON_DEACTIVATED, ROLE_CHANGED, ROLE_REVOKED, RoleDetails
 from apps.accounts.models import Grant, Person, Role, RoleAssignment
 from apps.accounts.people.duplicate_accounts import (
     COMMAND_HINT_MESSAGE,
@@ -290,12 +290,13 @@ def _enforce_removal_cooldown(by: Person) -> None:
         approver_deactivated = event.kind == PERSON_DEACTIVATED.name and event.subject_id in {
             str(person_id) for person_id in deactivated_ids
         }
+        details = RoleDetails.parse(event.details)
         approver_role_revoked = (
             event.kind == ROLE_REVOKED.name
-            and event.details.get("role") in approver_roles_by_name
+            and details.role_name in approver_roles_by_name
             and event.subject_id != str(by.pk)
         )
-        if approver_deactivated or approver_role_revoked or APPROVE in event.details.get("lost", []):
+        if approver_deactivated or approver_role_revoked or APPROVE in details.removed_permissions:
             cooldown_end = (event.occurred_at + APPROVER_REMOVAL_COOLDOWN).strftime("%d %B")
             raise ApplicationError(
                 f"Another approver was recently removed: {event.text} Nothing was changed. Restore an "

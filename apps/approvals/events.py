@@ -1,6 +1,8 @@
 """Audit event kinds for approval requests, votes, break-glass and rules."""
 
-from apps.timeline.event_kinds import register_event_kind
+from dataclasses import dataclass, field
+
+from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 APPROVAL_REQUESTED = register_event_kind("question.asked", "{actor} requested approval: {title} {who}.", verbose=True)
 REMINDER_SENT = register_event_kind("question.asked_again", "{actor} reminded {missing}: {title}")
@@ -52,3 +54,18 @@ DEFAULT_RULE_CREATED = register_event_kind("rule.shipped", "Default approval rul
 CONTROL_CHANGED = register_event_kind(
     "control.changed", "{actor} approved a change by {name} that weakens an approval control: {title}."
 )
+
+
+@dataclass(frozen=True)
+class ReminderDetails(EventDetails):
+    """The details of `REMINDER_SENT`."""
+
+    slot_positions: list[int] = field(metadata={"key": "seats"})
+    missing_roles: str = field(metadata={"key": "missing"})
+
+
+@dataclass(frozen=True)
+class RuleDetails(EventDetails):
+    """The details of the events about an approval rule."""
+
+    name: str = ""

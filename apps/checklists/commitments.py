@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from uuid import UUID
 
 from apps.accounts.scopes import get_scope
-from apps.checklists.events import ITEM_CLOSED_EXTERNALLY
+from apps.checklists.events import ITEM_CLOSED_EXTERNALLY, ExternalClosureDetails
 from apps.checklists.models import Item
 from apps.incidents.commitments import FollowUp
 from apps.incidents.models import Incident
@@ -44,7 +44,8 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
     for item in items:
         completed_at, evidence = None, ""
         if event := closure_events.get(str(item.pk)):
-            completed_at, evidence = event.occurred_at, event.details.get("url") or event.text
+            completed_at = event.occurred_at
+            evidence = ExternalClosureDetails.parse(event.details).url or event.text
         elif (completion := item.latest_completion) and item.state != "open":
             completed_at = completion.at
             evidence = completion.evidence or completion.note or f"Checked off by {completion.person.name}"

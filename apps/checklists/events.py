@@ -1,6 +1,8 @@
 """Audit event kinds for checklists."""
 
-from apps.timeline.event_kinds import register_event_kind
+from dataclasses import dataclass
+
+from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 CHECKLIST_OPENED = register_event_kind("checklist.opened", "Checklist created: {title} ({count})")
 ITEM_ADDED = register_event_kind("checklist.item_added", "{actor} added an item to “{title}”: {text}")
@@ -10,3 +12,10 @@ ITEM_CLOSED_EXTERNALLY = register_event_kind(
     "checklist.item_closed_outside", "Closed in {source} with status “{status}”: {text}"
 )
 ITEM_REOPENED = register_event_kind("checklist.item_undone", "{actor} reopened: {text}{note}")
+
+
+@dataclass(frozen=True)
+class ExternalClosureDetails(EventDetails):
+    """The details of the event that an item's ticket was closed in its tracker."""
+
+    url: str = ""

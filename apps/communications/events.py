@@ -1,6 +1,8 @@
 """Audit event kinds for communications. An update's event is visible to the update's audience."""
 
-from apps.timeline.event_kinds import register_event_kind
+from dataclasses import dataclass, field
+
+from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 UPDATE_POSTED = register_event_kind("update.posted", "{actor} posted an update for {whom}: {text}")
 UPDATE_CORRECTED = register_event_kind("update.corrected", "{actor} edited an update for {whom}: {text}")
@@ -52,3 +54,18 @@ DEVICE_REMOVED = register_event_kind("device.ended", "Push notifications for {na
 SUBSCRIBERS_EMAILED = register_event_kind("subscribers.mailed", "Update queued for email delivery to {readers}")
 SUBSCRIBER_ERASED = register_event_kind("subscribers.erased", "{actor} deleted a subscriber's email address")
 NOTICE_FAILED = register_event_kind("notice.given_up", "Could not notify {channel}: {message}. {why}")
+
+
+@dataclass(frozen=True)
+class UpdateDetails(EventDetails):
+    """The details of `UPDATE_POSTED` and `UPDATE_CORRECTED`."""
+
+    text: str
+
+
+@dataclass(frozen=True)
+class UpdateDeadlineDetails(EventDetails):
+    """The details of `UPDATE_DEADLINE_SET`."""
+
+    due_at: str  # ISO 8601
+    due_text: str = field(metadata={"key": "promised"})

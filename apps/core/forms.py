@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from django.forms import BaseForm, Form
+from django.forms import BaseForm, CharField, Form
 
 from apps.core.exceptions import ApplicationError, InvalidInputError
 
@@ -36,3 +36,13 @@ def clean_or_raise(form: BaseForm) -> dict[str, Any]:
     for field_name, field_errors in form.errors.items():
         raise InvalidInputError(str(field_errors[0]), field=field_name)
     return form.cleaned_data
+
+
+class ReasonForm(Form):
+    """The reason for an action. The action itself decides whether it needs one, after checking permissions."""
+
+    reason = CharField(required=False, strip=False)
+
+    def get_reason(self) -> str:
+        """Return the reason. Raises `InvalidInputError`."""
+        return str(clean_or_raise(self)["reason"])

@@ -1,6 +1,8 @@
 """Audit event kinds for incidents. Those marked "stakeholder" must not name causes or include notes."""
 
-from apps.timeline.event_kinds import register_event_kind
+from dataclasses import dataclass
+
+from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 DECLARED = register_event_kind("incident.declared", "{actor} declared {severity}: {title}", "stakeholder")
 TITLE_CORRECTED = register_event_kind(
@@ -69,3 +71,18 @@ MERGED = register_event_kind("incident.merged", "{actor} merged this incident in
 DUPLICATE_ADDED = register_event_kind(
     "incident.duplicate_added", "{actor} merged {duplicate} into this incident{because}"
 )
+
+
+@dataclass(frozen=True)
+class SeverityChangeDetails(EventDetails):
+    """The details of `SEVERITY_CHANGED`."""
+
+    before: str
+    after: str
+
+
+@dataclass(frozen=True)
+class NoteDetails(EventDetails):
+    """The details of the events about a note."""
+
+    note: str = ""

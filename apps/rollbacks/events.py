@@ -1,6 +1,8 @@
 """Audit event kinds for rollbacks, each with a one-sentence message template."""
 
-from apps.timeline.event_kinds import register_event_kind
+from dataclasses import dataclass, field
+
+from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 RECOVERY_OPTION_CHOSEN = register_event_kind("way.chosen", "{actor} chose “{name}”{against}: {reason}")
 PROPOSED = register_event_kind("rollback.proposed", "{actor} proposed: {title}")
@@ -134,3 +136,20 @@ TERMINAL_EVENTS = (
     EXPIRED,
     SUPERSEDED,
 )  # each of these ends a rollback
+
+
+@dataclass(frozen=True)
+class StepDetails(EventDetails):
+    """The details of the events about a step. Other events have no position."""
+
+    position: int | None = None
+    name: str = ""
+    message: str | None = None
+
+
+@dataclass(frozen=True)
+class OperatorNotificationDetails(EventDetails):
+    """The details of `OPERATORS_NOTIFIED` and `NO_OPERATOR_NOTIFIED`."""
+
+    round_key: str = field(default="", metadata={"key": "key"})
+    failure_reason: str = field(default="", metadata={"key": "because"})

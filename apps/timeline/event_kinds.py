@@ -43,6 +43,13 @@ class EventDetails:
         return cls(**{name: details[key] for name, key in keys.items() if key in details})
 
 
+@dataclass(frozen=True)
+class ReasonDetails(EventDetails):
+    """The details of any event for which the actor gave a reason."""
+
+    reason: str
+
+
 EVENT_KINDS: dict[str, EventKind] = {}
 
 

@@ -120,7 +120,11 @@ def get_reminder_times(approval_request: ApprovalRequest) -> dict[int, datetime]
         kind=events.REMINDER_SENT.name,
     )
     reminders = reminder_events.order_by("occurred_at").values_list("details", "occurred_at")
-    return {position: occurred_at for details, occurred_at in reminders for position in details["seats"]}
+    return {
+        position: occurred_at
+        for details, occurred_at in reminders
+        for position in events.ReminderDetails.parse(details).slot_positions
+    }
 
 
 def _get_last_reminder_time(approval_request: ApprovalRequest) -> datetime | None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from django.db import transaction
 
+from apps.communications.events import UpdateDetails
 from apps.communications.models import LiveMessage, LiveMessageKind, Notification
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import CORRECTION_PREFIX, enqueue
@@ -17,8 +18,8 @@ from apps.timeline.models import Event
 @transaction.atomic
 def apply_update_correction(event: Event) -> int:
     """Replace the text in a corrected update's chat notices and unsent notices. Return how many changed."""
-    old_text = event.revises.details["text"] if event.revises else ""
-    new_text = event.details["text"]
+    old_text = UpdateDetails.parse(event.revises.details).text if event.revises else ""
+    new_text = UpdateDetails.parse(event.details).text
     queryset = Notification.objects.filter(
         organisation_id=event.organisation_id, update__pk=event.subject_id, connection__isnull=False
     )

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
 from hashlib import sha256
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.conf import settings
 from django.db import transaction
@@ -32,7 +33,7 @@ from apps.deployments.events import RESERVATION_REQUESTED
 from apps.deployments.schedule_models import Reservation
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
-from apps.timeline.event_kinds import EVENT_KINDS
+from apps.timeline.event_kinds import EVENT_KINDS, EventDetails
 from apps.timeline.models import Event
 
 REMINDER_LEAD_TIME = timedelta(minutes=3)
@@ -40,13 +41,32 @@ OVERDUE_GRACE_PERIOD = timedelta(minutes=5)
 WAKING_EVENT_KINDS = frozenset({events.OVERDUE.name, events.ESCALATED.name})  # an approval is overdue
 
 
+@dataclass(frozen=True)
+class RecipientDetails(EventDetails):
+    """The people and the page that an event about an approval request or a reservation names, if any."""
+
+    url: str = ""
+    person_id: str | None = field(default=None, metadata={"key": "person"})
+    person_ids: Sequence[str] = field(default=(), metadata={"key": "people"})
+    substitute_ids: Sequence[str] = field(default=(), metadata={"key": "substitutes"})
+    escalated_after_minutes: int | None = field(default=None, metadata={"key": "minutes"})
+
+
+class EventMessage(NamedTuple):
+    """The text that announces an event, and the key under which its notifications are deduplicated."""
+
+    summary: str
+    reason: str
+
+
 def notify_of_event(event: Event) -> int:
     """Post an event in chat and notify the people it names on all their channels. Return the number queued.
 
     If an approval for a P0 or P1 incident escalates, the on-call engineer is paged, once per decision.
     """
-    details, incident = event.details, event.incident
-    link = str(details.get("url") or (incident.get_absolute_url() if incident else reverse("incidents:home")))
+    incident = event.incident
+    default_link = incident.get_absolute_url() if incident else reverse("incidents:home")
+    link = RecipientDetails.parse(event.details).url or default_link
     subject = _get_event_subject(event)
     summary, reason = _describe_event(event, subject)
     text = f"{summary}\n{link if link.startswith('http') else settings.BASE_URL + link}"
@@ -117,25 +137,29 @@ def post_and_mention(
         )
 
 
-def _describe_event(event: Event, subject: ApprovalRequest | Reservation | None) -> tuple[str, str]:
-    """Return the event's text and deduplication key. The requests of a joint approval share both."""
+def _describe_event(event: Event, subject: ApprovalRequest | Reservation | None) -> EventMessage:
+    """Return the event's message. The requests of a joint approval share one."""
     if not (isinstance(subject, ApprovalRequest) and subject.joint_id):
-        return event.text, f"event:{event.pk}"
+        return EventMessage(event.text, f"event:{event.pk}")
     values = {**event.details, "actor": event.actor_name, "title": subject.decision_title}
-    occasion = event.details.get("person") or event.details.get("minutes", "")
-    digest = sha256(f"{subject.joint_id}:{event.kind}:{occasion}".encode()).hexdigest()[:32]  # fits in `reason`
-    return EVENT_KINDS[event.kind].render(values), f"joint:{digest}"
+    details = RecipientDetails.parse(event.details)
+    minutes = "" if details.escalated_after_minutes is None else details.escalated_after_minutes
+    key = f"{subject.joint_id}:{event.kind}:{details.person_id or minutes}"
+    digest = sha256(key.encode()).hexdigest()[:32]  # fits in `reason`
+    return EventMessage(EVENT_KINDS[event.kind].render(values), f"joint:{digest}")
 
 
 def _get_event_subject(event: Event) -> ApprovalRequest | Reservation | None:
     """Return the approval request or reservation that the event refers to."""
-    manager: Any = Reservation.objects if event.subject_kind == "occupancy" else ApprovalRequest.objects
-    return manager.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
+    if event.subject_kind == "occupancy":
+        return Reservation.objects.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
+    return ApprovalRequest.objects.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
 
 
 def _list_recipients(event: Event, subject: ApprovalRequest | Reservation | None) -> list[Person]:
     """Return the people that the event names and, for an overdue approval, the approvers who have not voted."""
-    person_ids = [*event.details.get("people", []), *event.details.get("substitutes", []), event.details.get("person")]
+    details = RecipientDetails.parse(event.details)
+    person_ids = [*details.person_ids, *details.substitute_ids, details.person_id]
     people = Person.objects.filter(organisation_id=event.organisation_id, pk__in=filter(None, person_ids), active=True)
     pending_approvers = (
         get_pending_approvers(subject)

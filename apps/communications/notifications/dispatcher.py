@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import timedelta
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.conf import settings
@@ -296,16 +296,25 @@ def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_repl
     )
 
 
+class ReminderRecipients(NamedTuple):
+    """Whom to remind of which request, and the roles whose votes are missing."""
+
+    approvers: dict[Person, ApprovalRequest]
+    missing_roles: str
+
+
 def _select_reminded(
     approval_request: ApprovalRequest, requests: Sequence[ApprovalRequest], event: Event
-) -> tuple[dict[Person, ApprovalRequest], str]:
-    """Return whom to remind, and their roles. A reminder for all open slots covers a whole joint approval."""
-    slots = list(approval_request.slots.filter(position__in=event.details["seats"]))
+) -> ReminderRecipients:
+    """Return whom to remind. A reminder for all open slots covers a whole joint approval."""
+    reminder = events.ReminderDetails.parse(event.details)
+    slots = list(approval_request.slots.filter(position__in=reminder.slot_positions))
     if approval_request.joint_id and event.actor_id and len(slots) >= len(list_open_slots(approval_request)):
         open_slots = [slot for request in requests for slot in list_open_slots(request)]
-        return approval_messages.assign_approvers(requests), format_slot_roles(approval_request, open_slots)
+        missing_roles = format_slot_roles(approval_request, open_slots)
+        return ReminderRecipients(approval_messages.assign_approvers(requests), missing_roles)
     approvers = approval_messages.assign_approvers([approval_request], [slot.roles for slot in slots])
-    return approvers, event.details["missing"]
+    return ReminderRecipients(approvers, reminder.missing_roles)
 
 
 def describe_reminder_channels(approval_request: ApprovalRequest, position: int | None) -> list[str]:
@@ -409,19 +418,14 @@ def _on_severity_changed(event: Event) -> int:
 def _mention_channel_for_severity(event: Event) -> int:
     """Post a new message to mention the channel after a severity increase, since an edit notifies no one."""
     chat = get_incident_chat(event.incident, event.organisation_id)
-    old_mentions, new_mentions = (
-        get_channel_mentions(event.details[key], event.organisation_id) for key in ("before", "after")
-    )
-    if (
-        chat is None
-        or event.incident is None
-        or event.incident.resolved_at
-        or not new_mentions
-        or new_mentions == old_mentions
-    ):
+    if chat is None or event.incident is None or event.incident.resolved_at:
+        return 0
+    change = incidents.SeverityChangeDetails.parse(event.details)
+    mentions = get_channel_mentions(change.after, event.organisation_id)
+    if not mentions or mentions == get_channel_mentions(change.before, event.organisation_id):
         return 0
     text = f"{event.text}\n{settings.BASE_URL}{event.incident.get_absolute_url()}"
-    return enqueue(chat, text, reason=f"event:{event.pk}", mentions=list(new_mentions), incident=event.incident)
+    return enqueue(chat, text, reason=f"event:{event.pk}", mentions=list(mentions), incident=event.incident)
 
 
 EVENT_HANDLERS: dict[str, Callable[[Event], int]] = {

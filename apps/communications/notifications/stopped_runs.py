@@ -142,8 +142,8 @@ def _notify_if_due(stoppage: Stoppage, now: datetime) -> int:
     round_number = get_round_number(now - stop_event.occurred_at)
     round_key = f"stopped:{stop_event.pk}:{round_number}"
     last_event = _get_latest_event(stoppage.members, NOTIFICATION_EVENT_KINDS)
-    if last_event and last_event.details["key"] == round_key:
-        return _report_if_undelivered(stoppage, last_event)
+    if last_event and events.OperatorNotificationDetails.parse(last_event.details).round_key == round_key:
+        return _report_if_undelivered(stoppage, last_event, round_key)
     if round_number and all(_has_pending_decision(run, stop_event.occurred_at) for run in stoppage.runs):
         return 0
     recipients, render = _list_recipients(stoppage.runs), stoppage.build_renderer()
@@ -288,14 +288,12 @@ def _record_notification_failure(stoppage: Stoppage, round_key: str, recipients:
     )
 
 
-def _report_if_undelivered(stoppage: Stoppage, last_event: Event) -> int:
+def _report_if_undelivered(stoppage: Stoppage, last_event: Event, round_key: str) -> int:
     """Record one event if every notice of the last round has failed so far."""
     if last_event.kind == events.NO_OPERATOR_NOTIFIED.name:
         return 0
     notifications = list(
-        Notification.objects.filter(
-            organisation_id=last_event.organisation_id, reason__startswith=last_event.details["key"]
-        )
+        Notification.objects.filter(organisation_id=last_event.organisation_id, reason__startswith=round_key)
     )
     failing = [
         notification
@@ -308,5 +306,5 @@ def _report_if_undelivered(stoppage: Stoppage, last_event: Event) -> int:
         if not _lock_if_unchanged(stoppage, last_event):
             return 0
         reason = f"Delivery failed: {failing[0].last_error}"
-        _record_notification_failure(stoppage, last_event.details["key"], _list_recipients(stoppage.runs), reason)
+        _record_notification_failure(stoppage, round_key, _list_recipients(stoppage.runs), reason)
     return 1

@@ -82,13 +82,15 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
     external_updates = incident.updates.exclude(audience=Visibility.INTERNAL).order_by("created_at")
     for event in Event.objects.filter(incident=incident, kind=events.UPDATE_DEADLINE_SET.name).order_by("seq"):
         next_update = external_updates.filter(created_at__gt=event.occurred_at).first()
-        due_at, url = datetime.fromisoformat(event.details["due_at"]), f"{incident.get_absolute_url()}#update"
+        deadline = events.UpdateDeadlineDetails.parse(event.details)
+        due_at = datetime.fromisoformat(deadline.due_at)
+        url = f"{incident.get_absolute_url()}#update"
         fulfilled_at = next_update.created_at if next_update else incident.resolved_at
         if next_update:
             evidence = next_update.text
         else:
             evidence = "Incident resolved" if fulfilled_at else ""
-        yield FollowUp(f"Next update by {event.details['promised']}", "", due_at, fulfilled_at, evidence, url)
+        yield FollowUp(f"Next update by {deadline.due_text}", "", due_at, fulfilled_at, evidence, url)
 
 
 @transaction.atomic

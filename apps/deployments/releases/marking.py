@@ -13,6 +13,7 @@ from apps.deployments import events, permissions, validation
 from apps.deployments.models import Deployment, Release
 from apps.deployments.releases.verdicts import Verdict, clear_verdicts, list_release_verdicts
 from apps.timeline.audit_log import record_event
+from apps.timeline.event_kinds import ReasonDetails
 from apps.timeline.models import Event
 
 
@@ -62,7 +63,7 @@ def get_known_bad_reason(deployment: Deployment) -> str:
         subject_id__in=[str(pk) for pk in (deployment.pk, *deployment.merged_ids)],
     )
     latest = marks.order_by("-seq").first()
-    return " ".join(latest.details["reason"].split()) if latest else ""
+    return " ".join(ReasonDetails.parse(latest.details).reason.split()) if latest else ""
 
 
 def _may_clear(person: Person, deployment: Deployment, verdict: Verdict) -> PermissionResult:

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from copy import copy
-from typing import Any
+from dataclasses import dataclass
+from typing import Protocol
+from uuid import UUID
 
 from apps.approvals.models import ApprovalRequest
+from apps.deployments.models import Environment
+from apps.timeline.event_kinds import EventDetails
 from apps.timeline.models import Event
 
 MAX_EVENTS_READ = 600  # enough to fill a timeline after folding
@@ -33,7 +37,30 @@ FOLDED_SIDE_EFFECT_KINDS = frozenset(
 )
 
 
-def fold_member_events(latest_events: Iterable[Event], members: Sequence[Any]) -> list[Event]:
+class GroupMember(Protocol):
+    """A run that belongs to a group. The model is in a higher layer."""
+
+    pk: UUID
+    incident_id: UUID
+    group_id: UUID | None
+    group_stage: int | None
+
+    @property
+    def environment(self) -> Environment: ...
+
+
+@dataclass(frozen=True)
+class FoldDetails(EventDetails):
+    """The details that tell similar events of several members apart. Each kind has only some of them."""
+
+    title: str | None = None
+    stage: int | None = None
+    loss: str | None = None
+    service: str | None = None
+    version: str | None = None
+
+
+def fold_member_events(latest_events: Iterable[Event], members: Sequence[GroupMember]) -> list[Event]:
     """Return the events, latest first, with one event for each thing that happened to several members alike.
 
     `members` are runs that belong to a group, with `environment` loaded. Changed events are unsaved copies. One query.
@@ -55,7 +82,8 @@ def fold_member_events(latest_events: Iterable[Event], members: Sequence[Any]) -
         key = _get_fold_key(event, run, decision_id)
         fold = open_folds.get(key) if key else None
         if fold is None or any(folded.subject_id == event.subject_id for folded in fold):  # it happened again
-            folds.append(fold := [])
+            fold = []
+            folds.append(fold)
             open_folds[key] = fold
         fold.append(event)
     return [
@@ -67,30 +95,34 @@ def _drop_repeated_alerts(latest_events: Iterable[Event]) -> Iterator[Event]:
     """A group asks for an operator again for each member that stops. Keep the latest request, which names them all."""
     later_kinds: dict[str, str] = {}
     for event in latest_events:
-        if not event.kind == later_kinds.get(event.subject_id) == "rollback_group.operator_needed":
+        is_repeated = event.kind == later_kinds.get(event.subject_id)
+        if not (is_repeated and event.kind == "rollback_group.operator_needed"):
             yield event
         later_kinds[event.subject_id] = event.kind
 
 
-def _get_fold_key(event: Event, run: Any, decision_id: Any) -> Hashable:
+def _get_fold_key(event: Event, run: GroupMember | None, decision_id: UUID | None) -> Hashable:
     """Return the key that similar events share, or None if the event is always listed."""
+    details = FoldDetails.parse(event.details)
+    if run and event.kind not in FOLDED_RUN_KINDS:
+        return None
     if run:
-        details = (event.details.get("stage"), event.details.get("loss"))
-        return (decision_id, run.group_stage, event.kind, details) if event.kind in FOLDED_RUN_KINDS else None
+        return (decision_id, run.group_stage, event.kind, (details.stage, details.loss))
     if decision_id or event.kind in FOLDED_SIDE_EFFECT_KINDS:
-        return (decision_id, event.kind, event.actor_id, event.details.get("service"), event.details.get("version"))
+        return (decision_id, event.kind, event.actor_id, details.service, details.version)
     return None
 
 
-def _summarise(fold: Sequence[Event], run: Any, joint_title: str) -> Event:
+def _summarise(fold: Sequence[Event], run: GroupMember | None, joint_title: str) -> Event:
     """Return the latest event of a fold, with the number of environments or the name of its own."""
     event = copy(fold[0])
-    if joint_title and event.details.get("title"):
-        event.text = event.text.replace(event.details["title"], joint_title)
+    title = FoldDetails.parse(event.details).title
+    if joint_title and title:
+        event.text = event.text.replace(title, joint_title)
     if len(fold) > 1:
-        is_specific = event.kind in FOLDED_SIDE_EFFECT_KINDS or (run and "title" in event.details)
+        is_specific = event.kind in FOLDED_SIDE_EFFECT_KINDS or (run and title is not None)
         suffix = f"and {len(fold) - 1} more" if is_specific else f"{len(fold)} environments"
         event.text = f"{event.text.rstrip('. ')} ({suffix})"
-    elif run and "title" not in event.details:
+    elif run and title is None:
         event.text = f"{event.text.rstrip('. ')} ({run.environment})"
     return event

@@ -5,15 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db.models import Prefetch, Q
 
 from apps.accounts.visibility import filter_by_visibility
 from apps.incidents import events as incident_events
+from apps.incidents.events import NOTE_ADDED, NoteDetails
 from apps.incidents.models import Attachment, Incident, Note
-from apps.incidents.page.member_events import MAX_EVENTS_READ, fold_member_events
+from apps.incidents.page.member_events import MAX_EVENTS_READ, GroupMember, fold_member_events
 from apps.incidents.streams import INTERNAL, get_audience_visibility, get_visible_events
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.models import Event, EventQuerySet
@@ -123,7 +124,7 @@ class Entry:
 
 def build_entry(event: Event) -> Entry:
     """Convert an event to an entry. A leading actor name is moved from the text to `actor`."""
-    note_text = str(event.details.get("note", "")) if event.kind == "incident.noted" else ""
+    note_text = NoteDetails.parse(event.details).note if event.kind == NOTE_ADDED.name else ""
     text = event.text
     starts_with_actor = bool(event.actor_name) and text.startswith(f"{event.actor_name} ")
     if starts_with_actor:
@@ -158,7 +159,7 @@ class EntryPage(NamedTuple):
 
 
 def get_latest_entries(
-    incident_id: UUID, audience: str, *, oldest_first: bool = False, group_members: Sequence[Any] = ()
+    incident_id: UUID, audience: str, *, oldest_first: bool = False, group_members: Sequence[GroupMember] = ()
 ) -> LatestEntries:
     """Return the latest significant entries in the requested order, and whether there are earlier ones.
 

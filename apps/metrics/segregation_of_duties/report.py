@@ -11,7 +11,7 @@ from uuid import UUID
 from django.db.models import QuerySet
 
 from apps.accounts.models import Organisation
-from apps.approvals.events import RULE_CHANGED, RULE_RETIRED
+from apps.approvals.events import RULE_CHANGED, RULE_RETIRED, RuleDetails
 from apps.approvals.models import Vote
 from apps.metrics.selection import Selection
 from apps.rollbacks.models import Rollback
@@ -89,8 +89,9 @@ class Change:
                 f"{approver_names[rule_editor_id]} both last edited the approval rule and approved the rollback"
             )
         for event in self.recent_rule_edits:
+            rule = RuleDetails.parse(event.details)
             remarks.append(
-                f"{event.actor_name} {RULE_EDIT_VERBS[event.kind]} the rule “{event.details['name']}” less "
+                f"{event.actor_name} {RULE_EDIT_VERBS[event.kind]} the rule “{rule.name}” less "
                 "than 24 hours before the proposal"
             )
         return remarks
@@ -133,7 +134,7 @@ def _build_change(rollback: Rollback, votes: tuple[Vote, ...], rule_events: Sequ
         rollback.approval_request.requested_at,
     )
     earlier_events = [event for event in rule_events if event.occurred_at <= requested_at]
-    same_rule_events = [event for event in earlier_events if event.details.get("name") == rule_name]
+    same_rule_events = [event for event in earlier_events if RuleDetails.parse(event.details).name == rule_name]
     recent_edits = [
         event
         for event in earlier_events

@@ -28,6 +28,7 @@ from apps.rollbacks.progress.attempt_groups import AttemptGroup, group_attempts
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.progress.steps import format_with_versions
 from apps.rollbacks.states import APPLIED_STATES, RollbackState, StepState
+from apps.timeline.event_kinds import ReasonDetails
 from apps.timeline.models import Event
 
 SUMMARISED_STATES = frozenset({RollbackState.NEEDS_OPERATOR, RollbackState.FAILED, RollbackState.CANCELLED})
@@ -288,7 +289,9 @@ def _describe_cancellation(rollback: Rollback) -> str:
         kind=events.CANCEL_REQUESTED.name,
     )
     event = cancellations.order_by("pk").first()
-    return as_sentence(f"Cancelled by {event.actor_name}: {event.details['reason']}" if event else rollback.reason)
+    if event is None:
+        return as_sentence(rollback.reason)
+    return as_sentence(f"Cancelled by {event.actor_name}: {ReasonDetails.parse(event.details).reason}")
 
 
 def _format_changes(changes: Sequence[Change], effect: Effect) -> str:

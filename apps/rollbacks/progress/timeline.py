@@ -144,14 +144,13 @@ def _drop_outdated(latest_events: Iterable[Event]) -> Iterable[Event]:
     """Drop the interim events that a later one repeats, or that precede their step's end or its stop."""
     concluded_positions, newer_messages = set(), set()
     for event in latest_events:
-        position = event.details.get("position")
+        step = events.StepDetails.parse(event.details)
         if event.kind in (*STEP_END_KINDS, events.NEEDS_OPERATOR.name):
-            concluded_positions.add(position)
+            concluded_positions.add(step.position)
         elif event.kind in INTERIM_KINDS:
-            message = (position, event.details.get("message"))
-            if position in concluded_positions or message in newer_messages:
+            if step.position in concluded_positions or (step.position, step.message) in newer_messages:
                 continue
-            newer_messages.add(message)
+            newer_messages.add((step.position, step.message))
         yield event
 
 
@@ -169,16 +168,19 @@ def _iter_entries(visible_events: Iterable[Event], step_kinds: Mapping[int, str]
 
 
 def _is_passed_check(event: Event, step_kinds: Mapping[int, str]) -> bool:
-    return event.kind == events.STEP_SUCCEEDED.name and step_kinds.get(event.details.get("position", 0)) == "check"
+    if event.kind != events.STEP_SUCCEEDED.name:
+        return False
+    return step_kinds.get(events.StepDetails.parse(event.details).position or 0) == "check"
 
 
 def _merge_passed_checks(checks: list[Event]) -> Iterable[RunTimelineEntry]:
     if len(checks) < 2:
         yield from map(_build_entry, checks)
         return
-    latest, oldest = checks[0], checks[-1]
-    names = ", ".join(str(event.details["name"]) for event in reversed(checks))
-    text = f"Steps {oldest.details['position']} to {latest.details['position']} completed: {names}."
+    latest = checks[0]
+    steps = [events.StepDetails.parse(event.details) for event in reversed(checks)]
+    names = ", ".join(step.name for step in steps)
+    text = f"Steps {steps[0].position} to {steps[-1].position} completed: {names}."
     yield RunTimelineEntry(str(latest.seq), latest.occurred_at, text, state="succeeded", of="step")
 
 

@@ -19,13 +19,14 @@ from apps.accounts.sign_in.inline_reauthentication import verify_inline_password
 from apps.accounts.visibility import get_visibility
 from apps.approvals.requests.lifecycle import StaleRequestError
 from apps.core.exceptions import InvalidInputError
+from apps.core.forms import ReasonForm
 from apps.incidents.labels import build_run_header_context
 from apps.rollbacks import commands, proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Plan, Rollback
 from apps.rollbacks.planning.difference import compare_plans
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
-from apps.rollbacks.views.forms import PlanVoteForm, ReasonForm
+from apps.rollbacks.views.forms import PlanVoteForm
 from apps.rollbacks.views.viewer_context import build_viewer_context, get_rollback_or_404
 from apps.timeline.live import stream
 

@@ -11,7 +11,7 @@ from apps.accounts.models import Person
 from apps.accounts.pickers.registry import get_picker
 from apps.accounts.visibility import get_visibility
 from apps.approvals.views.forms import VoteForm
-from apps.core.forms import clean_or_raise
+from apps.core.forms import ReasonForm
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents.labels import restrict_title_match
 from apps.rollbacks.models import RollbackQuerySet
@@ -64,16 +64,6 @@ class PlanVoteForm(VoteForm):
     def clean_decision(self) -> str:
         """Approve if no decision was sent at all. An empty one stays invalid."""
         return str(self.cleaned_data["decision"]) if "decision" in self.data else "approve"
-
-
-class ReasonForm(forms.Form):
-    """The reason for an operator's action. The action itself requires one, after checking permissions."""
-
-    reason = forms.CharField(required=False, strip=False)
-
-    def get_reason(self) -> str:
-        """Return the reason. Raises `InvalidInputError`."""
-        return str(clean_or_raise(self)["reason"])
 
 
 class StepDecisionForm(ReasonForm):

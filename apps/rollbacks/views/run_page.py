@@ -307,11 +307,7 @@ def _get_notification_failure(rollback: Rollback) -> str:
         kind__in=[events.OPERATORS_NOTIFIED.name, events.NO_OPERATOR_NOTIFIED.name],
     ).order_by("-pk")
     latest_event = notification_events.first()
-    return (
-        str(latest_event.details["because"])
-        if latest_event and latest_event.kind == events.NO_OPERATOR_NOTIFIED.name
-        else ""
-    )
+    return events.OperatorNotificationDetails.parse(latest_event.details).failure_reason if latest_event else ""
 
 
 def _list_freezes(rollback: Rollback) -> list[Freeze]:

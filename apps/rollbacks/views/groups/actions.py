@@ -17,10 +17,11 @@ from apps.accounts.requests import Request
 from apps.accounts.sign_in.inline_reauthentication import verify_inline_password
 from apps.approvals.requests.lifecycle import StaleRequestError
 from apps.core.exceptions import InvalidInputError
+from apps.core.forms import ReasonForm
 from apps.rollbacks import commands
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.views.forms import PlanVoteForm, ReasonForm
+from apps.rollbacks.views.forms import PlanVoteForm
 from apps.rollbacks.views.groups.pages import get_first_member_or_404, render_page
 
 STALE_MESSAGE = (
