@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.models import Lookup
+from django.db.models.sql.compiler import SQLCompiler
 
 
 class OrFormer(Lookup):  # type: ignore[type-arg]
@@ -16,7 +18,7 @@ class OrFormer(Lookup):  # type: ignore[type-arg]
 
     lookup_name = "or_former"
 
-    def as_sql(self, compiler: Any, connection: Any) -> tuple[str, Any]:
+    def as_sql(self, compiler: SQLCompiler, connection: BaseDatabaseWrapper) -> tuple[str, Any]:
         """Compare the value with the column and with each element of its history."""
         field = self.lhs.target
         history_column = field.model._meta.get_field(f"former_{field.name}s").get_col(self.lhs.alias)

@@ -69,7 +69,7 @@ class ImageReport:
         """The result as a sentence, for everyone who may see the deployment. A digest is abbreviated."""
         return SUMMARIES[self.state].format(image=DIGEST_RE.sub(r"\1", self.image))
 
-    def to_json(self) -> dict[str, Any]:
+    def to_json(self) -> dict[str, object]:
         """Return the stored form."""
         return {**asdict(self), "checked_at": self.checked_at.isoformat() if self.checked_at else None}
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Literal
+from typing import Literal
 
 from django.db import IntegrityError, transaction
+from django.db.models import Model
 
 from apps.accounts.actors import Actor
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
@@ -19,6 +20,7 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions, validation
 from apps.deployments.archive_guard import require_active_service
 from apps.deployments.environment_kinds import parse_kind
+from apps.deployments.event_names import get_environment_names
 from apps.deployments.freezes.kill_switch import create_switch, lock_organisation
 from apps.deployments.freezes.lifecycle import freeze
 from apps.deployments.freezes.lifting import lift, request_lift
@@ -95,7 +97,7 @@ def create_environment(
     name: str,
     kind: str = "production",
     public_url: str = "",
-    serving: Mapping[str, Any] | None = None,
+    serving: Mapping[str, object] | None = None,
     connections: Mapping[str, Connection] | None = None,
     verification_minutes: int = DEFAULT_VERIFICATION_MINUTES,
     requires_verification_in: Environment | None = None,
@@ -146,7 +148,7 @@ def change_environment(
     name: str | None = None,
     kind: str | None = None,
     public_url: str | None = None,
-    serving: Mapping[str, Any] | None = None,
+    serving: Mapping[str, object] | None = None,
     connections: Mapping[str, Connection | None] | None = None,
     verification_minutes: int | None = None,
     requires_verification_in: Environment | Literal["unchanged"] | None = "unchanged",
@@ -201,9 +203,11 @@ def change_environment(
         sync_blocked_connections(environment.organisation_id)
     if changes:
         environment.save(update_fields=["kind", "public_url", "serving", "verification_minutes"])
-        event_details: dict[str, Any] = {"environment": environment.name, "service": environment.service.name}
-        event_details["sources"] = _list_changed_sources(environment, old_sources)
-        record_event(events.ENVIRONMENT_CHANGED, environment, by=by, changes=", ".join(changes), **event_details)
+        sources = _list_changed_sources(environment, old_sources)
+        names = get_environment_names(environment)
+        record_event(
+            events.ENVIRONMENT_CHANGED, environment, by=by, changes=", ".join(changes), sources=sources, **names
+        )
     return environment
 
 
@@ -226,7 +230,7 @@ def _list_changed_sources(environment: Environment, old_sources: Mapping[str, ob
     return sorted(name for name in {*sources, *old_sources} if sources.get(name) != old_sources.get(name))
 
 
-def apply_approved_kind_change(by: Person, payload: Mapping[str, Any]) -> None:
+def apply_approved_kind_change(by: Person, payload: Mapping[str, str]) -> None:
     """Change an environment's kind after a second person has approved it."""
     environment = Environment.objects.get(pk=payload["environment"], organisation_id=by.organisation_id)
     open_requests = _lock_open_requests(environment)
@@ -237,8 +241,7 @@ def apply_approved_kind_change(by: Person, payload: Mapping[str, Any]) -> None:
     changes = _set_kind_and_void_requests(environment, parse_kind(payload["kind"]), open_requests, by)
     environment.save(update_fields=["kind"])
     sync_blocked_connections(environment.organisation_id)
-    event_details: dict[str, Any] = {"environment": environment.name, "service": environment.service.name}
-    record_event(events.ENVIRONMENT_CHANGED, environment, by=by, changes=changes, **event_details)
+    record_event(events.ENVIRONMENT_CHANGED, environment, by=by, changes=changes, **get_environment_names(environment))
 
 
 def _build_kind_change(environment: Environment, kind: str) -> SensitiveChange:
@@ -294,7 +297,7 @@ def _set_roles(environment: Environment, connections: Mapping[str, Connection | 
     return changes
 
 
-def _insert_unique(instance: Any, conflict_message: str) -> None:
+def _insert_unique(instance: Model, conflict_message: str) -> None:
     try:
         with transaction.atomic():
             instance.save(force_insert=True)

@@ -160,16 +160,14 @@ class Environment(OrganisationRow):
     url_report = models.JSONField(
         default=dict, blank=True, db_default=models.Value({}, models.JSONField()), db_column="address_says"
     )
-    next_poll_at = models.DateTimeField(
-        null=True, db_column="look_at"
-    )  # next poll for the live release; null: as soon as possible
-    next_targets_poll_at = models.DateTimeField(
-        null=True, db_column="targets_at"
-    )  # next poll for rollback targets; null as above
+    # The next polls for the live release and for rollback targets. Null means as soon as possible.
+    next_poll_at = models.DateTimeField(null=True, db_column="look_at")
+    next_targets_poll_at = models.DateTimeField(null=True, db_column="targets_at")
     created_at = models.DateTimeField(auto_now_add=True)
     archived_at = models.DateTimeField(null=True)
 
     objects = ArchivableQuerySet.as_manager()
+    open_pins: list[Pin]  # set by `prefetch_open_pins`
 
     class Meta:
         constraints = [
@@ -494,3 +492,8 @@ class Freeze(OrganisationRow):
         if self.scope == "environment":
             return self.environment_id == environment.pk
         return self.scope != "service" or self.service_id == environment.service_id
+
+
+def prefetch_open_pins() -> models.Prefetch:
+    """Return the prefetch that sets `Environment.open_pins`."""
+    return models.Prefetch("pins", Pin.objects.filter(lifted_at=None).select_related("deployment"), "open_pins")

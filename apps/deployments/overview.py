@@ -8,13 +8,14 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from django.db.models import OuterRef, Prefetch, QuerySet, Subquery, UUIDField
+from django.db.models import OuterRef, QuerySet, Subquery, UUIDField
 from django.db.models.functions import Coalesce
 
+from apps.accounts.models import Organisation
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
 from apps.core.precompiled import Precompiled
 from apps.deployments.environment_kinds import non_production_filter
-from apps.deployments.models import Deployment, Environment, Pin, Service
+from apps.deployments.models import Deployment, Environment, Pin, Service, prefetch_open_pins
 from apps.deployments.production.live_status import LiveStatus, get_live_status
 from apps.deployments.targets.availability import IS_UNAVAILABLE, Availability, get_stored_availability
 from apps.deployments.targets.eligibility import (
@@ -64,7 +65,9 @@ class ProductionSummary:
         return self.availability.state
 
 
-def get_production_environments(organisation: Any, visibility: Visibility = FULL_VISIBILITY) -> QuerySet[Environment]:
+def get_production_environments(
+    organisation: Organisation | UUID, visibility: Visibility = FULL_VISIBILITY
+) -> QuerySet[Environment]:
     """Return the visible, active production environments, sorted by service, with large fields deferred."""
     production = Environment.objects.active().filter(organisation=organisation).exclude(non_production_filter())
     environments = (
@@ -81,7 +84,7 @@ def summarize_environments(environments: QuerySet[Environment]) -> list[Producti
         .annotate(rollback_target_id=Precompiled(Environment, _build_rollback_target_subquery, UUIDField()))
         .prefetch_related(
             "connections__connection",
-            Prefetch("pins", Pin.objects.filter(lifted_at=None).select_related("deployment"), "open_pins"),
+            prefetch_open_pins(),
         )
     )
     loaded = list(queryset)

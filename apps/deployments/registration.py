@@ -15,6 +15,7 @@ from apps.accounts.actors import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import events, permissions, validation
 from apps.deployments.archive_guard import require_locked_active
+from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import matching
 from apps.deployments.production.confirmation import confirm_deployments, list_candidates
@@ -24,7 +25,6 @@ from apps.deployments.production.host import HostReport, fetch_host_report, get_
 from apps.deployments.production.live_release import (
     SOURCE_REGISTRATION,
     format_not_live_reason,
-    get_event_details,
     lock_environment,
     set_live,
     should_assume_live,
@@ -34,6 +34,7 @@ from apps.deployments.production.matching import Identity
 from apps.deployments.production.release_changes import apply_registered_change, mark_if_registered_as_rebuild
 from apps.deployments.releases.linking import link_deployment
 from apps.deployments.releases.names import parse_name
+from apps.deployments.validation import StoredMigration
 from apps.deployments.versions import is_same_version, list_spellings
 from apps.timeline.audit_log import record_event
 
@@ -56,7 +57,7 @@ class Registration:
     good: bool | None
     preview_reviewed: bool | None
     flags: list[str]
-    migrations: list[dict[str, Any]]
+    migrations: list[StoredMigration]
     migrations_reported: bool
     env_changes: list[str | dict[str, str]]
     losses: list[str]
@@ -94,7 +95,7 @@ def register_deployment(
     author: str = "",
     summary: str = "",
     flags: Sequence[str] = (),
-    migrations: Sequence[Mapping[str, Any]] | None = None,
+    migrations: Sequence[Mapping[str, object]] | None = None,
     env_changes: Sequence[object] = (),
     losses: Sequence[str] = (),
     playbook: str = "",
@@ -146,8 +147,10 @@ def _store_registration(
     link_deployment(deployment)
     mark_if_registered_as_rebuild(environment, deployment)
     live_note = _update_live_release(environment, deployment, registration, report, is_amendment=is_amendment)
-    details = {"live": live_note, "reference": deployment.reference, **get_event_details(deployment)}
-    record_event(events.DEPLOYMENT_REGISTERED, deployment, by=by, **details)
+    names = get_deployment_names(deployment)
+    record_event(
+        events.DEPLOYMENT_REGISTERED, deployment, by=by, live=live_note, reference=deployment.reference, **names
+    )
     return deployment
 
 
@@ -256,7 +259,7 @@ def _add_registration(environment: Environment, deployment: Deployment, registra
     return True
 
 
-def _get_updates(deployment: Deployment, registration: Registration) -> dict[str, Any]:
+def _get_updates(deployment: Deployment, registration: Registration) -> dict[str, object]:
     """Return the fields that change. The provider's facts and an earlier registration's values are kept."""
     values = {
         name: value
@@ -281,7 +284,7 @@ def _get_updates(deployment: Deployment, registration: Registration) -> dict[str
     return {name: value for name, value in values.items() if value != getattr(deployment, name)}
 
 
-def _add_down_steps(stored: Sequence[dict[str, Any]], reported: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
+def _add_down_steps(stored: Sequence[StoredMigration], reported: Sequence[StoredMigration]) -> list[StoredMigration]:
     """Return the stored migrations, with the reported compensating steps for those that have none."""
     steps_by_id = {migration["id"]: migration["down"] for migration in reported if migration["down"]}
     return [

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import datetime, timedelta
-from typing import Any
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -20,6 +19,7 @@ from apps.core.api.problems import RateLimitError
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.deployments import events, permissions, validation
 from apps.deployments.archive_guard import require_locked_active
+from apps.deployments.event_names import get_environment_names
 from apps.deployments.models import Environment
 from apps.deployments.schedule_models import Reservation
 from apps.timeline.audit_log import record_event
@@ -86,7 +86,7 @@ def reserve(environment: Environment, *, by: Person, reason: str, until: datetim
         by=by,
         until=_format_local_time(environment, until),
         reason=reason,
-        **_get_event_details(environment),
+        **get_environment_names(environment),
     )
     return reservation
 
@@ -103,7 +103,7 @@ def release(reservation: Reservation, *, by: Person) -> Reservation:
     if reservation.released_at is None:
         reservation.released_at = timezone.now()
         reservation.save(update_fields=["released_at"])
-        record_event(events.RESERVATION_RELEASED, reservation, by=by, **_get_event_details(reservation.environment))
+        record_event(events.RESERVATION_RELEASED, reservation, by=by, **get_environment_names(reservation.environment))
     return reservation
 
 
@@ -136,13 +136,9 @@ def request_from_holder(environment: Environment, *, by: Person, reason: str) ->
         person=str(reservation.person_id),
         reason=reason,
         url=reverse("deployments:service", args=[environment.service.slug], fragment=environment.name),
-        **_get_event_details(environment),
+        **get_environment_names(environment),
     )
     return reservation
-
-
-def _get_event_details(environment: Environment) -> dict[str, Any]:
-    return {"environment": environment.name, "service": environment.service.name}
 
 
 def _format_local_time(environment: Environment, timestamp: datetime) -> str:

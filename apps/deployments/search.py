@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Iterator, Mapping
 
 from django.db.models import Case, CharField, Func, QuerySet, Value, When
 from django.db.models.functions import Collate, Left
@@ -54,7 +53,7 @@ def search_releases(viewer: Principal, query: SearchQuery, limit: int) -> list[S
     commits = [term for term in query.terms if COMMIT_RE.fullmatch(term)]
     words = [word for word in query.text.split() if any(map(str.isdecimal, word))][:MAX_VERSION_WORDS]
     versions = sorted({spelling for word in words for spelling in (*list_spellings(word), word.lower())})
-    columns: list[Any] = [*TEXT_COLUMNS, *(Left("commit", len(commit)) for commit in commits)]
+    columns: list[str | Left] = [*TEXT_COLUMNS, *(Left("commit", len(commit)) for commit in commits)]
     if versions or commits:  # a service name narrows these, but alone it would list all of the service's releases
         columns += ["service__slug", "service__name", "environment__name"]
     recent, *older = _iter_candidate_ids(visible, versions, commits)
@@ -67,7 +66,9 @@ def search_releases(viewer: Principal, query: SearchQuery, limit: int) -> list[S
     return [_build_release_result(release) for release in releases[:limit]]
 
 
-def _iter_candidate_ids(releases: QuerySet[Deployment], versions: list[str], commits: list[str]) -> Iterator[Any]:
+def _iter_candidate_ids(
+    releases: QuerySet[Deployment], versions: list[str], commits: list[str]
+) -> Iterator[QuerySet[Deployment, Mapping[str, object]]]:
     """Yield bounded index scans: the recent releases, then those with each version or commit prefix.
 
     Prefixes are ranges because, under row-level security, Postgres uses an index only for leakproof operators. LIKE and

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from django.db import transaction
 
@@ -90,7 +89,7 @@ def change_service(
     permissions.may_manage_services(by).raise_if_denied()
     if slug is not None:
         rename_service(service, slug, by=by)
-    new_values: dict[str, Any] = {
+    new_values = {
         "name": None if name is None else validation.clean_name(name, "name", limit=120),
         "description": _clean_optional_text(description, "description", 2000),
         "rto_minutes": None if rto_minutes is None else validation.clean_rto_minutes(rto_minutes),

@@ -6,7 +6,7 @@ import re
 import unicodedata
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any
+from typing import TypedDict
 
 from django.utils import timezone
 
@@ -105,7 +105,7 @@ def clean_public_url(value: str) -> str:
     return value
 
 
-def clean_version_endpoint(endpoint: Mapping[str, Any] | None) -> dict[str, str]:
+def clean_version_endpoint(endpoint: Mapping[str, object] | None) -> dict[str, str]:
     """Return the version endpoint: a path plus either a header or a JSON path. Raises InvalidInputError."""
     if not endpoint:
         return {}
@@ -117,7 +117,7 @@ def clean_version_endpoint(endpoint: Mapping[str, Any] | None) -> dict[str, str]
         if value is not None and not isinstance(value, str):
             raise InvalidInputError(f"“serving.{name}” must be a string.", field=f"serving.{name}")
     path, header, json_path = (
-        clean_text(endpoint.get(name) or "", f"serving.{name}", limit=300, required=False)
+        clean_text(str(endpoint.get(name) or ""), f"serving.{name}", limit=300, required=False)
         for name in ("path", "header", "json")
     )
     if not path.startswith("/"):
@@ -170,7 +170,16 @@ def clean_string_list(values: Sequence[str], field: str) -> list[str]:
     return list(dict.fromkeys(clean_text(value, field, limit=100) for value in values))
 
 
-def clean_migrations(values: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
+class StoredMigration(TypedDict):
+    """An entry of `Deployment.migrations`. Entries stored by an earlier version may lack `down`."""
+
+    id: str
+    kind: str
+    reversible: bool
+    down: str  # the compensating step
+
+
+def clean_migrations(values: Sequence[Mapping[str, object]]) -> list[StoredMigration]:
     """Return the normalised migrations with their kind and reversibility. Raises InvalidInputError."""
     _require_max_items(values, "migrations")
     return [_clean_migration(value, f"migrations.{index}") for index, value in enumerate(values)]
@@ -187,16 +196,17 @@ def _require_max_items(values: Sequence[object], field: str) -> None:
         raise InvalidInputError(f"“{field}” must have at most {MAX_ITEMS} items.", field=field)
 
 
-def _clean_migration(migration: Mapping[str, Any], field: str) -> dict[str, Any]:
+def _clean_migration(migration: Mapping[str, object], field: str) -> StoredMigration:
     kind = migration.get("kind")
     if kind not in MIGRATION_KINDS:
         raise InvalidInputError("The migration kind must be additive or destructive.", field=f"{field}.kind")
-    if not isinstance(migration.get("reversible"), bool):
+    reversible = migration.get("reversible")
+    if not isinstance(reversible, bool):
         raise InvalidInputError("“reversible” must be true or false.", field=f"{field}.reversible")
     return {
         "id": clean_text(str(migration.get("id") or ""), f"{field}.id", limit=200),
-        "kind": kind,
-        "reversible": migration["reversible"],
+        "kind": str(kind),
+        "reversible": reversible,
         "down": clean_text(str(migration.get("down") or ""), f"{field}.down", limit=2000, required=False),
     }
 

@@ -7,7 +7,6 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
 
 from django.db.models import Model, Q
 
@@ -19,7 +18,7 @@ from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.incidents.scope_changes import mark_affected_again
 from apps.providers.models import Connection
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
 from apps.timeline.event_kinds import EventKind
 
 logger = logging.getLogger(__name__)
@@ -55,13 +54,17 @@ def activate(connection: Connection, activations: Sequence[Activation], now: dat
 
 
 def record_alert_event(
-    kind: EventKind, connection: Connection, alerts: Sequence[Alert], *, subject: Model | None = None, **details: Any
+    kind: EventKind,
+    connection: Connection,
+    alerts: Sequence[Alert],
+    *,
+    subject: Model | None = None,
+    incident: Incident | None = None,
+    **details: DetailValue,
 ) -> None:
     """Record one event for the alerts, titled after the first."""
-    title = format_title(alerts[0].title, len(alerts))
-    record_event(
-        kind, subject or alerts[0], by=SYSTEM, source=connection.name, title=title, count=len(alerts), **details
-    )
+    details |= {"source": connection.name, "title": format_title(alerts[0].title, len(alerts)), "count": len(alerts)}
+    record_event(kind, subject or alerts[0], details, by=SYSTEM, incident=incident)
 
 
 def format_title(title: str, count: int) -> str:
@@ -76,8 +79,11 @@ def _activate_group(
     group: Sequence[Activation],
     now: datetime,
 ) -> None:
-    alerts, worst = [item.alert for item in group], group[0]
-    description, severity = f"{connection.name}: {worst.alert.title}", worst.rule.severity
+    """Attach the alerts to an open, reopened or new incident, and schedule their page. `group` has the worst first."""
+    alerts = [item.alert for item in group]
+    worst = group[0]
+    description = f"{connection.name}: {worst.alert.title}"
+    severity = worst.rule.severity
     externally_visible = any(item.rule.externally_visible for item in group)
     incident = _lock_if_open(tracking_incident) or detections.lock_open_incident(environment)
     was_open = incident is not None
@@ -97,13 +103,14 @@ def _activate_group(
     incident = detections.escalate(
         incident, description=description, severity=severity, externally_visible=externally_visible
     )
-    if detections.upsert_detection(incident, description, severity):
-        field, page_time = "paged_at", now
-    else:
-        field, page_time = "page_due_at", now if is_urgent else _get_page_time(incident, group, now)
+    has_paged = detections.upsert_detection(incident, description, severity)
+    page_time = now if has_paged or is_urgent else _get_page_time(incident, group, now)
     for alert in alerts:
         alert.incident = incident
-        setattr(alert, field, page_time)
+        if has_paged:
+            alert.paged_at = page_time
+        else:
+            alert.page_due_at = page_time
     kind = events.ALERT_CHANGED if tracking_incident else events.ALERT_FIRED
     record_alert_event(kind, connection, alerts, incident=incident, url=worst.alert.url)
 

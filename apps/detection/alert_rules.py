@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, TypedDict
+from typing import Any, NamedTuple, TypedDict
 from uuid import UUID
 
 from django.db import transaction
@@ -42,7 +42,7 @@ class RuleMatch:
 
     outcome: AlertOutcome
     rule: AlertRule | None = None
-    mismatch: dict[str, Any] = field(default_factory=dict)
+    mismatch: dict[str, object] = field(default_factory=dict)
 
 
 @transaction.atomic
@@ -153,6 +153,21 @@ def _has_labels(rule: AlertRule, labels: Mapping[str, str]) -> bool:
     return all(labels.get(name, "").casefold() == value.casefold() for name, value in rule.labels.items())
 
 
-def _rank(rule: AlertRule) -> tuple[bool, bool, int, str, bool]:
-    is_archived = rule.environment.archived_at is not None
-    return is_archived, rule.connection_id is None, -len(rule.labels), rule.severity, not rule.externally_visible
+class RuleRank(NamedTuple):
+    """The sort key of a matching rule. The lowest wins: active, most specific, most severe, visible to customers."""
+
+    is_archived: bool
+    accepts_any_source: bool
+    negated_label_count: int
+    severity: str
+    is_internal: bool
+
+
+def _rank(rule: AlertRule) -> RuleRank:
+    return RuleRank(
+        is_archived=rule.environment.archived_at is not None,
+        accepts_any_source=rule.connection_id is None,
+        negated_label_count=-len(rule.labels),
+        severity=rule.severity,
+        is_internal=not rule.externally_visible,
+    )

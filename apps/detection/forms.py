@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django import forms
 from django.db.models import Exists, OuterRef
 from django.http import QueryDict
@@ -30,7 +28,9 @@ class _EnvironmentScopedForm(forms.Form):
     environment = PickerField(label="Environment")
     severity = forms.ChoiceField(label="Incident severity", choices=SEVERITY_CHOICES, initial=Severity.P1)
 
-    def __init__(self, data: QueryDict | None = None, *, person: Person, initial: dict[str, Any] | None = None) -> None:
+    def __init__(
+        self, data: QueryDict | None = None, *, person: Person, initial: dict[str, object] | None = None
+    ) -> None:
         super().__init__(data, initial=initial, auto_id=f"{type(self).__name__.lower()}_%s")
         bind_pickers(self, environment=get_picker("environments", person))
 
@@ -65,7 +65,9 @@ class AlertRuleForm(_EnvironmentScopedForm):
     externally_visible = forms.BooleanField(label="Visible to customers", required=False)
     field_order = ("connection", "labels", "environment", "severity", "externally_visible")
 
-    def __init__(self, data: QueryDict | None = None, *, person: Person, initial: dict[str, Any] | None = None) -> None:
+    def __init__(
+        self, data: QueryDict | None = None, *, person: Person, initial: dict[str, object] | None = None
+    ) -> None:
         super().__init__(data, person=person, initial=initial)
         webhook_providers = [provider.slug for provider in registry.list_providers() if provider.hook]
         field = self.fields["connection"]
@@ -127,3 +129,30 @@ class PreApprovalForm(forms.Form):
 
     days = forms.TypedChoiceField(label="Pre-approval duration", choices=DURATION_CHOICES, coerce=int)
     every_minutes = forms.TypedChoiceField(label="Maximum frequency", choices=INTERVAL_CHOICES, coerce=int)
+
+
+class TriggerModeForm(forms.Form):
+    """The action to take when one of a watch's triggers is met."""
+
+    trigger = forms.CharField(required=False, strip=False)
+    mode = forms.CharField(required=False, strip=False)
+
+
+class IncidentReportForm(forms.Form):
+    """A user report about an open incident."""
+
+    text = forms.CharField(required=False, strip=False)
+    critical = forms.BooleanField(required=False)
+
+
+class VerdictForm(forms.Form):
+    """Whether the alert behind an incident was real."""
+
+    is_real = forms.TypedChoiceField(
+        choices=(("yes", "Real incident"), ("no", "False positive")),
+        coerce=lambda answer: answer == "yes",
+        error_messages=dict.fromkeys(
+            ("required", "invalid_choice"),
+            "Select whether the alert was a real incident or a false positive. Nothing was changed.",
+        ),
+    )

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime, timedelta
 from math import ceil
-from typing import Any
 
 from django.db.models import Count, Q, QuerySet, Sum
 from django.utils import timezone
@@ -148,7 +147,7 @@ def _find_binding(environment: Environment, role: str) -> EnvironmentConnection 
     return environment.connections.filter(role=role).select_related("connection").first()
 
 
-def _aggregate_probe_rounds(environment: Environment, minutes: float) -> dict[str, Any]:
+def _aggregate_probe_rounds(environment: Environment, minutes: float) -> dict[str, int]:
     """Sum the recent synthetic check runs: requests, failed requests, runs, and runs with any failure."""
     rounds = ProbeRound.objects.filter(environment=environment, at__gte=timezone.now() - timedelta(minutes=minutes))
     return rounds.aggregate(

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
+import psycopg
 from django.db import DatabaseError, transaction
 from django.urls import reverse
 
@@ -213,10 +214,10 @@ def grant_start(rollback: Rollback, pre_approval: PreApproval) -> None:
         with transaction.atomic():
             grant_from_pre_approval(rollback.approval_request, pre_approval.approval_request)
     except DatabaseError as error:
-        cause: Any = error.__cause__
-        if getattr(cause, "sqlstate", "") != NOT_COVERED_SQLSTATE:
+        cause = error.__cause__
+        if not isinstance(cause, psycopg.Error) or cause.sqlstate != NOT_COVERED_SQLSTATE:
             raise
-        raise ApplicationError(cause.diag.message_primary) from error
+        raise ApplicationError(cause.diag.message_primary or "") from error
 
 
 def on_granted(approval_request: ApprovalRequest, by: Person | System) -> None:

@@ -6,16 +6,16 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from uuid import UUID
 
-from django.db.models import Q, QuerySet
+from django.db.models import Q
 
 from apps.accounts.actors import Principal
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.list_pages import split_query
 from apps.detection import alert_rules
-from apps.detection.models import Alert, AlertOutcome, AlertRule
+from apps.detection.models import Alert, AlertOutcome, AlertQuerySet, AlertRule
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
 
@@ -98,7 +98,7 @@ class HistoryEntry(NamedTuple):
     text: str
 
 
-def get_visible_alerts(viewer: Principal) -> QuerySet[Alert]:
+def get_visible_alerts(viewer: Principal) -> AlertQuerySet:
     """Return the alerts in the viewer's services. An unmatched alert could be about any service, so it needs all."""
     visibility = get_internal_visibility(viewer)
     alerts = filter_by_visibility(Alert.objects.filter(organisation_id=viewer.organisation_id), visibility)
@@ -110,8 +110,8 @@ def get_visible_alerts(viewer: Principal) -> QuerySet[Alert]:
 
 
 def filter_alerts(
-    alerts: Any, *, state: str | None, outcome: str | None, connection: Connection | None, q: str
-) -> QuerySet[Alert]:
+    alerts: AlertQuerySet, *, state: str | None, outcome: str | None, connection: Connection | None, q: str
+) -> AlertQuerySet:
     """Apply the filters that are set. Each word of `q` must occur in the title, the ID or the labels."""
     if state:
         alerts = alerts.in_state(state)

@@ -51,7 +51,7 @@ class TriggerState:
         }
         return cls(**{**stored, **timestamps})
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         """Serialize the state for `Watch.seen`."""
         return {
             name: value.isoformat() if isinstance(value, datetime) else value for name, value in asdict(self).items()

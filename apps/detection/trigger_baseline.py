@@ -50,7 +50,7 @@ class MetricHistory:
         baseline = Baseline(**stored["baseline"]) if stored["baseline"] else None
         return cls(stored["source"], stored["deployment_id"], tuple(stored["values"]), baseline)
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         """Serialize the history for `Watch.metric_histories`."""
         return asdict(self)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django import forms
@@ -18,9 +17,18 @@ from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import InvalidInputError, NotFoundError
+from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_queryset
 from apps.detection import alert_rules, pre_approvals, signals_page, user_reports, verdicts, watches
-from apps.detection.forms import AlertRuleForm, PreApprovalForm, UserReportForm, WatchForm
+from apps.detection.forms import (
+    AlertRuleForm,
+    IncidentReportForm,
+    PreApprovalForm,
+    TriggerModeForm,
+    UserReportForm,
+    VerdictForm,
+    WatchForm,
+)
 from apps.detection.models import AlertRule, Watch
 from apps.detection.trigger import MODE_LABELS
 from apps.incidents.views.lookup import get_internal_incident
@@ -81,9 +89,10 @@ def revoke_pre_approval(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def update_trigger_mode(request: Request, pk: UUID) -> HttpResponse:
     """Set the action taken when one trigger is met."""
-    key, mode = (request.POST.get(name, "") for name in ("trigger", "mode"))
-    watches.set_mode(_get_watch_or_404(request, pk), by=request.person, key=key, mode=mode)
-    messages.success(request, f"Trigger action set to “{MODE_LABELS[mode]}”.")
+    watch = _get_watch_or_404(request, pk)
+    data = clean_or_raise(TriggerModeForm(request.POST))
+    watches.set_mode(watch, by=request.person, key=data["trigger"], mode=data["mode"])
+    messages.success(request, f"Trigger action set to “{MODE_LABELS[data['mode']]}”.")
     return redirect("detection:signals")
 
 
@@ -136,8 +145,8 @@ def create_user_report(request: Request) -> HttpResponse:
 def create_incident_report(request: Request, pk: UUID) -> HttpResponse:
     """Store a user report for an incident."""
     incident = get_internal_incident(request, pk)
-    text, critical = request.POST.get("text", ""), request.POST.get("critical") == "on"
-    user_reports.create_report(incident.environment, by=request.person, incident=incident, text=text, critical=critical)
+    report = clean_or_raise(IncidentReportForm(request.POST))
+    user_reports.create_report(incident.environment, by=request.person, incident=incident, **report)
     messages.success(request, "User report added.")
     return redirect(incident)
 
@@ -145,12 +154,9 @@ def create_incident_report(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def create_verdict(request: Request, pk: UUID) -> HttpResponse:
     """Record whether the incident's alarm was real."""
-    incident, verdict = get_internal_incident(request, pk), request.POST.get("right")
-    if verdict not in {"yes", "no"}:
-        raise InvalidInputError(
-            "Select whether the alert was a real incident or a false positive. Nothing was changed.", field="right"
-        )
-    verdicts.set_verdict(incident, by=request.person, is_real=verdict == "yes")
+    incident = get_internal_incident(request, pk)
+    is_real = clean_or_raise(VerdictForm(request.POST))["is_real"]
+    verdicts.set_verdict(incident, by=request.person, is_real=is_real)
     messages.success(request, "Alert review saved.")
     return redirect(incident)
 
@@ -165,7 +171,7 @@ def _render_signals_page(request: Request, **bound_forms: forms.Form) -> HttpRes
         singular="monitored playbook",
         plural="monitored playbooks",
     )
-    context: dict[str, Any] = {
+    context = {
         "watches": watch_page.with_rows(signals_page.summarise_watches(watch_page, request.person)),
         "watch_form": WatchForm(person=request.person),
         "report_form": UserReportForm(person=request.person),

@@ -6,7 +6,7 @@ the survivor only for those who may see the survivor.
 
 from __future__ import annotations
 
-from typing import Any
+from uuid import UUID
 
 from django.conf import settings
 from django.db.models import Model, Q
@@ -28,12 +28,12 @@ class IncidentMergedError(ApplicationError):
     code = MERGED_CODE
 
 
-def list_duplicates(incident_id: Any, visibility: Visibility) -> list[Incident]:
+def list_duplicates(incident_id: UUID, visibility: Visibility) -> list[Incident]:
     """Return the visible incidents that were merged into this one, in order of their numbers."""
     return list(filter_by_visibility(Incident.objects.filter(merged_into=incident_id), visibility).order_by("number"))
 
 
-def build_incident_filter(incident_id: Any, field: str = "incident") -> Q:
+def build_incident_filter(incident_id: UUID, field: str = "incident") -> Q:
     """Return a filter for rows that belong to the incident or to one of its duplicates."""
     return Q(**{f"{field}__in": Incident.objects.filter(Q(pk=incident_id) | Q(merged_into=incident_id)).values("pk")})
 

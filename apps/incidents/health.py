@@ -9,7 +9,6 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
 from uuid import UUID
 
 from django.utils import timezone
@@ -87,7 +86,7 @@ class Health:
             by_metric.setdefault(measurement.metric or measurement.text, measurement)
         return list(by_metric.values())[: None if self.breaches else 1]
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         """Serialize the health for the API."""
         primary = self.primary_measurement
         numbers = {"value": primary.value, "limit": primary.threshold, "at": primary.at.isoformat()} if primary else {}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
 from django.db.models import Q
 
@@ -31,7 +30,7 @@ def get_label(incident: Incident, visibility: Visibility) -> IncidentLabel:
     return IncidentLabel(incident.reference, RESTRICTED_TITLE, "")
 
 
-def build_run_header_context(incident: Incident, visibility: Visibility) -> dict[str, Any]:
+def build_run_header_context(incident: Incident, visibility: Visibility) -> dict[str, object]:
     """Like `build_header_context`, without the title and links of an incident that the viewer cannot open."""
     label = get_label(incident, visibility)
     context = build_header_context(incident) | {"title": label.title}

@@ -29,7 +29,7 @@ from apps.incidents.permissions import may_declare, may_lead, may_reassess, may_
 from apps.incidents.plain_text import clean_text
 from apps.incidents.scope_changes import ImpactChange, set_impacts
 from apps.incidents.states import IncidentState, transition
-from apps.timeline.audit_log import SYSTEM, System, record_event
+from apps.timeline.audit_log import SYSTEM, DetailValue, System, record_event
 from apps.timeline.event_kinds import EventKind
 
 
@@ -158,28 +158,20 @@ def change_severity(
     may_lead(by, incident).raise_if_denied()
     old_severity, new_severity = incident.severity, terms.parse_severity(incident.organisation_id, severity)
     assessor_names = sorted({person.name for person in judged_with if person.pk != by.pk})
-    details: dict[str, Any] = {
+    details: dict[str, DetailValue] = {
         "together": f", together with {join_names(assessor_names, 'and')}" if assessor_names else "",
         "judged_with": assessor_names,
         "because": incident_fields.format_reason_suffix(reason),
     }
     if old_severity == new_severity:
         if assessor_names:
-            record_event(
-                events.SEVERITY_CONFIRMED, incident, by=by, incident=incident, severity=new_severity, **details
-            )
+            record_event(events.SEVERITY_CONFIRMED, incident, details, by=by, incident=incident, severity=new_severity)
         return incident
     may_reassess(by, incident).raise_if_denied()
     incident.severity = new_severity
     incident.save(update_fields=["severity"])
     record_event(
-        events.SEVERITY_CHANGED,
-        incident,
-        by=by,
-        incident=incident,
-        before=old_severity,
-        after=new_severity,
-        **details,
+        events.SEVERITY_CHANGED, incident, details, by=by, incident=incident, before=old_severity, after=new_severity
     )
     return incident
 

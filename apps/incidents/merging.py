@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any
+from datetime import datetime
+from typing import TypedDict
 
 from django.db import transaction
 from django.db.models import QuerySet
@@ -23,6 +24,7 @@ from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from apps.deployments.models import Deployment
 from apps.incidents import corrections, events, incident_fields, lifecycle, release_evidence, scope
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident, IncidentImpact
@@ -47,13 +49,25 @@ def register_merge_handler(handler: Callable[[Incident, Incident], None]) -> Non
     _handlers.append(handler)
 
 
+class IncidentChanges(TypedDict, total=False):
+    """The fields of the survivor that a merge changes, with their new values."""
+
+    severity: str
+    started_at: datetime
+    resolved_at: datetime
+    affected_users_percent: float
+    externally_visible: bool
+    privacy_at_risk: bool
+    suspect: Deployment
+
+
 @dataclass(frozen=True)
 class MergePreview:
     """What a merge changes in the survivor: new field values, and added environments, components and clients."""
 
     duplicate: Incident
     survivor: Incident
-    changes: dict[str, Any]
+    changes: IncidentChanges
     environments: list[AffectedEnvironment]
     marks: list[IncidentImpact]
 
@@ -131,7 +145,12 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
 
     Raises `ForbiddenError`, `InvalidInputError` or `ApplicationError`.
     """
-    duplicate, survivor = _lock_pair(duplicate, survivor)
+    # Locking in order of IDs keeps two opposite merges from deadlocking. The duplicate is locked FOR UPDATE, which also
+    # blocks new rows that refer to it, such as a rollback.
+    locked = {}
+    for pk in sorted({duplicate.pk, survivor.pk}):
+        locked[pk] = Incident.objects.select_for_update(no_key=pk != duplicate.pk).get(pk=pk)
+    duplicate, survivor = locked[duplicate.pk], locked[survivor.pk]
     preview = preview_merge(duplicate, survivor, by=by)
     reason_suffix = incident_fields.format_reason_suffix(reason)
     record_event(
@@ -159,18 +178,6 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
         withdrawn_duplicates=withdrawn_duplicates,
     )
     return scope.lock(survivor)
-
-
-def _lock_pair(duplicate: Incident, survivor: Incident) -> tuple[Incident, Incident]:
-    """Lock both incidents in order of their IDs, so that two opposite merges do not deadlock.
-
-    The duplicate is locked FOR UPDATE, which also blocks new rows that refer to it, such as a rollback.
-    """
-    locked = {
-        pk: Incident.objects.select_for_update(no_key=pk != duplicate.pk).get(pk=pk)
-        for pk in sorted({duplicate.pk, survivor.pk})
-    }
-    return locked[duplicate.pk], locked[survivor.pk]
 
 
 def _validate(duplicate: Incident, survivor: Incident, *, by: Principal) -> None:
@@ -204,27 +211,33 @@ def _validate(duplicate: Incident, survivor: Incident, *, by: Principal) -> None
             raise ApplicationError(reason, code="merge_blocked")
 
 
-def _combine_details(duplicate: Incident, survivor: Incident) -> dict[str, Any]:
-    """Return the survivor's fields that change, with the more serious value of the two incidents."""
-    percentages = [incident.affected_users_percent for incident in (duplicate, survivor)]
+def _combine_details(duplicate: Incident, survivor: Incident) -> IncidentChanges:
+    """Return the fields in which the duplicate has the more serious value."""
+    changes: IncidentChanges = {}
+    if duplicate.severity < survivor.severity:  # P0 is most severe
+        changes["severity"] = duplicate.severity
+    if duplicate.started_at < survivor.started_at:
+        changes["started_at"] = duplicate.started_at
+    percent, survivor_percent = duplicate.affected_users_percent, survivor.affected_users_percent
+    if percent is not None and (survivor_percent is None or percent > survivor_percent):
+        changes["affected_users_percent"] = percent
     is_published = duplicate.externally_visible or duplicate.updates.filter(audience=Visibility.PUBLIC).exists()
-    combined: dict[str, Any] = {
-        "severity": min(duplicate.severity, survivor.severity),  # P0 is most severe
-        "started_at": min(duplicate.started_at, survivor.started_at),
-        "affected_users_percent": max((percent for percent in percentages if percent is not None), default=None),
-        "externally_visible": survivor.externally_visible or is_published,
-        "privacy_at_risk": survivor.privacy_at_risk or duplicate.privacy_at_risk,
-    }
-    if duplicate.environment_id == survivor.environment_id:
-        combined["suspect"] = survivor.suspect or duplicate.suspect
-    if duplicate.resolved_at and survivor.resolved_at:
-        combined["resolved_at"] = max(duplicate.resolved_at, survivor.resolved_at)
-    return {name: value for name, value in combined.items() if value != getattr(survivor, name)}
+    if is_published and not survivor.externally_visible:
+        changes["externally_visible"] = True
+    if duplicate.privacy_at_risk and not survivor.privacy_at_risk:
+        changes["privacy_at_risk"] = True
+    if duplicate.environment_id == survivor.environment_id and duplicate.suspect and not survivor.suspect:
+        changes["suspect"] = duplicate.suspect
+    if duplicate.resolved_at and survivor.resolved_at and duplicate.resolved_at > survivor.resolved_at:
+        changes["resolved_at"] = duplicate.resolved_at
+    return changes
 
 
 def _apply_details(preview: MergePreview, *, by: Principal) -> None:
     """Change the survivor's details and log each change."""
-    survivor, changes, reason = preview.survivor, dict(preview.changes), f"merged with {preview.duplicate.reference}"
+    survivor = preview.survivor
+    changes = preview.changes.copy()
+    reason = f"merged with {preview.duplicate.reference}"
     if severity := changes.pop("severity", None):
         lifecycle.change_severity(survivor, by=by, severity=severity, reason=reason)
     # These two are set directly: `set_privacy_risk` rejects a resolved incident, and `identify` changes the state.

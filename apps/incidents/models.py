@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 from typing import Any
+from uuid import UUID
 
 from django.db import models
 from django.db.models import Q
@@ -18,7 +19,7 @@ from apps.accounts.visibility import (
     parse_visibility_key,
 )
 from apps.approvals.rules.vocabulary import get_incident_impacts
-from apps.deployments.models import Deployment, Service
+from apps.deployments.models import Deployment, Environment, Service
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 
@@ -87,16 +88,16 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
         """Incidents of the person's organisation that they may see."""
         return filter_visible_to(self, person)
 
-    def affecting(self, environment: Any) -> "IncidentQuerySet":
+    def affecting(self, environment: Environment | UUID) -> "IncidentQuerySet":
         """Incidents that affect the environment (an instance or an ID), as their primary or an additional one."""
         return self.affecting_any([environment])
 
     def affecting_any(self, environments: Iterable[Any]) -> "IncidentQuerySet":
-        """Incidents that affect at least one of the environments (instances, IDs or a queryset), each once."""
+        """Incidents that affect at least one of the environments (instances, IDs or a subquery), each once."""
         additional = AffectedEnvironment.objects.filter(environment__in=environments)
         return self.filter(Q(environment__in=environments) | Q(pk__in=additional.values("incident")))
 
-    def affecting_service(self, visibility: Visibility, **lookup: Any) -> "IncidentQuerySet":
+    def affecting_service(self, visibility: Visibility, **lookup: object) -> "IncidentQuerySet":
         """Incidents with a primary or a visible additional service that matches the lookup, such as `slug="shop"`."""
         services = Service.objects.filter(**lookup)
         additional = filter_by_visibility(

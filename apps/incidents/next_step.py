@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
 from zlib import crc32
 
 from apps.accounts.scopes import ORGANISATION_SCOPE, Scope
@@ -44,7 +43,7 @@ class RecoveryForecast:
 
     healthy_at: datetime | None = None
     target_at: datetime | None = None
-    marks: tuple[dict[str, Any], ...] = ()
+    marks: tuple[Mapping[str, object], ...] = ()
     sentence: str = ""
 
 

@@ -7,7 +7,6 @@ import unicodedata
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
 
 from django.db import transaction
 from django.db.models import Sum
@@ -22,7 +21,7 @@ from apps.incidents.file_types import detect_file_type
 from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.permissions import may_lead
 from apps.incidents.plain_text import clean_text
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import DetailValue, record_event
 
 MAX_NOTE_LENGTH = 4000
 MAX_FILE_BYTES = 10 * 1024 * 1024
@@ -72,12 +71,10 @@ def add_note(
     )
     attachments = _store_files(note, files)
     event_kind = events.NOTE_BACKDATED if is_backdated else events.NOTE_ADDED
-    file_details: dict[str, Any] = (
-        {"files": [{"name": attachment.name, "sha256": attachment.digest} for attachment in attachments]}
-        if attachments
-        else {}
-    )
-    record_event(event_kind, note, by=by, incident=incident, note=note.text, occurred_at=event_time, **file_details)
+    details: dict[str, DetailValue] = {"note": note.text}
+    if attachments:
+        details["files"] = [{"name": attachment.name, "sha256": attachment.digest} for attachment in attachments]
+    record_event(event_kind, note, details, by=by, incident=incident, occurred_at=event_time)
     return note
 
 

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
-
-from django.db.models import QuerySet
+from django.db.models import Model, QuerySet
 
 from apps.accounts.actors import Actor
 from apps.accounts.permission_codes import DECLARE, SEE_INTERNAL
@@ -38,12 +36,12 @@ def may_resolve(by: Actor, incident: Incident) -> PermissionResult:
     return _may_affect_runs(by, incident, waiting_runs)
 
 
-def _may_affect_runs(by: Actor, incident: Incident, runs: QuerySet[Any]) -> PermissionResult:
+def _may_affect_runs(by: Actor, incident: Incident, runs: QuerySet[Model]) -> PermissionResult:
     """Require `may_lead`, and the same permission in each run's environment. The reason names no run."""
     permission = may_lead(by, incident)
     if not permission or isinstance(by, System) or DECLARE in get_permissions(by):
         return permission
-    if all(may_declare(by, run) for run in runs.only("organisation", "service", "environment", "incident")):
+    if all(may(by, DECLARE, run) for run in runs.only("organisation", "service", "environment", "incident")):
         return ALLOWED
     return deny(
         f"This would affect an unfinished rollback of {incident.reference} in an environment where you cannot declare "

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any
 from uuid import UUID
 
 from django.db.models import DateTimeField, Exists, F, OuterRef, Q, QuerySet, Subquery
@@ -16,7 +15,7 @@ from apps.incidents.models import AffectedEnvironment, Incident
 from apps.timeline.models import Event
 
 
-def get_causes() -> QuerySet[Any]:
+def get_causes() -> QuerySet[Incident]:
     """Return the incidents that can name a cause, including merged duplicates, which take their survivor's number.
 
     A duplicate never changes, so its cause counts until the cause of its survivor is corrected.
@@ -65,7 +64,7 @@ def _match_withdrawn() -> Q:
     return Q(Exists(corrections)) | Q(Exists(later_merges))
 
 
-def list_impacts() -> list[QuerySet[Any]]:
+def list_impacts() -> list[QuerySet[Incident] | QuerySet[AffectedEnvironment]]:
     """Return the incidents, and the additional environments that they affect, with when the impact began and ended."""
     primary = Incident.objects.filter(_match_real(), merged_into=None)
     additional = AffectedEnvironment.objects.filter(_match_real("incident__"), incident__merged_into=None)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.db.models import Case, Q, When
 
 from apps.accounts.actors import Principal
@@ -25,13 +23,11 @@ def filter_by_query(incidents: IncidentQuerySet, viewer: Principal, query: Searc
         return incidents
     prefix, number = query.reference or ("", 0)
     duplicates = Incident.objects.visible_to(viewer).filter(number=number)
-    has_number = Q(number=number) | Q(
-        pk__in=duplicates.values("merged_into")
-    )  # a duplicate's number finds its survivor
+    has_number = Q(number=number) | Q(pk__in=duplicates.values("merged_into"))  # a duplicate finds its survivor
     if prefix == "inc":
         return incidents.filter(has_number)
     visibility = get_internal_visibility(viewer)
-    summary: Any = "summary"
+    summary: str | Case = "summary"
     if not visibility.unrestricted:
         summary = Case(When(pk__in=filter_by_visibility(incidents, visibility).values("pk"), then="summary"))
     additional = filter_visible_to(AffectedEnvironment.objects.all(), viewer)
@@ -45,7 +41,8 @@ def search_incidents(viewer: Principal, query: SearchQuery, limit: int) -> list[
     incidents = Incident.objects.visible_to(viewer).unmerged()
     incidents = filter_by_query(incidents, viewer, query) if query.text else incidents.active()
     if query.reference:
-        incidents = incidents.order_by(Case(When(number=query.reference[1], then=0), default=1), "-declared_at")
+        _, number = query.reference
+        incidents = incidents.order_by(Case(When(number=number, then=0), default=1), "-declared_at")
     return [
         SearchResult(
             id=str(incident.pk),

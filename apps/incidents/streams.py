@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 from uuid import UUID
 
-from django.db.models import Case, Prefetch, Value, When
+from django.db.models import Case, Model, Prefetch, Value, When
 from django.http import HttpResponse, StreamingHttpResponse
 
 from apps.accounts.actors import Principal
@@ -127,7 +126,7 @@ def anonymous_item_stream(
 
 
 def page_stream(
-    request: Request, topic_name: str, subject: Any, *, visibility: ScopeVisibility | None = None
+    request: Request, topic_name: str, subject: Model, *, visibility: ScopeVisibility | None = None
 ) -> StreamingHttpResponse:
     """Return the stream of an internal page about `subject`. Raises `ForbiddenError`.
 
@@ -139,7 +138,9 @@ def page_stream(
     return stream.build_fragment_stream(topic, allowed=build_access_check(request.person, INTERNAL, subject))
 
 
-def poll(request: Request, topic_name: str, subject: Any, *, visibility: ScopeVisibility | None = None) -> HttpResponse:
+def poll(
+    request: Request, topic_name: str, subject: Model, *, visibility: ScopeVisibility | None = None
+) -> HttpResponse:
     """Return what the stream would send now, for polling clients. Raises `ForbiddenError`."""
     may(request.person, SEE_INTERNAL, subject).raise_if_denied()
     visibility = visibility or get_internal_visibility(request.person)
@@ -163,7 +164,7 @@ def overview_poll(request: Request, topic_name: str) -> HttpResponse:
     return _render_topic(topic_name, request.organisation.pk, get_internal_audience(request.person))
 
 
-def build_access_check(by: Principal, audience: str, subject: Any) -> Callable[[], bool]:
+def build_access_check(by: Principal, audience: str, subject: Model) -> Callable[[], bool]:
     """Return a callback that checks whether the person is still active and may see `subject` as this audience."""
     is_internal = audience.startswith(INTERNAL)
     get_current_audience = get_internal_audience if is_internal else get_member_audience
@@ -174,12 +175,12 @@ def build_access_check(by: Principal, audience: str, subject: Any) -> Callable[[
             subject.refresh_from_db(fields=["service", "environment"])  # it may have been moved
         if not can_see(person, subject) or get_current_audience(person) != initial_audience:
             return False
-        return not is_internal or can_see_internal(person, subject)
+        return not is_internal or bool(may(person, SEE_INTERNAL, subject))
 
     return _build_recheck(by, has_same_access)
 
 
-def _render_topic(topic_name: str, key: Any, audience: str) -> HttpResponse:
+def _render_topic(topic_name: str, key: UUID, audience: str) -> HttpResponse:
     render = stream.RENDERERS[topic_name].render
     assert render is not None
     return HttpResponse(render(str(key), audience))

@@ -50,6 +50,7 @@ SYSTEM = System()
 def record_event(
     event_kind: EventKind,
     subject: models.Model,
+    details: Mapping[str, DetailValue] | None = None,
     /,
     *,
     by: EventActor,
@@ -57,17 +58,18 @@ def record_event(
     occurred_at: datetime | None = None,
     visibility: str = "",
     revises: Event | None = None,
-    **details: DetailValue,
+    **keyword_details: DetailValue,
 ) -> Event:
     """Write an event about `subject`, attributed to `by`, in the caller's transaction.
 
-    `incident` is the incident (or its ID) whose timeline shows the event. `details` fill the message template and are
-    stored as JSON. Raises RuntimeError outside a transaction, because the event could then outlive a rolled back
-    change.
+    `incident` is the incident (or its ID) whose timeline shows the event. The details, given as a mapping or as keyword
+    arguments, fill the message template and are stored as JSON. Raises RuntimeError outside a transaction, because the
+    event could then outlive a rolled back change.
     """
     if not batch.in_transaction():
         raise RuntimeError("record_event() must be called inside the transaction that makes the change.")
-    clean_details = {key: _to_json_safe(value) for key, value in details.items()}
+    all_details = {**(details or {}), **keyword_details}
+    clean_details = {key: _to_json_safe(value) for key, value in all_details.items()}
     event = Event(
         organisation_id=_get_organisation_id(subject),
         kind=event_kind.name,

@@ -135,7 +135,7 @@ def test_sample_notification_and_phone_number_validation(provider_simulators, in
         "Enter your phone number to receive SMS and calls"
         in browser_for(mia).get("/profile/notifications/").content.decode()
     )
-    form_data = {"ways": ["call"], "phone": "+49 (0)170 1234567"}
+    form_data = {"channels": ["call"], "phone": "+49 (0)170 1234567"}
     assert (
         browser_for(mia).post("/profile/notifications/choices/", {**form_data, "phone": "call me"}).status_code == 422
     )

@@ -195,7 +195,7 @@ def test_quiet_hours_use_persons_time_zone(mia: Any, begins: str, ends: str, loc
 def test_only_severe_incident_overrides_quiet_hours(
     environment: Any, ian: Any, mia: Any, severity: str, silent: bool, browser_for: Any
 ) -> None:
-    form_data = {"ways": ["phone"], "quiet_from": "00:00", "quiet_until": "23:59"}
+    form_data = {"channels": ["phone"], "quiet_from": "00:00", "quiet_until": "23:59"}
     assert browser_for(mia).post("/profile/notifications/choices/", form_data).status_code == 302
     incident, browser = IncidentFactory(environment=environment, severity=severity), Browser()
     with push_service(browser) as endpoint:

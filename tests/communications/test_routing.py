@@ -226,7 +226,7 @@ def test_pages_show_routes_and_delivery_status(browser_for, ian, amy, stella, in
     chat = make_connection("slack")
     browser = browser_for(amy)
     path = reverse("communications:routes")
-    fields = {"name": "Partners", "audience": "stakeholder", "connection": chat.pk, "moment": "by_hand"}
+    fields = {"name": "Partners", "audience": "stakeholder", "connection": chat.pk, "timing": "by_hand"}
     assert browser.post(path, {**fields, "name": ""}).status_code == 422
     assert browser.post(path, fields).status_code == 302
     assert "Partners" in browser.get(path).content.decode()

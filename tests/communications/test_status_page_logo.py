@@ -29,7 +29,7 @@ def test_uploaded_logo_is_served_while_the_page_is_public(browser_for, amy):
     assert (response.content, response["Content-Type"]) == (PNG, "image/png")
     assert response["X-Content-Type-Options"] == "nosniff"
     assert "sandbox" in response["Content-Security-Policy"]
-    browser.post(path, {"words": "Closed"})
+    browser.post(path, {"intro": "Closed"})
     assert (browser.get(f"{PAGE}logo").status_code, StatusPageLogo.objects.count()) == (404, 1)
     browser.post(path, {"remove_logo": "on"})
     assert not StatusPageLogo.objects.exists()
@@ -43,7 +43,7 @@ def test_uploaded_logo_is_served_while_the_page_is_public(browser_for, amy):
 def test_invalid_logo_is_rejected_and_typed_fields_are_kept(client, browser_for, api_client_for, amy, content, status):
     response = client.post(API_PATH, {"logo": build_upload(content)}, headers=api_client_for(amy, ("admin",)).headers)
     assert (response.status_code, response.json()["field"]) == (status, "logo")
-    data = {"open": "on", "words": "Typed introduction", "logo": build_upload(content)}
+    data = {"open": "on", "intro": "Typed introduction", "logo": build_upload(content)}
     response = browser_for(amy).post(reverse("communications:edit_public"), data)
     assert (response.status_code, list(response.context["form"].errors)) == (422, ["logo"])
     assert "Typed introduction" in response.content.decode()

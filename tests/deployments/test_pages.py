@@ -225,7 +225,7 @@ def test_freeze_needs_one_person_and_lifting_needs_two(
     production: Environment, admin: Client, commander: Client
 ) -> None:
     where = f"environment:{production.pk}"
-    commander.post("/freezes/", {"stops": "rollbacks", "where": where, "reason": "Look first"})
+    commander.post("/freezes/", {"stops": "rollbacks", "scope": where, "reason": "Look first"})
     freeze = Freeze.objects.get()
     assert FreezeSwitch.objects.get().frozen
 
@@ -253,7 +253,7 @@ def test_freeze_page_lists_releases_blocked_by_a_rollback(production: Environmen
 
 def test_organisation_admin_is_not_offered_global_freeze(production: Environment, ada: Person) -> None:
     assert "All organisations" not in get_text(make_browser(ada).get("/freezes/"))
-    response = make_browser(ada).post("/freezes/", {"stops": "rollbacks", "where": "all", "reason": "x"})
+    response = make_browser(ada).post("/freezes/", {"stops": "rollbacks", "scope": "all", "reason": "x"})
 
     assert response.status_code == 422
     assert not Freeze.objects.exists()

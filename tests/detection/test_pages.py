@@ -68,9 +68,8 @@ def test_incident_page_takes_user_reports_and_alert_verdict(calm_scenario: Any, 
         browser.post(f"{incident_url}user-reports/", {"text": "My link is dead", "critical": "on"}).status_code == 302
     )
     assert UserReport.objects.filter(incident=incident, critical=True, text="My link is dead").exists()
-    # "right" is the verdict on whether the alert was a real problem: "yes" or "no".
-    assert browser.post(f"{incident_url}verdict/", {"right": "perhaps"}).status_code == 422
-    assert browser.post(f"{incident_url}verdict/", {"right": "no"}).status_code == 302
+    assert browser.post(f"{incident_url}verdict/", {"is_real": "perhaps"}).status_code == 422
+    assert browser.post(f"{incident_url}verdict/", {"is_real": "no"}).status_code == 302
     assert IncidentDetection.objects.get().confirmed is False
     assert "Marked as a false positive" in browser.get(incident_url).content.decode()
 

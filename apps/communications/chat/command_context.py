@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from typing import NamedTuple
 from uuid import UUID
 
 from django.conf import settings
@@ -24,6 +25,13 @@ RUN_COMMAND = "command"  # action prefix of a button that runs its value as a co
 REFERENCE_RE = re.compile(r"INC-([0-9]{1,9})\b:?|([0-9]{1,9})\Z", re.IGNORECASE)
 
 
+class IncidentArgument(NamedTuple):
+    """The incident that a command refers to, and the text after its reference."""
+
+    incident: Incident | None
+    text: str
+
+
 @dataclass(frozen=True)
 class CommandContext:
     """A command from a linked person. `text` is what follows the subcommand."""
@@ -38,7 +46,7 @@ class CommandContext:
         """The incidents that the person can see."""
         return Incident.objects.visible_to(self.person).with_related().select_related("organisation")
 
-    def find_incident(self) -> tuple[Incident | None, str]:
+    def find_incident(self) -> IncidentArgument:
         """Return the incident that the text starts with, and the rest of the text.
 
         Without a reference, the default incident is returned. A merged incident stands for its survivor. Raises
@@ -46,11 +54,11 @@ class CommandContext:
         """
         match = REFERENCE_RE.match(self.text)
         if match is None:
-            return self.find_default_incident(), self.text
+            return IncidentArgument(self.find_default_incident(), self.text)
         number = int(match[1] or match[2])
         if (incident := self.incidents.filter(number=number).first()) is None:
             raise NotFoundError(f"Incident INC-{number} not found.")
-        return follow_merge(incident, self.person), self.text[match.end() :].strip()
+        return IncidentArgument(follow_merge(incident, self.person), self.text[match.end() :].strip())
 
     def find_default_incident(self) -> Incident | None:
         """Return the incident of this channel, else the only active incident, else None."""

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from typing import NamedTuple
 from uuid import UUID, uuid4
 
 from django.db import transaction
@@ -89,7 +90,7 @@ def create_due_channels() -> int:
 def _create_channel(channel_id: UUID) -> bool:
     claim = _claim(channel_id)
     if claim:
-        _attempt_creation(*claim)
+        _attempt_creation(claim.channel, claim.may_exist)
     return claim is not None
 
 
@@ -146,18 +147,27 @@ def _move(notification: Notification, channel: str, attempt: AttemptContext) -> 
     return True
 
 
+class ChannelClaim(NamedTuple):
+    """A leased channel, and whether an earlier request may already have created it."""
+
+    channel: IncidentChannel
+    may_exist: bool
+
+
 @transaction.atomic
-def _claim(channel_id: UUID) -> tuple[IncidentChannel, bool] | None:
-    """Lease the channel if it is still due. Also return whether an earlier request may have created it."""
+def _claim(channel_id: UUID) -> ChannelClaim | None:
+    """Lease the channel if it is still due."""
     now = database_now()
     due = get_due_channels().select_for_update(skip_locked=True, of=("self",))
     channel = due.select_related("connection", "incident").filter(pk=channel_id).first()
     if channel is None:
         return None
-    may_exist = channel.may_exist
-    channel.may_exist, channel.attempts, channel.next_attempt_at = True, channel.attempts + 1, now + LEASE_DURATION
+    claim = ChannelClaim(channel, channel.may_exist)
+    channel.may_exist = True
+    channel.attempts += 1
+    channel.next_attempt_at = now + LEASE_DURATION
     channel.save(update_fields=["may_exist", "attempts", "next_attempt_at"])
-    return channel, may_exist
+    return claim
 
 
 def _attempt_creation(channel: IncidentChannel, may_exist: bool) -> None:

@@ -9,8 +9,8 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from datetime import timedelta
-from typing import Any, NamedTuple
+from datetime import datetime, timedelta
+from typing import NamedTuple
 from uuid import UUID, uuid4
 
 from django.conf import settings
@@ -151,7 +151,7 @@ def _edit_message(live_message: LiveMessage, message: Message) -> Outcome:
     return provider.update_message(config, notification.external_reference, addressed_message, attempt)
 
 
-def _save_result(live_message: LiveMessage, **fields: Any) -> None:
+def _save_result(live_message: LiveMessage, **fields: str | int | datetime | None) -> None:
     """Save the result if the lease is still held.
 
     If the subject changed meanwhile or another worker took over, force an immediate refresh instead.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 from uuid import uuid4
 
 from django.db import transaction
@@ -106,7 +105,7 @@ def list_paging_connections(incident: Incident) -> list[Connection]:
     return list(connections.filter(is_in_use).order_by("name"))
 
 
-def list_references(incident: Incident) -> list[dict[str, Any]]:
+def list_references(incident: Incident) -> list[dict[str, object]]:
     """Return each paging connection with the incident's reference there, for the incident page."""
     return [
         {"connection": connection, "reference": get_reference(incident, connection)}

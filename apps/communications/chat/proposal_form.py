@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import Any
+from typing import NamedTuple
 
 from django.conf import settings
 from django.urls import reverse
@@ -124,11 +124,19 @@ def _list_playbooks(person: Person, incident: Incident) -> PlaybookOptions:
     raise ApplicationError(f"No published playbook can run with the connections of {incident.environment}.")
 
 
-def _resolve_selection(person: Person, submission: FormSubmission) -> tuple[Incident, Playbook, Definition]:
+class Selection(NamedTuple):
+    """The incident and the playbook that a submitted form refers to."""
+
+    incident: Incident
+    playbook: Playbook
+    definition: Definition
+
+
+def _resolve_selection(person: Person, submission: FormSubmission) -> Selection:
     incident = get_submitted_incident(person, submission.context.get("incident", ""))
     for playbook, definition in _list_playbooks(person, incident):
         if playbook.slug == submission.values.get("playbook"):
-            return incident, playbook, definition
+            return Selection(incident, playbook, definition)
     raise InvalidInputError("This playbook is no longer available. Select another playbook.", field="playbook")
 
 
@@ -139,11 +147,10 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
     targets = candidates.list_targets(environment, incident.started_at, query_host=False, visibility=visibility)
     targets = [target for target in targets if target.undoes_rollout or not target.is_live][:MAX_OPTIONS]
     requested = values.get("target", "")
-    matches = [
-        target
-        for target in targets
-        if (requested in (str(target.deployment.pk), target.deployment.version) if requested else target.is_eligible)
-    ]
+    if requested:
+        matches = [target for target in targets if requested in (str(target.deployment.pk), target.deployment.version)]
+    else:
+        matches = [target for target in targets if target.is_eligible]
     field = FormField(
         "target",
         "Roll back to",
@@ -186,9 +193,9 @@ def _build_input_field(declaration: Input, values: Mapping[str, str]) -> FormFie
     return replace(field, kind=FieldKind.SELECT, options=tuple((choice, choice) for choice in choices))
 
 
-def _read_inputs(definition: Definition, values: Mapping[str, str]) -> dict[str, Any]:
+def _read_inputs(definition: Definition, values: Mapping[str, str]) -> dict[str, str | list[str]]:
     """Return the submitted playbook inputs. Lists are comma-separated."""
-    inputs: dict[str, Any] = {}
+    inputs: dict[str, str | list[str]] = {}
     for declaration in definition.inputs:
         if (text := values.get(INPUT_PREFIX + declaration.name)) is not None:
             items = [item.strip() for item in text.split(",") if item.strip()]

@@ -208,7 +208,7 @@ def _update_dialog(stored: ChatSubmission, dialog: Dialog) -> None:
         logger.info("Could not update dialog %s: %s", stored.dialog_id, outcome.message)
 
 
-def _serialize_result(message: Message) -> dict[str, Any]:
+def _serialize_result(message: Message) -> dict[str, object]:
     return {"title": message.title, "text": message.text, "buttons": [asdict(button) for button in message.buttons]}
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import Any
 from uuid import UUID
 
 from django.utils import timezone
@@ -39,7 +38,7 @@ def get_required_approval(components: Sequence[Component]) -> PolicyDecision | N
 
 def request_approval(
     organisation: Organisation,
-    fields: Mapping[str, Any],
+    fields: Mapping[str, object],
     components: Sequence[Component],
     *,
     by: Principal,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from datetime import timedelta
+from typing import NamedTuple
 
 from django.db import transaction
 from django.db.models import QuerySet
@@ -103,10 +104,17 @@ def get_current_announcement(maintenance: Maintenance) -> Announcement:
     return Announcement(maintenance.title, maintenance.text, maintenance.starts_at, maintenance.ends_at, component_ids)
 
 
+class ValidAnnouncement(NamedTuple):
+    """A normalised announcement and the components that it names."""
+
+    announcement: Announcement
+    components: list[Component]
+
+
 def _validate_announcement(
     organisation: Organisation, announcement: Announcement, *, by: Principal
-) -> tuple[Announcement, list[Component]]:
-    """Return the normalised announcement and its components. Raises ForbiddenError or InvalidInputError."""
+) -> ValidAnnouncement:
+    """Check the user's permission, the components and the times. Raises ForbiddenError or InvalidInputError."""
     queryset = Component.objects.active().filter(organisation=organisation, pk__in=announcement.component_ids)
     components = list(queryset.select_related("environment__service"))
     if not components or len(components) != len(set(announcement.component_ids)):
@@ -116,13 +124,14 @@ def _validate_announcement(
         raise InvalidInputError("The start time must be within one year of today.", field="starts_at")
     if not announcement.starts_at < announcement.ends_at <= announcement.starts_at + MAX_DURATION:
         raise InvalidInputError("The end time must be after the start time and within 14 days of it.", field="ends_at")
-    return Announcement(
+    cleaned = Announcement(
         title=" ".join(clean_text(announcement.title, "title", limit=200).split()),
         text=clean_text(announcement.text, "text", limit=MAX_TEXT_LENGTH, required=False),
         starts_at=announcement.starts_at,
         ends_at=announcement.ends_at,
         component_ids=tuple(sorted(component.pk for component in components)),
-    ), components
+    )
+    return ValidAnnouncement(cleaned, components)
 
 
 def _require_permission(by: Principal, components: Collection[Component]) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import TypedDict
 from uuid import UUID
 
 from apps.accounts.actors import Principal
@@ -27,7 +27,7 @@ class Announcement:
     ends_at: datetime
     component_ids: tuple[UUID, ...]
 
-    def as_stored_fields(self) -> dict[str, Any]:
+    def as_stored_fields(self) -> dict[str, object]:
         """Return the fields under the keys that an approval request stores and hashes."""
         return {
             "title": self.title,
@@ -73,7 +73,7 @@ def save_revision(maintenance: Maintenance, announcement: Announcement, *, by: P
     return maintenance
 
 
-def get_model_fields(announcement: Announcement) -> dict[str, Any]:
+def get_model_fields(announcement: Announcement) -> dict[str, object]:
     """Return the announcement's values for the Maintenance model's fields."""
     return {name: getattr(announcement, name) for name in ("title", "text", "starts_at", "ends_at")}
 
@@ -89,7 +89,16 @@ def _set_components(maintenance: Maintenance, component_ids: Collection[UUID]) -
     MaintenanceComponent.objects.bulk_create(links, ignore_conflicts=True)
 
 
-def _build_event_details(maintenance: Maintenance, announcement: Announcement) -> dict[str, Any]:
+class MaintenanceDetails(TypedDict):
+    """The details of the event that announces or changes maintenance."""
+
+    title: str
+    text: str
+    since: str
+    until: str
+
+
+def _build_event_details(maintenance: Maintenance, announcement: Announcement) -> MaintenanceDetails:
     organisation = maintenance.organisation
     return {
         "title": announcement.title,

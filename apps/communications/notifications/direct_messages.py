@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
 from hashlib import sha256
-from typing import Any, NamedTuple
+from typing import NamedTuple, Unpack
 
 from django.conf import settings
 from django.db import transaction
@@ -25,7 +25,7 @@ from apps.communications.models import Notification, PersonalChannel
 from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
 from apps.communications.notifications.reachability import get_pending_approvers
 from apps.communications.notifications.scoped_channels import find_connection, list_connections
-from apps.communications.outbox.outbox import enqueue
+from apps.communications.outbox.outbox import RelatedObjects, enqueue
 from apps.communications.time_format import format_local_time
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
@@ -38,7 +38,7 @@ from apps.timeline.models import Event
 
 REMINDER_LEAD_TIME = timedelta(minutes=3)
 OVERDUE_GRACE_PERIOD = timedelta(minutes=5)
-WAKING_EVENT_KINDS = frozenset({events.OVERDUE.name, events.ESCALATED.name})  # an approval is overdue
+OVERDUE_EVENT_KINDS = frozenset({events.OVERDUE.name, events.ESCALATED.name})
 
 
 @dataclass(frozen=True)
@@ -70,35 +70,30 @@ def notify_of_event(event: Event) -> int:
     subject = _get_event_subject(event)
     summary, reason = _describe_event(event, subject)
     text = f"{summary}\n{link if link.startswith('http') else settings.BASE_URL + link}"
-    notification_fields: dict[str, Any] = {"reason": reason, "incident": incident}
+    related: RelatedObjects = {"incident": incident}
     recipients = _list_recipients(event, subject)
-    scope, organisation_id = incident or subject, event.organisation_id
+    scope = incident or subject
     urgent = is_urgent(incident)
-    queued_count = sum(
-        post_and_mention(chat, recipients, text, direct_text=lambda person: text, **notification_fields)
-        for chat in list_connections("chat", scope, organisation_id)
-    )
-    if isinstance(subject, ApprovalRequest) and event.kind in WAKING_EVENT_KINDS:  # dropped once it is decided
-        notification_fields["approval_request"] = subject
-        pager = (
-            find_connection(PAGING_ROLE, scope, organisation_id)
-            if urgent and event.kind == events.ESCALATED.name
-            else None
-        )
-        if pager:
-            pager_fields = {**notification_fields, "reason": f"called:{subject.joint_id or subject.pk}"}
-            queued_count += enqueue(pager, text, subject=summary[:200], **pager_fields)
+    is_overdue = event.kind in OVERDUE_EVENT_KINDS
+    queued_count = 0
+    for chat in list_connections("chat", scope, event.organisation_id):
+        queued_count += post_and_mention(chat, recipients, text, reason=reason, direct_text=lambda _: text, **related)
+    if isinstance(subject, ApprovalRequest) and is_overdue:
+        related["approval_request"] = subject  # the remaining notifications are dropped once it is decided
+        should_page = urgent and event.kind == events.ESCALATED.name
+        if should_page and (pager := find_connection(PAGING_ROLE, scope, event.organisation_id)):
+            pager_reason = f"called:{subject.joint_id or subject.pk}"
+            queued_count += enqueue(pager, text, reason=pager_reason, subject=summary[:200], **related)
     urgent_ids = {person.pk for person in recipients} if urgent else set()
-    channels = RecipientChannels(recipients, scope, organisation_id)
-    phone_alert_ids = urgent_ids if event.kind in WAKING_EVENT_KINDS else set()
     return queued_count + notify_people(
-        channels,
+        RecipientChannels(recipients, scope, event.organisation_id),
         summary,
+        reason=reason,
         subject=summary,
         link_url=link,
         urgent_ids=urgent_ids,
-        phone_alert_ids=phone_alert_ids,
-        **notification_fields,
+        phone_alert_ids=urgent_ids if is_overdue else (),
+        **related,
     )
 
 
@@ -109,7 +104,7 @@ def post_and_mention(
     *,
     reason: str,
     direct_text: Callable[[Person], str] | None = None,
-    **fields: Any,
+    **related: Unpack[RelatedObjects],
 ) -> int:
     """Queue a chat message that mentions `people`, and a direct message to each one with a linked account.
 
@@ -120,21 +115,19 @@ def post_and_mention(
     recipients = {person.pk: person for person in people if PersonalChannel.CHAT not in person.disabled_channels}
     accounts = get_linked_accounts(chat, list(recipients))
     with transaction.atomic():
-        queued_count = enqueue(
-            chat, text, reason=reason, mentions=sorted(get_mention_handles(chat, list(recipients)).values()), **fields
-        )
-        return queued_count + sum(
-            enqueue(
+        mentions = sorted(get_mention_handles(chat, list(recipients)).values())
+        queued_count = enqueue(chat, text, reason=reason, mentions=mentions, **related)
+        for person_id, account in accounts.items():
+            queued_count += enqueue(
                 chat,
                 direct_text(recipients[person_id]) if direct_text else text,
                 reason=f"{reason}:{person_id}",
                 channel=account,
                 person_id=person_id,
                 delivery_channel=PersonalChannel.CHAT,
-                **fields,
+                **related,
             )
-            for person_id, account in accounts.items()
-        )
+    return queued_count
 
 
 def _describe_event(event: Event, subject: ApprovalRequest | Reservation | None) -> EventMessage:
@@ -183,18 +176,22 @@ def send_update_reminders() -> int:
 
 def _send_update_reminder(incident: Incident, now: datetime) -> int:
     """Queue a “due soon” or “overdue” reminder in the incident's chat. Return the number queued."""
-    due_at, chat = incident.next_update_at, find_connection("chat", incident, incident.organisation_id)
+    due_at = incident.next_update_at
+    chat = find_connection("chat", incident, incident.organisation_id)
     if chat is None or due_at is None:
         return 0
     due_text = format_local_time(incident.organisation, due_at)
     on_call_name = next((duty.person.name for duty in schedule.list_on_call(incident.organisation_id)), "")
-    no_lead_text = (
-        f"No commander is assigned. {on_call_name} is on call." if on_call_name else "No commander is assigned."
-    )
-    lead_text = f"Commander: {incident.commander.name}." if incident.commander else no_lead_text
+    if incident.commander:
+        lead_text = f"Commander: {incident.commander.name}."
+    elif on_call_name:
+        lead_text = f"No commander is assigned. {on_call_name} is on call."
+    else:
+        lead_text = "No commander is assigned."
     link = f"{settings.BASE_URL}{incident.get_absolute_url()}#update"
     if due_at > now:
-        text, stage = f"Status update for {incident.reference} is due at {due_text}. {lead_text}", "soon"
+        text = f"Status update for {incident.reference} is due at {due_text}. {lead_text}"
+        stage = "soon"
     elif now - due_at > OVERDUE_GRACE_PERIOD:
         text = f"Status update for {incident.reference} is overdue (due at {due_text}). Post an update now. {lead_text}"
         stage = "late"

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import timedelta
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from uuid import UUID
 
 from django.conf import settings
@@ -44,7 +44,7 @@ from apps.communications.notifications.reachability import get_pending_approvers
 from apps.communications.notifications.routes import route_update, send_to_newly_due_routes
 from apps.communications.notifications.scoped_channels import find_connection, list_connections, list_run_connections
 from apps.communications.outbox.formats import get_chat_provider
-from apps.communications.outbox.outbox import enqueue, enqueue_thread_root, get_channel_mentions
+from apps.communications.outbox.outbox import RelatedObjects, enqueue, enqueue_thread_root, get_channel_mentions
 from apps.communications.subscribers.mailing import email_subscribers
 from apps.communications.updates import lifecycle
 from apps.communications.updates.auto_rollback_updates import (
@@ -213,31 +213,34 @@ def _get_incidents_without_thread() -> QuerySet[Incident]:
 @transaction.atomic
 def notify_approvers(approval_request: ApprovalRequest) -> int:
     """Notify eligible approvers in the environments' chats and individually: subject, deadline and data loss."""
-    reason, incident = f"asked:{approval_request.joint_id or approval_request.pk}", approval_request.incident
-    if approval_request.state != ApprovalState.OPEN or (
-        approval_request.joint_id and _was_sent(approval_request, reason)
-    ):
+    if approval_request.state != ApprovalState.OPEN:
         return 0
+    reason = f"asked:{approval_request.joint_id or approval_request.pk}"
+    if approval_request.joint_id and _was_sent(approval_request, reason):
+        return 0
+    incident = approval_request.incident
     requests = list_decided_together(approval_request)
-    chats, approvers = _list_request_chats(requests), approval_messages.assign_approvers(requests)
+    chats = _list_request_chats(requests)
+    approvers = approval_messages.assign_approvers(requests)
     channels = RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id)
     if not chats and not any(channels.list_labels(person) for person in channels.people):
         return 0
     message = approval_messages.ApprovalMessage(requests)
-    notification_fields: dict[str, Any] = {"reason": reason, "approval_request": approval_request, "incident": incident}
+    related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
     queued_count = 0
     for chat in chats:
         visibility = get_channel_visibility(chat, incident) if incident and message.status else FULL_VISIBILITY
         text = f"{message.render(visibility, is_in_thread=True)}\n{get_request_url(approval_request)}"
-        queued_count += enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, **notification_fields)
+        queued_count += enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, reason=reason, **related)
     return queued_count + notify_people(
         channels,
         lambda person: message.render(get_visibility(person)),
         subject=message.subject,
         link_url=approval_request.url,
-        urgent_ids=_get_ring_recipient_ids(requests, channels.people) if is_urgent(incident) else set(),
+        urgent_ids=_get_urgent_recipient_ids(requests, channels.people) if is_urgent(incident) else set(),
         requests_by_person=approvers,
-        **notification_fields,
+        reason=reason,
+        **related,
     )
 
 
@@ -246,7 +249,7 @@ def _was_sent(approval_request: ApprovalRequest, reason: str) -> bool:
     return list_notifications(approval_request).filter(has_reason).exists()
 
 
-def _get_ring_recipient_ids(requests: Sequence[ApprovalRequest], people: Sequence[Person]) -> set[UUID]:
+def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Sequence[Person]) -> set[UUID]:
     """Return the IDs of the users whose quiet hours the first notification overrides.
 
     For each request, these are the on-call approvers or, if there are none, all eligible approvers.
@@ -257,8 +260,11 @@ def _get_ring_recipient_ids(requests: Sequence[ApprovalRequest], people: Sequenc
     )
     on_call_ids = {person.pk for group in contacts.values() for person in group.people}
     approver_sets = map(get_pending_approvers, requests) if first.joint_id else [people]
-    id_sets = [{person.pk for person in approvers} for approvers in approver_sets]
-    return {person_id for eligible_ids in id_sets for person_id in (on_call_ids & eligible_ids) or eligible_ids}
+    recipient_ids: set[UUID] = set()
+    for approvers in approver_sets:
+        eligible_ids = {person.pk for person in approvers}
+        recipient_ids |= (on_call_ids & eligible_ids) or eligible_ids
+    return recipient_ids
 
 
 @transaction.atomic
@@ -277,12 +283,13 @@ def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_repl
     approvers, missing = _select_reminded(approval_request, requests, event)
     subject = f"Reminder: approval needed by {deadline}: {approval_request.decision_title}"
     body = f"{subject}\nWaiting for {missing} to approve or reject by {deadline}. Sent by {event.actor_name}."
-    notification_fields: dict[str, Any] = {"reason": reason, "approval_request": approval_request, "incident": incident}
+    related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
     text = f"{body}\n{get_request_url(approval_request)}"
-    queued_count = sum(
-        post_and_mention(chat, approvers, text, direct_text=lambda person: text, **notification_fields)
-        for chat in _list_request_chats(requests)
-    )
+    queued_count = 0
+    for chat in _list_request_chats(requests):
+        queued_count += post_and_mention(
+            chat, approvers, text, direct_text=lambda person: text, reason=reason, **related
+        )
     urgent_ids = {person.pk for person in approvers} if is_urgent(incident) else set()
     return queued_count + notify_people(
         RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id),
@@ -292,7 +299,8 @@ def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_repl
         urgent_ids=urgent_ids,
         phone_alert_ids=urgent_ids,
         requests_by_person=approvers,
-        **notification_fields,
+        reason=reason,
+        **related,
     )
 
 

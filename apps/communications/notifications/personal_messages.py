@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Any
+from functools import partial
+from typing import Unpack
 from uuid import UUID
 
 from apps.accounts.models import Person
@@ -13,6 +14,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.communications.chat.accounts import get_linked_accounts
 from apps.communications.models import TELEPHONY_CHANNELS, Device, PersonalChannel
 from apps.communications.notifications.scoped_channels import find_connection, list_connections
+from apps.communications.outbox.outbox import RelatedObjects
 from apps.communications.people.messages import enqueue_for_person
 from apps.incidents.models import Incident, Severity
 from apps.providers.models import Connection
@@ -80,7 +82,7 @@ def notify_people(
     urgent_ids: Collection[UUID] = (),
     phone_alert_ids: Collection[UUID] = (),
     requests_by_person: Mapping[Person, ApprovalRequest] | None = None,
-    **fields: Any,
+    **related: Unpack[RelatedObjects],
 ) -> int:
     """Queue an email and push notifications for each person. Return the number of new notices.
 
@@ -88,34 +90,23 @@ def notify_people(
     and `phone_alert_ids` those who also get an SMS and a call. Chat messages are queued by `post_and_mention`.
     `requests_by_person` names the approval request that each person's notices belong to.
     """
-    notification_fields: dict[str, Any] = {"reason": reason, "subject": subject, "link_url": link_url, **fields}
     queued_count = 0
     for person in channels.people:
-        is_urgent, body = person.pk in urgent_ids, text(person) if callable(text) else text
+        body = text(person) if callable(text) else text
+        urgent = person.pk in urgent_ids
         if requests_by_person:
-            notification_fields["approval_request"] = requests_by_person[person]
+            related["approval_request"] = requests_by_person[person]
+        enqueue = partial(
+            enqueue_for_person, person, body, reason=reason, subject=subject, link_url=link_url, **related
+        )
         if channels.can_email(person):
-            queued_count += enqueue_for_person(
-                person,
-                body,
-                channel=PersonalChannel.MAIL,
-                urgent=is_urgent,
-                connection=channels.email_connection,
-                **notification_fields,
-            )
+            queued_count += enqueue(channel=PersonalChannel.MAIL, urgent=urgent, connection=channels.email_connection)
         for device in channels.list_devices(person):
-            queued_count += enqueue_for_person(
-                person, body, channel=PersonalChannel.PHONE, urgent=is_urgent, device=device, **notification_fields
-            )
-        for channel in channels.list_phone_channels(person) if person.pk in phone_alert_ids else ():
-            number = normalise_phone_number(person.phone)
-            queued_count += enqueue_for_person(
-                person,
-                body,
-                channel=channel,
-                urgent=True,
-                connection=channels.phone_connection,
-                number=number,
-                **notification_fields,
-            )
+            queued_count += enqueue(channel=PersonalChannel.PHONE, urgent=urgent, device=device)
+        if person.pk in phone_alert_ids:
+            for channel in channels.list_phone_channels(person):
+                number = normalise_phone_number(person.phone)
+                queued_count += enqueue(
+                    channel=channel, urgent=True, connection=channels.phone_connection, number=number
+                )
     return queued_count

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db.models import QuerySet
@@ -140,7 +140,7 @@ def _format_call_advice(people: Sequence[Person]) -> str:
     return f"Call {join_names(labels, 'or')}."
 
 
-def get_notification_log(approval_request: ApprovalRequest) -> dict[str, Any]:
+def get_notification_log(approval_request: ApprovalRequest) -> dict[str, object]:
     """Return a request's notices by channel and by person, including approvers who were not notified."""
     queryset = list_notifications(approval_request).select_related("connection", "device", "person")
     notifications = list(queryset.order_by("created_at"))
@@ -158,7 +158,7 @@ def get_notification_log(approval_request: ApprovalRequest) -> dict[str, Any]:
     }
 
 
-def get_person_context(person: Person) -> dict[str, Any]:
+def get_person_context(person: Person) -> dict[str, object]:
     """Return a person's notification channels across the organisation, and their most recent notices."""
     channels = RecipientChannels([person], None, person.organisation_id)
     notifications = Notification.objects.filter(person=person).select_related("connection", "device", "person")
@@ -169,7 +169,5 @@ def get_person_context(person: Person) -> dict[str, Any]:
         "needs_number": channels.phone_connection is not None and not normalise_phone_number(person.phone),
         "can_send_email": bool(channels.email_connection or channels.has_email_backend),
         "chat_names": [chat.name for chat, _ in channels.chats],
-        "recent_notifications": notifications.order_by("-created_at")[
-            :MAX_RECENT_NOTICES
-        ],  # lazy: queried only if rendered
+        "recent_notifications": notifications.order_by("-created_at")[:MAX_RECENT_NOTICES],  # queried only if rendered
     }

@@ -22,7 +22,7 @@ from apps.communications.models import Notification, Route, RouteTiming, Update
 from apps.communications.notifications.merged_incidents import list_target_incidents
 from apps.communications.notifications.scoped_channels import find_connection
 from apps.communications.outbox.formats import get_call_builder, is_email_provider
-from apps.communications.outbox.outbox import enqueue
+from apps.communications.outbox.outbox import NotificationFields, enqueue
 from apps.communications.permissions import may_post_update
 from apps.communications.status_labels import MessageText
 from apps.communications.time_format import format_local_time
@@ -173,16 +173,11 @@ def _queue_for_channel(update: Update) -> int:
     is_default_channel = str(chat.settings.get("channel") or "").lstrip("#") == update.channel.lstrip("#")
     if is_default_channel and Notification.objects.filter(update=update, connection=chat).exists():
         return 0
-    channel_override = {} if is_default_channel else {"channel": update.channel}
-    return enqueue(
-        chat,
-        update.text,
-        reason=f"update:{update.pk}:channel",
-        incident=update.incident,
-        update=update,
-        mentions=resolve_mentions(chat, update.text),
-        **channel_override,
-    )
+    mentions = resolve_mentions(chat, update.text)
+    fields: NotificationFields = {"incident": update.incident, "update": update, "mentions": mentions}
+    if not is_default_channel:
+        fields["channel"] = update.channel
+    return enqueue(chat, update.text, reason=f"update:{update.pk}:channel", **fields)
 
 
 def _resolve_status_page_entries(update: Update) -> int:

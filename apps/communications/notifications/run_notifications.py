@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from datetime import timedelta
 from itertools import takewhile
-from typing import Any
 from uuid import UUID
 
 from django.db.models import Exists, OuterRef, Q, QuerySet
@@ -18,8 +17,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.communications.models import Notification
 from apps.communications.notifications.direct_messages import post_and_mention
-from apps.communications.notifications.personal_messages import RecipientChannels
-from apps.communications.notifications.personal_messages import notify_people as notify_individually
+from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
 from apps.communications.notifications.run_messages import format_ended_message, format_started_message
 from apps.communications.notifications.scoped_channels import list_run_connections
 from apps.core.task_isolation import load_rows, process_batch
@@ -94,13 +92,13 @@ def _announce(runs: Sequence[Rollback], phase: str, format_text: Callable[[Rollb
         if not (unnotified_chats or people) or (phase == "ended" and _has_announced_own_end(run)):
             continue
         text = format_text(run)
-        notification_fields: dict[str, Any] = {"reason": reason, "incident": run.incident}
-        queued_count += sum(post_and_mention(chat, people, text, **notification_fields) for chat in unnotified_chats)
+        for chat in unnotified_chats:
+            queued_count += post_and_mention(chat, people, text, reason=reason, incident=run.incident)
         if people:
             channels = RecipientChannels(people, run.incident, run.organisation_id)
             run_url = reverse("rollbacks:detail", args=[run.pk])
-            queued_count += notify_individually(
-                channels, text, subject=text.splitlines()[0], link_url=run_url, **notification_fields
+            queued_count += notify_people(
+                channels, text, subject=text.splitlines()[0], link_url=run_url, reason=reason, incident=run.incident
             )
     return queued_count
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import takewhile
-from typing import Any
+from uuid import UUID
 
 from django.db import transaction
 from django.db.models import QuerySet
@@ -37,7 +37,7 @@ from apps.communications.notifications.run_messages import (
 )
 from apps.communications.notifications.scoped_channels import list_run_connections
 from apps.communications.outbox.formats import get_chat_provider, is_email_provider
-from apps.communications.outbox.outbox import enqueue
+from apps.communications.outbox.outbox import NotificationFields, enqueue
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 from apps.rollbacks import events
@@ -201,52 +201,61 @@ def _queue_notifications(
 
     The pager is triggered only in the first round, because it repeats by itself.
     """
-    run, message = stoppage.runs[0], render(FULL_VISIBILITY)
-    notification_fields: dict[str, Any] = {"reason": round_key, "incident": run.incident}
-    channel_names, subject, text = [], message.subject, message.text
+    run = stoppage.runs[0]
+    incident = run.incident
+    message = render(FULL_VISIBILITY)
     personal = {
         person: render(get_internal_visibility(person)) if stoppage.status else message for person in recipients
     }
-    for chat in list_run_connections("chat", run.incident, *(member.environment_id for member in stoppage.members)):
-        chat_text = render(group_progress.get_channel_visibility(chat, run.incident)).text
+    channel_names = []
+    for chat in list_run_connections("chat", incident, *(member.environment_id for member in stoppage.members)):
+        text = render(group_progress.get_channel_visibility(chat, incident)).text
         post_and_mention(
-            chat, recipients, chat_text, direct_text=lambda person: personal[person].text, **notification_fields
+            chat,
+            recipients,
+            text,
+            reason=round_key,
+            direct_text=lambda person: personal[person].text,
+            incident=incident,
         )
         channel_names.append(chat.name)
-    channels = RecipientChannels(recipients, run.incident, run.organisation_id)
-    urgent_ids = {person.pk for person in recipients} if is_urgent(run.incident) else set()
+    channels = RecipientChannels(recipients, incident, run.organisation_id)
+    urgent_ids = {person.pk for person in recipients} if is_urgent(incident) else set()
     notify_people(
         channels,
         lambda person: personal[person].body,
-        subject=subject,
+        reason=round_key,
+        subject=message.subject,
         link_url=message.link_path,
         urgent_ids=urgent_ids,
         phone_alert_ids=urgent_ids,
-        **notification_fields,
+        incident=incident,
     )
-    if any(channels.can_email(person) for person in recipients):
-        channel_names.append(channels.email_connection.name if channels.email_connection else "email")
-    if any(channels.list_devices(person) for person in recipients):
-        channel_names.append("push notification")
-    if any(person.pk in urgent_ids and channels.list_phone_channels(person) for person in recipients):
-        channel_names.append("phone call")
-    for route in list_eligible_routes(run.incident, Visibility.INTERNAL):
+    channel_names += _list_personal_channel_names(channels, urgent_ids)
+    for route in list_eligible_routes(incident, Visibility.INTERNAL):
         is_chat_or_email = get_chat_provider(route.connection) or is_email_provider(route.connection.provider)
         if is_chat_or_email and route.timing == RouteTiming.AT_ONCE and route.connection.name not in channel_names:
-            route_fields = {
-                **notification_fields,
-                "reason": f"{round_key}:{route.pk}",
-                "route": route,
-                "recipients": route.recipients,
-            }
-            enqueue(route.connection, text, subject=subject, **route_fields)
+            fields: NotificationFields = {"incident": incident, "route": route, "recipients": route.recipients}
+            enqueue(route.connection, message.text, reason=f"{round_key}:{route.pk}", subject=message.subject, **fields)
             channel_names.append(route.name)
-    if pager := next(iter(list_run_connections(PAGING_ROLE, run.incident, run.environment_id)), None):
+    if pager := next(iter(list_run_connections(PAGING_ROLE, incident, run.environment_id)), None):
         channel_names.append(pager.name)
         if is_first:
-            pager_text = render(group_progress.get_channel_visibility(pager, run.incident)).text
-            enqueue(pager, pager_text, subject=subject, **notification_fields)
+            text = render(group_progress.get_channel_visibility(pager, incident)).text
+            enqueue(pager, text, reason=round_key, subject=message.subject, incident=incident)
     return channel_names
+
+
+def _list_personal_channel_names(channels: RecipientChannels, urgent_ids: set[UUID]) -> list[str]:
+    """Return the names of the personal channels that reach at least one recipient."""
+    names = []
+    if any(channels.can_email(person) for person in channels.people):
+        names.append(channels.email_connection.name if channels.email_connection else "email")
+    if any(channels.list_devices(person) for person in channels.people):
+        names.append("push notification")
+    if any(person.pk in urgent_ids and channels.list_phone_channels(person) for person in channels.people):
+        names.append("phone call")
+    return names
 
 
 def _record_notification(

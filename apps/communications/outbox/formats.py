@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from apps.communications.models import PersonalChannel
 from apps.incidents.states import IncidentState
@@ -40,7 +39,7 @@ class MessageContent:
     audience: str = ""
     recipients: tuple[str, ...] = ()
     unsubscribe_urls: tuple[str, ...] = ()  # one per recipient
-    details: Mapping[str, Any] | None = None  # for generic HTTP receivers
+    details: Mapping[str, object] | None = None  # for generic HTTP receivers
 
 
 def _build_chat_call(content: MessageContent) -> ActionCall:

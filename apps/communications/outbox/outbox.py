@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import TypedDict, Unpack
 from uuid import UUID
 
 from django.db import transaction
 
 from apps.accounts.actors import Principal
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
+from apps.approvals.models import ApprovalRequest
 from apps.communications import events
-from apps.communications.models import LiveMessage, LiveMessageKind, MentionPolicy, Notification
+from apps.communications.models import LiveMessage, LiveMessageKind, MentionPolicy, Notification, Route, Update
 from apps.communications.outbox.formats import get_chat_provider
 from apps.core.clock import database_now
 from apps.deployments.validation import INVISIBLE_CHARS
@@ -41,30 +42,55 @@ def sanitise_subject(subject: str) -> str:
     return " ".join(sanitise_body(subject).split())[:200]
 
 
+class RelatedObjects(TypedDict, total=False):
+    """What a notification is about."""
+
+    incident: Incident | None
+    approval_request: ApprovalRequest | None
+
+
+class NotificationFields(RelatedObjects, total=False):
+    """The fields of `Notification` that a caller of `enqueue` may set."""
+
+    id: UUID
+    route: Route
+    update: Update | None
+    subscribers: int
+    unsubscribe_urls: Sequence[str]
+    recipients: Sequence[str]  # email addresses, a phone number, or the sole viewer of a chat message
+    channel: str  # replaces the chat's default channel
+    mentions: Sequence[str]
+    person: Person
+    person_id: UUID
+    delivery_channel: str
+    urgent: bool
+    link_url: str
+
+
 def enqueue(
-    connection: Connection, text: str, *, reason: str, subject: str = "", live_kind: str = "", **fields: Any
+    connection: Connection,
+    text: str,
+    *,
+    reason: str,
+    subject: str = "",
+    live_kind: str = "",
+    **fields: Unpack[NotificationFields],
 ) -> int:
     """Queue a message, once per `reason` and connection. Return 1 if it is new, otherwise 0.
 
-    `fields` are Notification fields: the related incident, approval request, route or update; email recipients; and for
-    chats a `channel` override, the sole viewer (`recipients`) and `mentions`. With `live_kind`, the message is edited
-    in place as its subject changes, if the channel supports that.
+    With `live_kind`, the message is edited in place as its subject changes, if the channel supports that.
 
     In a chat, this also queues the incident's thread root if needed. The subject is collapsed to one line to prevent
     header injection.
     """
-    incident, has_own_channel = fields.get("incident"), "channel" in fields
+    incident = fields.get("incident")
+    is_in_thread = "channel" not in fields and live_kind != LiveMessageKind.INCIDENT
     if Notification.objects.filter(
         organisation_id=connection.organisation_id, reason=reason, connection=connection
     ).exists():
         return 0
     with transaction.atomic():
-        if (
-            incident is not None
-            and not has_own_channel
-            and live_kind != LiveMessageKind.INCIDENT
-            and get_chat_provider(connection)
-        ):
+        if incident and is_in_thread and get_chat_provider(connection):
             enqueue_thread_root(connection, incident)
         notification, created = Notification.objects.get_or_create(
             organisation_id=connection.organisation_id,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Unpack
 from uuid import UUID
 
 from django.conf import settings
@@ -12,7 +12,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.communications.models import Device, Notification, PersonalChannel
-from apps.communications.outbox.outbox import STRIP_INVISIBLE_CHARS, enqueue
+from apps.communications.outbox.outbox import STRIP_INVISIBLE_CHARS, NotificationFields, RelatedObjects, enqueue
 from apps.core.clock import database_now
 from apps.core.exceptions import NotFoundError
 from apps.core.ids import new_id
@@ -33,7 +33,7 @@ def enqueue_for_person(
     device: Device | None = None,
     connection: Connection | None = None,
     number: str = "",
-    **extra_fields: Any,
+    **related: Unpack[RelatedObjects],
 ) -> int:
     """Queue a personal notice, once per `reason` and channel. Return 1 if it is new, otherwise 0.
 
@@ -41,13 +41,13 @@ def enqueue_for_person(
     portal's email backend or to `device`; SMS and calls go to `number`.
     """
     notice_id = new_id()
-    notification_fields: dict[str, Any] = {
+    notification_fields: NotificationFields = {
         "id": notice_id,
         "person": person,
         "delivery_channel": channel,
         "urgent": urgent,
         "link_url": link_url[:300],
-        **extra_fields,
+        **related,
     }
     if channel is not PersonalChannel.PHONE:
         text = f"{text}\n\n{settings.BASE_URL}{reverse('communications:message', args=[notice_id])}"

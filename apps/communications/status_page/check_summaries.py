@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import date, datetime, time
-from typing import Any
 
 from django.db.models import OuterRef, Subquery, Sum
 from django.db.models.functions import TruncDate
@@ -27,11 +26,8 @@ def summarise_checks() -> int:
     components = Component.objects.select_related("organisation").annotate(
         latest_date=Subquery(summaries.values("date")[:1])
     )
-
-    def summarise(component: Any) -> int:
-        return _summarise_component(component, component.latest_date or oldest_date)
-
-    return sum(process_each(components, summarise))
+    row_counts = process_each(components, lambda row: _summarise_component(row, row.latest_date or oldest_date))
+    return sum(row_counts)
 
 
 def _summarise_component(component: Component, since: date) -> int:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.db.models import Q
 from django.template.loader import render_to_string
 from django.utils import timezone
@@ -19,19 +17,13 @@ NEWEST_FIRST, OLDEST_FIRST = "status", "status-oldest-first"
 LINK_ADMISSION = "link"  # admission kind of streams opened by share link
 
 
-def build_context(incident: Incident, *, oldest_first: bool = False, audience: str = EXTERNAL) -> dict[str, Any]:
+def build_context(incident: Incident, *, oldest_first: bool = False, audience: str = EXTERNAL) -> dict[str, object]:
     """Return the fragment's context. `audience` is EXTERNAL for organisation members, else the link's audience."""
-    return {
-        "status": build_status(
-            incident,
-            oldest_first=oldest_first,
-            public=audience == Visibility.PUBLIC,
-            anonymous=not audience.startswith(EXTERNAL),
-        ),
-        "anonymous": not audience.startswith(EXTERNAL),
-        "oldest_first": oldest_first,
-        "now": timezone.now(),
-    }
+    anonymous = not audience.startswith(EXTERNAL)
+    status = build_status(
+        incident, oldest_first=oldest_first, public=audience == Visibility.PUBLIC, anonymous=anonymous
+    )
+    return {"status": status, "anonymous": anonymous, "oldest_first": oldest_first, "now": timezone.now()}
 
 
 def is_affected_by(event: Event, key: str) -> bool:

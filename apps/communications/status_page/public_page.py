@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db import transaction
@@ -210,11 +210,18 @@ def _list_public_updates(incident: Any) -> list[Update]:
     return sorted([*incident.public_updates, *inherited], key=lambda update: update.created_at)
 
 
-def get_configuration(organisation: Organisation) -> tuple[StatusPage, dict[UUID, str]]:
-    """Return the stored page (or an unsaved, closed one) and its component names by environment id."""
+class PageConfiguration(NamedTuple):
+    """A status page's settings, and its component names by environment ID."""
+
+    page: StatusPage
+    component_names: dict[UUID, str]
+
+
+def get_configuration(organisation: Organisation) -> PageConfiguration:
+    """Return the stored configuration, or that of an unsaved, closed page."""
     page = StatusPage.objects.filter(organisation=organisation).first() or StatusPage(organisation=organisation)
     components = Component.objects.active().filter(organisation=organisation)
-    return page, {component.environment_id: component.name for component in components}
+    return PageConfiguration(page, {component.environment_id: component.name for component in components})
 
 
 def list_eligible_environments(person: Principal) -> list[Environment]:
@@ -266,7 +273,7 @@ def configure(
     return page
 
 
-def serialize_banner(page: PublicPage, page_url: str) -> dict[str, Any]:
+def serialize_banner(page: PublicPage, page_url: str) -> dict[str, object]:
     """Serialize the current status, including a sentence that applications can display unchanged."""
     working_on = status_labels.ONGOING_INCIDENT.format(title=page.ongoing[0].title) if page.ongoing else ""
     return {
@@ -282,7 +289,7 @@ def serialize_banner(page: PublicPage, page_url: str) -> dict[str, Any]:
     }
 
 
-def _serialize_maintenance(maintenance: Maintenance, page_url: str) -> dict[str, Any]:
+def _serialize_maintenance(maintenance: Maintenance, page_url: str) -> dict[str, object]:
     return {
         "id": str(maintenance.pk),
         "title": maintenance.title,
@@ -294,7 +301,7 @@ def _serialize_maintenance(maintenance: Maintenance, page_url: str) -> dict[str,
     }
 
 
-def _serialize_incident(entry: PublicIncident, page_url: str) -> dict[str, Any]:
+def _serialize_incident(entry: PublicIncident, page_url: str) -> dict[str, object]:
     latest_update = entry.entries[0] if entry.updates else None
     return {
         "id": str(entry.incident.pk),

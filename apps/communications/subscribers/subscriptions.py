@@ -5,13 +5,12 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Collection
 from datetime import timedelta
-from typing import Any
 from uuid import UUID
 
 from django.core.exceptions import ValidationError
 from django.core.validators import EmailValidator
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models import Exists, Model, OuterRef, Q, QuerySet
 from django.utils import timezone
 
 from apps.accounts import attempt_counter
@@ -158,7 +157,7 @@ def list_for_organisation(organisation: Organisation) -> QuerySet[Subscription]:
     return queryset.prefetch_related("components__component")
 
 
-def build_component_filter(components: QuerySet[Any, Any]) -> Q:
+def build_component_filter(components: QuerySet[Model, object]) -> Q:
     """Return a filter for the subscriptions that follow all components or at least one of `components`."""
     selections = SubscribedComponent.objects.filter(subscription=OuterRef("pk"))
     follows_all = Q(has_selection=False) & ~Exists(selections)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django import template
 
 from apps.communications.updates.forms import ComposerForm
@@ -13,7 +11,7 @@ register = template.Library()
 
 
 @register.inclusion_tag("communications/_composer.html", takes_context=True)
-def composer(context: template.RequestContext, incident: Incident) -> dict[str, Any]:
+def composer(context: template.RequestContext, incident: Incident) -> dict[str, object]:
     """Render an empty composer. `?audience=` preselects the audience."""
     request, person = context.request, context["person"]
     form = ComposerForm(incident=incident, person=person, audience=request.GET.get("audience", ""))

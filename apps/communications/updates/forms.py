@@ -104,6 +104,11 @@ class ComposerForm(UpdateForm):
         return self.may_add_note if self.is_note else self.may_post_update
 
     @property
+    def requested_template(self) -> str | None:
+        """The message template to insert, "" to list the templates, or None if the message was submitted."""
+        return self.data.get("template")
+
+    @property
     def has_option_errors(self) -> bool:
         """True if a field in the collapsed options is invalid."""
         return any(name in self.errors for name in ("occurred_at", "phase", "channel"))

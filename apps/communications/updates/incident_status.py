@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Any
 
 from django.db.models import Q
 from django.utils import timezone
@@ -63,7 +62,7 @@ class ServiceImpact:
     name: str
     components: list[str]
     state: str
-    segments: list[dict[str, Any]]
+    segments: list[dict[str, str | datetime]]
     start: datetime
     end: datetime
 
@@ -251,7 +250,7 @@ def _list_impacts(
 
 def _build_segments(
     incident: Incident, status: EnvironmentStatus, phase_starts: dict[str, datetime], now: datetime
-) -> list[dict[str, Any]]:
+) -> list[dict[str, str | datetime]]:
     """Build the impact bar: a segment for the incident itself, then a degraded one from the start of monitoring."""
     start = incident.started_at
     recovering_since = (
@@ -261,7 +260,9 @@ def _build_segments(
     if recovering_since and (recovering_since > until or not status.is_mitigated):
         recovering_since = None
     is_outage = status.affected.effective_impact in OUTAGE_STATES
-    segments = [{"state": "failing" if is_outage else "partly", "since": start, "until": recovering_since or until}]
+    segments: list[dict[str, str | datetime]] = [
+        {"state": "failing" if is_outage else "partly", "since": start, "until": recovering_since or until}
+    ]
     if recovering_since:
         segments.append({"state": "partly", "since": recovering_since, "until": until})
     return segments

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Any
 
 from django.conf import settings
 from django.urls import reverse
@@ -63,13 +62,13 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
     return list(templates.values())
 
 
-def _add_templates(templates: dict[str, MessageTemplate], definition: Definition, variables: dict[str, Any]) -> None:
+def _add_templates(templates: dict[str, MessageTemplate], definition: Definition, variables: dict[str, object]) -> None:
     """Add a playbook's messages to `templates`, keeping any existing one with the same name."""
     for message in definition.messages:
         templates.setdefault(message.name, fill_template(message, definition, variables))
 
 
-def fill_template(message: Message, definition: Definition, variables: dict[str, Any]) -> MessageTemplate:
+def fill_template(message: Message, definition: Definition, variables: dict[str, object]) -> MessageTemplate:
     """Fill in one of the playbook's messages. `variables` override the defaults of the playbook's inputs."""
     variables = {**_get_playbook_variables(definition), **variables}
     return MessageTemplate(
@@ -111,12 +110,19 @@ def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:
             yield definition
 
 
-def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> dict[str, Any]:
-    release, target = _get_release_and_target(incident, rollback)
+def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> dict[str, object]:
+    target: Deployment | None
+    if rollback:
+        release, target = rollback.previous, rollback.target
+    else:
+        suspects = rank_suspects(incident)
+        release = suspects[0].deployment if suspects else None
+        default_target = find_rollback_target(incident)
+        target = default_target.deployment if default_target else None
     base_url = settings.BASE_URL
     is_elsewhere = rollback is not None and rollback.environment_id != incident.environment_id
     environment = rollback.environment if rollback and is_elsewhere else incident.environment
-    variables = {
+    variables: dict[str, object] = {
         "incident.title": incident.title,
         "incident.severity": incident.severity,
         "incident.number": incident.reference,
@@ -142,19 +148,7 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
     return variables
 
 
-def _get_release_and_target(
-    incident: Incident, rollback: Rollback | None
-) -> tuple[Deployment | None, Deployment | None]:
-    """Return the bad release and its rollback target: from the run if given, otherwise from the top suspect."""
-    if rollback:
-        return rollback.previous, rollback.target
-    suspects = rank_suspects(incident)
-    release = suspects[0].deployment if suspects else None
-    rollback_target = find_rollback_target(incident)
-    return release, rollback_target.deployment if rollback_target else None
-
-
-def _get_playbook_variables(definition: Definition) -> dict[str, Any]:
+def _get_playbook_variables(definition: Definition) -> dict[str, object]:
     inputs = {
         f"inputs.{playbook_input.name}": playbook_input.default
         for playbook_input in definition.inputs
@@ -164,7 +158,7 @@ def _get_playbook_variables(definition: Definition) -> dict[str, Any]:
     return {"playbook.name": definition.name, "playbook.update_cadence_minutes": cadence, **inputs}
 
 
-def _fill_variables(text: str, variables: dict[str, Any]) -> str:
+def _fill_variables(text: str, variables: dict[str, object]) -> str:
     """Substitute known variables. Unknown ones become `[[name]]`, which blocks posting until it is filled in."""
     replacements = {name: variables.get(name) or f"[[{name}]]" for name in iter_names(text)}
     filled = substitute(text, replacements)  # a list if the text is nothing but a list placeholder

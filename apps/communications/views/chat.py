@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django import forms
@@ -39,7 +38,7 @@ def link_chat_account(request: Request, word: str) -> HttpResponse:
             request, f"{chat_account.connection_name} account {chat_account.name} is now linked to your profile."
         )
         return redirect(f"{reverse('accounts:profile')}#chat-accounts")
-    context: dict[str, Any] = {"link_token": token, "profile": profile, "email_matches": email_matches, "form": form}
+    context = {"link_token": token, "profile": profile, "email_matches": email_matches, "form": form}
     return render(request, "communications/link_chat.html", context, status=422 if form.errors else 200)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Mapping
 from uuid import UUID
 
 from django.http import HttpResponse
@@ -28,7 +28,7 @@ def compose(request: Request, pk: UUID) -> HttpResponse:
     form = ComposerForm(request.POST, request.FILES, incident=incident, person=request.person)
     try:
         form.permission.raise_if_denied()
-        if "template" in request.POST:
+        if form.requested_template is not None:
             return _render_templates(request, form)
         if form.is_valid():
             next_url = submit_note(request, incident, form) if form.is_note else submit_update(request, incident, form)
@@ -49,11 +49,13 @@ def _redirect_after_save(request: Request, url: str) -> HttpResponse:
 def _render_templates(request: Request, submitted_form: ComposerForm) -> HttpResponse:
     """List the templates, or append the named one to the typed text."""
     submitted_form.may_post_update.raise_if_denied()
-    incident, values = submitted_form.incident, request.POST.dict()
-    context: dict[str, Any]
-    if name := request.POST["template"]:
-        template = render_template(incident, name)
-        typed_text, typed_audience = request.POST.get("text", "").strip(), request.POST.get("audience", "")
+    incident = submitted_form.incident
+    values = {field.name: field.data for field in submitted_form if field.name in submitted_form.data}
+    context: dict[str, object]
+    if submitted_form.requested_template:
+        template = render_template(incident, submitted_form.requested_template)
+        typed_text = values.get("text", "").strip()
+        typed_audience = values.get("audience", "")
         values |= get_template_values(template)
         if typed_text and typed_text != submitted_form.default_update_text:
             values["text"] = f"{typed_text}\n\n{template.text}"
@@ -67,7 +69,9 @@ def _render_templates(request: Request, submitted_form: ComposerForm) -> HttpRes
     return _render_composer(request, incident, {**context, "form": form})
 
 
-def _render_composer(request: Request, incident: Incident, context: dict[str, Any], status: int = 200) -> HttpResponse:
+def _render_composer(
+    request: Request, incident: Incident, context: Mapping[str, object], status: int = 200
+) -> HttpResponse:
     """Render the composer in place for htmx, and on a page of its own without JavaScript."""
     context = {**context, "incident": incident}
     if _is_htmx(request):

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from datetime import timedelta
-from typing import Any
+from datetime import datetime, timedelta
 from uuid import UUID
 
 from django import forms
@@ -45,11 +44,10 @@ class LinkForm(forms.Form):
         label="Expires", required=False, choices=LINK_EXPIRY_CHOICES, initial="168", coerce=int, empty_value=None
     )
 
-    def get_link_kwargs(self) -> dict[str, Any]:
-        """Return the keyword arguments for creating the link."""
+    def get_expiry(self) -> datetime | None:
+        """Return when a link that is created now expires."""
         hours = self.cleaned_data["hours"]
-        expires_at = timezone.now() + timedelta(hours=hours) if hours else None
-        return {"audience": self.cleaned_data["audience"], "expires_at": expires_at}
+        return timezone.now() + timedelta(hours=hours) if hours else None
 
 
 class RouteForm(forms.Form):
@@ -68,7 +66,7 @@ class RouteForm(forms.Form):
     recipients = ListField(
         label="Recipients", required=False, help_text="Email connections only. Enter one email address per line."
     )
-    moment = forms.ChoiceField(label="Timing", choices=RouteTiming.choices)
+    timing = forms.ChoiceField(label="Timing", choices=RouteTiming.choices)
     only_visible = forms.BooleanField(label="Customer-visible incidents only", required=False)
     service = PickerField(label="Service", required=False, empty="All services")
     client = forms.ModelChoiceField(
@@ -102,19 +100,42 @@ class RouteForm(forms.Form):
 class ChannelMentionForm(forms.Form):
     """The severities at which a new incident mentions the whole chat channel."""
 
-    everybody = CheckboxListField("Mention @channel (all members)", Severity.choices, "Leave all unchecked to disable.")
-    present = CheckboxListField("Mention @here (active members)", Severity.choices, "Leave all unchecked to disable.")
+    channel_severities = CheckboxListField(
+        "Mention @channel (all members)", Severity.choices, "Leave all unchecked to disable."
+    )
+    here_severities = CheckboxListField(
+        "Mention @here (active members)", Severity.choices, "Leave all unchecked to disable."
+    )
+
+
+class ChatGroupsForm(forms.Form):
+    """The chat group of each role, as one `role group` pair per line."""
+
+    groups = forms.CharField(required=False, strip=False)
+
+    def clean_groups(self) -> dict[str, str]:
+        lines = [line.split(maxsplit=1) for line in self.cleaned_data["groups"].splitlines() if line.strip()]
+        if any(len(line) != 2 for line in lines):
+            raise forms.ValidationError("Enter one role and one group ID per line. Nothing was changed.")
+        return {role.lstrip("@"): group for role, group in lines}
+
+
+class ExternalIncidentForm(forms.Form):
+    """A paging connection's ID, and the reference of an incident there."""
+
+    connection = forms.CharField(required=False, strip=False)
+    reference = forms.CharField(required=False, strip=False)
 
 
 class StatusPageForm(forms.Form):
     """Status page settings: whether it is public, its logo, and the component name of each environment."""
 
     open = forms.BooleanField(label="Make the status page public", required=False)
-    words = forms.CharField(
+    intro = forms.CharField(
         label="Introduction", required=False, max_length=1000, widget=forms.Textarea(attrs={"rows": 2})
     )
 
-    mail = forms.ModelChoiceField(
+    email_connection = forms.ModelChoiceField(
         label="Email connection for subscribers",
         queryset=Connection.objects.none(),
         required=False,
@@ -140,16 +161,21 @@ class StatusPageForm(forms.Form):
         names: dict[UUID, str],
         has_logo: bool,
     ) -> None:
-        super().__init__(data, files, initial={"open": page.open, "words": page.intro, "mail": page.mail_id})
+        super().__init__(
+            data, files, initial={"open": page.open, "intro": page.intro, "email_connection": page.mail_id}
+        )
         if not has_logo:
             del self.fields["remove_logo"]
         connections = Connection.objects.active_in(page.organisation_id)
         email_connection_ids = [connection.pk for connection in connections if is_email_provider(connection.provider)]
-        field = self.fields["mail"]
+        field = self.fields["email_connection"]
         assert isinstance(field, forms.ModelChoiceField)
         field.queryset = connections.filter(pk__in=email_connection_ids)
         self.component_names = names
-        self.environments = list(environments)
+        # The list is searchable, so a POST covers only the environments whose fields were submitted.
+        self.environments = [
+            environment for environment in environments if not data or f"name_{environment.pk}" in data
+        ]
         for environment in self.environments:
             self.fields[f"name_{environment.pk}"] = forms.CharField(
                 label=f"{environment.service.name}, {environment.name}",
@@ -170,19 +196,11 @@ class StatusPageForm(forms.Form):
             raise forms.ValidationError(error.message, code=error.code) from error
         return content
 
-    def get_page_kwargs(self, order: Iterable[Environment]) -> dict[str, Any]:
-        """Return the new settings, with components in `order`. Environments not on the form keep their names."""
-        all_names = {
-            **self.component_names,
-            **{environment.pk: self.cleaned_data[f"name_{environment.pk}"] for environment in self.environments},
-        }
-        ordered_names = {
-            environment.pk: all_names[environment.pk]
-            for environment in order
-            if all_names.get(environment.pk, "").strip()
-        }
-        data = self.cleaned_data
-        return {"open": data["open"], "intro": data["words"], "mail": data["mail"], "names": ordered_names}
+    def get_component_names(self, order: Iterable[Environment]) -> dict[UUID, str]:
+        """Return the names of the listed components in `order`. Environments not on the form keep their names."""
+        submitted = {environment.pk: self.cleaned_data[f"name_{environment.pk}"] for environment in self.environments}
+        names = self.component_names | submitted
+        return {environment.pk: names[environment.pk] for environment in order if names.get(environment.pk, "").strip()}
 
 
 class CorrectionForm(forms.Form):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -49,7 +48,7 @@ def maintenance_list(request: Request) -> HttpResponse:
             "Maintenance scheduled and published on the status page. Subscribers will be notified by email.",
         )
     now = timezone.now()
-    context: dict[str, Any] = {
+    context = {
         "form": form,
         "calendar": get_calendar(request.organisation.pk, now, since=now - HISTORY_PERIOD),
         "is_page_public": StatusPage.objects.filter(organisation=request.organisation, open=True).exists(),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import timedelta
-from typing import Any
 from uuid import UUID
 
 from django import forms
@@ -62,7 +61,7 @@ class MaintenanceForm(forms.Form):
 
 def _get_initial(
     components: Sequence[Component], maintenance: Maintenance | None, window: ReleaseWindow | None
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Return initial values from the maintenance being edited or the release window, or default to tomorrow."""
     if maintenance:
         selected_ids = [

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django import forms
@@ -27,6 +26,7 @@ from apps.communications.notifications.sample_message import send_test_notificat
 from apps.communications.people import devices, preferences
 from apps.communications.people import messages as personal_notices
 from apps.core.exceptions import InvalidInputError
+from apps.core.forms import clean_or_raise
 
 CHANNEL_CHOICES = [
     (PersonalChannel.MAIL.value, "Email"),
@@ -40,7 +40,7 @@ CHANNEL_CHOICES = [
 class NotificationSettingsForm(forms.Form):
     """A person's notification channels, phone number and quiet hours."""
 
-    ways = forms.MultipleChoiceField(
+    channels = forms.MultipleChoiceField(
         label="Notification channels", choices=CHANNEL_CHOICES, required=False, widget=forms.CheckboxSelectMultiple
     )
     phone = forms.CharField(
@@ -58,6 +58,14 @@ class NotificationSettingsForm(forms.Form):
     )
 
 
+class PushSubscriptionForm(forms.Form):
+    """A browser's Web Push subscription."""
+
+    endpoint = forms.CharField(required=False, strip=False)
+    public_key = forms.CharField(required=False, strip=False)
+    secret = forms.CharField(required=False, strip=False)
+
+
 @require_GET
 def notification_settings(request: Request) -> HttpResponse:
     """Show the user's channels, devices, quiet hours and recent notifications."""
@@ -72,10 +80,9 @@ def save_notification_settings(request: Request) -> HttpResponse:
         try:
             with transaction.atomic():
                 phone = form.cleaned_data.pop("phone")
-                if "phone" in request.POST:  # clients that omit the field leave it unchanged
+                if "phone" in form.data:  # clients that omit the field leave it unchanged
                     lifecycle.change_contact(request.person, phone=phone, by=request.person)
-                channels = form.cleaned_data.pop("ways")
-                preferences.update_preferences(request.person, channels=channels, **form.cleaned_data)
+                preferences.update_preferences(request.person, **form.cleaned_data)
         except InvalidInputError as error:
             form.add_error(error.extra.get("field"), error.message)
         else:
@@ -88,9 +95,7 @@ def save_notification_settings(request: Request) -> HttpResponse:
 def register_device(request: Request) -> HttpResponse:
     """Register this browser for the user's push notifications."""
     browser_name = describe_user_agent(request.headers.get("User-Agent", ""))
-    push_subscription = {
-        field_name: request.POST.get(field_name, "") for field_name in ("endpoint", "public_key", "secret")
-    }
+    push_subscription = clean_or_raise(PushSubscriptionForm(request.POST))
     device = devices.register(request.person, name=browser_name, **push_subscription)
     messages.success(request, f"Push notifications enabled on {device.name}. Send a test notification to verify.")
     return redirect("communications:ways")
@@ -149,8 +154,8 @@ def notification_log(request: Request, pk: UUID) -> HttpResponse:
 
 def _render_settings(request: Request, form: NotificationSettingsForm | None = None, status: int = 200) -> HttpResponse:
     person = request.person
-    initial: dict[str, Any] = {
-        "ways": [channel for channel in PersonalChannel.values if channel not in person.disabled_channels],
+    initial = {
+        "channels": [channel for channel in PersonalChannel.values if channel not in person.disabled_channels],
         "phone": person.phone,
         "quiet_from": person.quiet_from,
         "quiet_until": person.quiet_until,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import base64
-from typing import Any
+from uuid import UUID
 
 from django.conf import settings
 from django.contrib import messages
@@ -139,48 +139,48 @@ def edit_page(request: Request) -> HttpResponse:
         singular="environment",
         plural="environments",
     )
-    # The list is searchable, so a POST covers only the environments whose fields were submitted.
-    form_environments = (
-        [environment for environment in environments if f"name_{environment.pk}" in request.POST]
-        if request.POST
-        else search_results
-    )
+
     stored_logo = StatusPageLogo.objects.filter(organisation=request.organisation).first()
     form = StatusPageForm(
         request.POST or None,
         request.FILES or None,
         page=page,
-        environments=form_environments,
+        environments=environments if request.POST else search_results,
         names=component_names,
         has_logo=stored_logo is not None,
     )
     if form.is_valid():
-        saved_page = _save_settings(request, form, form.get_page_kwargs(environments))
+        saved_page = _save_settings(request, form, form.get_component_names(environments))
         messages.success(
-            request,
-            "Settings saved. The status page is public."
-            if saved_page.open
-            else "Settings saved. The status page is not public.",
+            request, f"Settings saved. The status page is {'public' if saved_page.open else 'not public'}."
         )
         return redirect("communications:edit_public")
     slug = request.organisation.slug
-    context: dict[str, Any] = {
+    context = {
         "form": form,
         "page": page,
         "page_url": _get_page_url(slug),
         "environments": search_results,
         "logo_preview": _build_data_url(stored_logo) if stored_logo else "",
+        "snippet": EMBED_SNIPPET.format(settings.BASE_URL + static("embed/status-notice.js"), slug),
     }
-    context["snippet"] = EMBED_SNIPPET.format(settings.BASE_URL + static("embed/status-notice.js"), slug)
     return render(request, "communications/edit_public.html", context, status=422 if form.errors else 200)
 
 
 @transaction.atomic
-def _save_settings(request: Request, form: StatusPageForm, page_kwargs: dict[str, Any]) -> StatusPage:
-    page = public.configure(request.organisation, by=request.person, **page_kwargs)
-    if content := form.cleaned_data["logo"]:
+def _save_settings(request: Request, form: StatusPageForm, names: dict[UUID, str]) -> StatusPage:
+    data = form.cleaned_data
+    page = public.configure(
+        request.organisation,
+        by=request.person,
+        open=data["open"],
+        intro=data["intro"],
+        names=names,
+        mail=data["email_connection"],
+    )
+    if content := data["logo"]:
         logo.set_logo(request.organisation, content, by=request.person)
-    elif form.cleaned_data.get("remove_logo"):
+    elif data.get("remove_logo"):
         logo.remove_logo(request.organisation, by=request.person)
     return page
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -22,8 +21,9 @@ from apps.communications.notifications.channels import get_channel_inventory
 from apps.communications.outbox import outbox
 from apps.communications.permissions import may_post_update
 from apps.communications.subscribers import mailing
-from apps.communications.views.forms import ChannelMentionForm, RouteForm
+from apps.communications.views.forms import ChannelMentionForm, ChatGroupsForm, ExternalIncidentForm, RouteForm
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list, search_queryset
 from apps.incidents.page.situation import build_header_context
 from apps.incidents.views.lookup import get_internal_incident
@@ -40,10 +40,7 @@ def route_list(request: Request) -> HttpResponse:
     form = RouteForm(request.POST or None, person=request.person)
     if form.is_valid():
         try:
-            fields = dict(form.cleaned_data)
-            notification_routes.create_route(
-                request.organisation, by=request.person, timing=fields.pop("moment"), **fields
-            )
+            notification_routes.create_route(request.organisation, by=request.person, **form.cleaned_data)
         except ApplicationError as error:
             form.add_error(form.get_error_field(error), error.message)
         else:
@@ -52,7 +49,10 @@ def route_list(request: Request) -> HttpResponse:
     active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.person)
     mention_policy = outbox.get_mention_policy(request.organisation.pk)
     mention_form = ChannelMentionForm(
-        initial={"everybody": mention_policy.channel_severities, "present": mention_policy.here_severities}
+        initial={
+            "channel_severities": mention_policy.channel_severities,
+            "here_severities": mention_policy.here_severities,
+        }
     )
     context = {
         "form": form,
@@ -88,24 +88,17 @@ def save_mention_policy(request: Request) -> HttpResponse:
     form = ChannelMentionForm(request.POST)
     if not form.is_valid():
         raise InvalidInputError("Select severities from the list. Nothing was changed.")
-    outbox.set_mention_policy(
-        request.organisation,
-        by=request.person,
-        channel_severities=form.cleaned_data["everybody"],
-        here_severities=form.cleaned_data["present"],
-    )
+    outbox.set_mention_policy(request.organisation, by=request.person, **form.cleaned_data)
     messages.success(request, "Mention settings saved. They apply to new incidents.")
     return redirect("communications:routes")
 
 
 @require_POST
 def save_chat_groups(request: Request, pk: UUID) -> HttpResponse:
-    """Set the chat group for each role. The input has one `role group` pair per line."""
+    """Set the chat group for each role."""
     chat = get_or_404(Connection, request, pk=pk)
-    lines = [line.split(maxsplit=1) for line in request.POST.get("groups", "").splitlines() if line.strip()]
-    if any(len(line) != 2 for line in lines):
-        raise InvalidInputError("Enter one role and one group ID per line. Nothing was changed.", field="groups")
-    role_mentions.set_groups(chat, by=request.person, groups={role.lstrip("@"): group for role, group in lines})
+    groups = clean_or_raise(ChatGroupsForm(request.POST))["groups"]
+    role_mentions.set_groups(chat, by=request.person, groups=groups)
     messages.success(request, "Chat groups saved. They take effect with the next internal update.")
     return redirect("communications:routes")
 
@@ -122,12 +115,8 @@ def retire_route(request: Request, pk: UUID) -> HttpResponse:
 def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     """Show an incident's notices with their delivery status, and the routes that lack the latest update."""
     incident = get_internal_incident(request, pk)
-    notifications = incident.notifications.exclude(
-        reason__startswith=mailing.REASON_PREFIX
-    )  # subscriber emails are only counted
-    notifications = notifications.select_related("connection", "route", "update", "person", "device").order_by(
-        "-created_at"
-    )
+    listed = incident.notifications.exclude(reason__startswith=mailing.REASON_PREFIX)  # subscriber emails are counted
+    notifications = listed.select_related("connection", "route", "update", "person", "device").order_by("-created_at")
     notice_rows = [
         {
             "notification": notification,
@@ -137,21 +126,12 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
         for notification in notifications[:MAX_LISTED_NOTIFICATIONS]
     ]
     latest_update = incident.updates.order_by("-created_at").first()
-    notified_route_ids = {
-        notification.route_id
-        for notification in notifications
-        if latest_update and notification.update_id == latest_update.pk
-    }
-    unnotified_routes = (
-        [
-            candidate
-            for candidate in notification_routes.list_eligible_routes(incident, latest_update.audience)
-            if candidate.pk not in notified_route_ids
-        ]
-        if latest_update
-        else []
-    )
-    context: dict[str, Any] = {
+    unnotified_routes = []
+    if latest_update:
+        notified_ids = set(listed.filter(update=latest_update).values_list("route_id", flat=True))
+        eligible_routes = notification_routes.list_eligible_routes(incident, latest_update.audience)
+        unnotified_routes = [route for route in eligible_routes if route.pk not in notified_ids]
+    context = {
         "incident": incident,
         "notice_rows": notice_rows,
         "latest_update": latest_update,
@@ -168,10 +148,11 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
 def link_external_incident(request: Request, pk: UUID) -> HttpResponse:
     """Link the incident to a PagerDuty incident."""
     incident = get_internal_incident(request, pk)
-    connection = get_or_404(Connection, request, pk=request.POST.get("connection", ""))
+    data = clean_or_raise(ExternalIncidentForm(request.POST))
+    connection = get_or_404(Connection, request, pk=data["connection"])
     try:
         external_incident = pagerduty_incidents.link_external_incident(
-            incident, connection, request.POST.get("reference", ""), by=request.person
+            incident, connection, data["reference"], by=request.person
         )
     except InvalidInputError as error:
         messages.error(request, error.message)

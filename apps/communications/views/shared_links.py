@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -84,7 +83,8 @@ def link_list(request: Request, pk: UUID) -> HttpResponse:
     form = LinkForm(request.POST or None)
     if form.is_valid():
         try:
-            shared_links.create_link(incident, by=request.person, **form.get_link_kwargs())
+            audience = form.cleaned_data["audience"]
+            shared_links.create_link(incident, by=request.person, audience=audience, expires_at=form.get_expiry())
         except InvalidInputError as error:
             form.add_error(None, error.message)
         else:
@@ -94,12 +94,7 @@ def link_list(request: Request, pk: UUID) -> HttpResponse:
             return redirect("communications:links", incident.pk)
     links = shared_links.list_links(incident, request.person).select_related("author")
     rows = [{"link": link, "url": shared_links.get_url(link)} for link in links[::-1]]
-    context: dict[str, Any] = {
-        "incident": incident,
-        "form": form,
-        "rows": rows,
-        "strip": build_header_context(incident),
-    }
+    context = {"incident": incident, "form": form, "rows": rows, "strip": build_header_context(incident)}
     return render(request, "communications/links.html", context, status=422 if form.errors else 200)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -37,7 +36,7 @@ def subscriber_list(request: Request) -> HttpResponse:
         singular="subscriber",
         plural="subscribers",
     )
-    context: dict[str, Any] = {
+    context = {
         "rows": matches.with_rows(
             [(subscription, subscriptions.describe_topic(subscription)) for subscription in matches]
         ),

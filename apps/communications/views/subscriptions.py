@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.contrib.auth.decorators import login_not_required
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect, render
@@ -13,13 +11,14 @@ from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts import rate_limits
 from apps.accounts.models import Organisation
-from apps.communications.models import Component, Subscription
+from apps.communications.models import Component, Link, Subscription
 from apps.communications.status_page import public_page, shared_links
 from apps.communications.subscribers import subscriptions
 from apps.communications.subscribers.email_texts import find_subscription
 from apps.communications.views.forms import ComponentSelectionForm, SubscribeForm
 from apps.communications.views.shared_links import add_privacy_headers
 from apps.core.exceptions import ApplicationError, NotFoundError
+from apps.incidents.models import Incident
 
 
 @login_not_required
@@ -91,22 +90,31 @@ def _render_subscription(
     return _make_private(render(request, "communications/subscription.html", context, status=status))
 
 
-def _handle_subscribe_form(request: HttpRequest, organisation: Organisation, **target: Any) -> HttpResponse:
+def _handle_subscribe_form(
+    request: HttpRequest, organisation: Organisation, incident: Incident | None, link: Link | None = None
+) -> HttpResponse:
     """Show or process the subscribe form. On an error, redisplay it with the input preserved."""
-    components = [] if target["incident"] else list(Component.objects.active().filter(organisation=organisation))
-    form, status = SubscribeForm(request.POST or None, components=components), 200
-    context = {
+    components = [] if incident else list(Component.objects.active().filter(organisation=organisation))
+    form = SubscribeForm(request.POST or None, components=components)
+    status = 200
+    return_url = shared_links.get_url(link) if link else reverse("communications:public", args=[organisation.slug])
+    context: dict[str, object] = {
         "organisation_name": organisation.name,
-        "feed_slug": None if target.get("link") else organisation.slug,
+        "feed_slug": None if link else organisation.slug,
         "form": form,
-        "return_url": _get_return_url(organisation, target),
-        **target,
+        "return_url": return_url,
+        "incident": incident,
+        "link": link,
     }
     if request.method == "POST" and form.is_valid():
         try:
             subscriptions.enforce_ip_rate_limit(rate_limits.get_client_ip(request))
             subscriptions.request_subscription(
-                organisation, form.cleaned_data["address"], component_ids=form.get_selected_ids(), **target
+                organisation,
+                form.cleaned_data["address"],
+                component_ids=form.get_selected_ids(),
+                incident=incident,
+                link=link,
             )
         except ApplicationError as error:
             form.add_error("address" if error.extra.get("field") else None, error.message)
@@ -125,12 +133,6 @@ def _make_private(response: HttpResponse) -> HttpResponse:
     response = add_privacy_headers(response)
     response["Referrer-Policy"] = "same-origin"
     return response
-
-
-def _get_return_url(organisation: Organisation, target: dict[str, Any]) -> str:
-    """Return the URL of the status page that the visitor came from."""
-    link = target.get("link")
-    return shared_links.get_url(link) if link else reverse("communications:public", args=[organisation.slug])
 
 
 def _list_selectable_components(subscription: Subscription) -> list[Component]:

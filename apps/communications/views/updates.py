@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -22,7 +21,7 @@ from apps.communications.updates.forms import NEXT_UPDATE_CHOICES, UpdateForm
 from apps.communications.updates.message_templates import MessageTemplate, list_templates, render_template
 from apps.communications.views.forms import CorrectionForm
 from apps.core.exceptions import InvalidInputError, NotFoundError
-from apps.core.forms import capture_form_errors
+from apps.core.forms import ReasonForm, capture_form_errors
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import can_see_internal
@@ -125,7 +124,7 @@ def edit_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
 def mark_not_public(request: Request, pk: UUID) -> HttpResponse:
     """Record the decision not to publish the incident."""
     incident = get_internal_incident(request, pk)
-    unannounced_incidents.mark_not_public(incident, by=request.person, reason=request.POST.get("reason", ""))
+    unannounced_incidents.mark_not_public(incident, by=request.person, reason=ReasonForm(request.POST).get_reason())
     messages.success(request, "Incident marked as not public. You can still post a public update later.")
     return redirect(incident)
 
@@ -174,7 +173,7 @@ def _get_selected_template(
     return render_template(incident, name) if is_selected else None
 
 
-def get_template_values(template: MessageTemplate) -> dict[str, Any]:
+def get_template_values(template: MessageTemplate) -> dict[str, str]:
     """Return the update form's values for a template."""
     cadence = str(template.cadence_minutes or "")
     next_update_minutes = cadence if cadence in dict(NEXT_UPDATE_CHOICES) else "15"

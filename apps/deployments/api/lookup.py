@@ -9,7 +9,14 @@ from django.db.models.functions import JSONObject
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
-from apps.deployments.models import Dependency, Environment, EnvironmentConnection, Pin, Service, ServiceComponent
+from apps.deployments.models import (
+    Dependency,
+    Environment,
+    EnvironmentConnection,
+    Service,
+    ServiceComponent,
+    prefetch_open_pins,
+)
 from apps.deployments.releases.still_running import annotate_rollback_origin
 
 # Large, and not needed for a live release.
@@ -26,7 +33,6 @@ def prefetch_service_details(
     services: QuerySet[Service], visibility: Visibility = FULL_VISIBILITY, *, include_archived: bool = True
 ) -> QuerySet[Service]:
     """Prefetch the visible data that `ServiceResponse` needs, in a constant five queries."""
-    pins = Pin.objects.filter(lifted_at=None).select_related("deployment")
     connections = EnvironmentConnection.objects.filter(environment=OuterRef("pk")).order_by("role")
     roles = ArraySubquery(connections.values_list(JSONObject(role="role", connection="connection_id")))
     environments = (
@@ -34,7 +40,7 @@ def prefetch_service_details(
         .select_related("live", "freeze_switch")
         .annotate(connected=roles, source_name=F("requires_verification_in__name"))
         .defer(*(f"live__{name}" for name in DEFERRED_DEPLOYMENT_FIELDS))
-        .prefetch_related(Prefetch("pins", pins, "open_pins"))
+        .prefetch_related(prefetch_open_pins())
         .order_by("name")
     )
     if not include_archived:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any
+from uuid import UUID
 
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import Fact
@@ -39,7 +39,7 @@ class BlockedWork:
     connection_ids: frozenset[str] = frozenset()
 
 
-BlockedWorkSource = Callable[[Any], Sequence[BlockedWork]]
+BlockedWorkSource = Callable[[UUID], Sequence[BlockedWork]]
 _source: RequiredHook[BlockedWorkSource] = RequiredHook("source of blocked work")
 
 
@@ -48,7 +48,7 @@ def register_source(source: BlockedWorkSource) -> None:
     _source.set(source)
 
 
-def list_blockable_work(organisation_id: Any) -> list[BlockedWork]:
+def list_blockable_work(organisation_id: UUID) -> list[BlockedWork]:
     """Return all work in the organisation that a rollback freeze would currently block."""
     source = _source.get()
     return list(source(organisation_id))

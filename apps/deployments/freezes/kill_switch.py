@@ -6,7 +6,6 @@ can occur.
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.db.models import Q, QuerySet
@@ -93,5 +92,11 @@ def join_global_freezes(organisation_id: UUID) -> None:
         )
         freeze.group_id = global_freeze.group_id
         freeze.save(force_insert=True)
-        event_details: dict[str, Any] = {"stops": freeze.stops, "scope": format_scope(freeze), "reason": freeze.reason}
-        record_event(events.FREEZE_CREATED, freeze, by=SYSTEM, **event_details)
+        record_event(
+            events.FREEZE_CREATED,
+            freeze,
+            by=SYSTEM,
+            stops=freeze.stops,
+            scope=format_scope(freeze),
+            reason=freeze.reason,
+        )

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Any
 from uuid import UUID
 
 from django.db import transaction
@@ -101,8 +100,9 @@ def lift(freeze: Freeze, *, by: EventActor) -> Freeze:
     if freeze.stops == "rollbacks":
         recompute_switches(get_switches(freeze), freeze.organisation_id)
         sync_blocked_connections(freeze.organisation_id)
-    event_details: dict[str, Any] = {"stops": freeze.stops.capitalize(), "scope": _format_local_scope(freeze)}
-    record_event(events.FREEZE_LIFTED, freeze, by=by, **event_details)
+    record_event(
+        events.FREEZE_LIFTED, freeze, by=by, stops=freeze.stops.capitalize(), scope=_format_local_scope(freeze)
+    )
     return freeze
 
 

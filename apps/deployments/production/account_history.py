@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from typing import Any
 
 from django.db import transaction
 from django.utils import timezone
@@ -82,7 +81,7 @@ def release_accounts(connection: Connection, *, by: Person) -> bool:
     return True
 
 
-def apply_approved_release(by: Person, payload: Mapping[str, Any]) -> None:
+def apply_approved_release(by: Person, payload: Mapping[str, str]) -> None:
     """Release a connection's accounts after a second person has approved it."""
     connection = Connection.objects.get(pk=payload["connection"], organisation_id=by.organisation_id)
     permissions.may_manage_services(by).raise_if_denied()

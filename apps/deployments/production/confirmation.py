@@ -13,12 +13,13 @@ from datetime import datetime
 from django.db.models import Q
 
 from apps.deployments import events
+from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import deployment_identity, matching
 from apps.deployments.production.deployment_identity import MAX_REGISTRATION_LEAD
 from apps.deployments.production.discovery import get_or_create_listed, infer_version
 from apps.deployments.production.host import HostReport
-from apps.deployments.production.live_release import SOURCE_REGISTRATION, get_event_details
+from apps.deployments.production.live_release import SOURCE_REGISTRATION
 from apps.deployments.production.matching import Candidate, Identity
 from apps.deployments.production.merging import find_survivor, merge_deployments
 from apps.deployments.releases.linking import link_deployment
@@ -162,7 +163,7 @@ def _adopt(environment: Environment, deployment: Deployment, hosted: HostedDeplo
     if was_unconfirmed and not hosted.immutable_id:  # it gets the same reference as if polling had come first
         has_other_reference = deployment.reference != hosted.reference
     if has_other_reference:
-        fields = {}
+        fields: deployment_identity.IdentityFields = {}
         if hosted.immutable_id:  # its tag may have moved
             fields = deployment_identity.get_identity_fields(environment, hosted, deployment.version, report.fetched_at)
         reference = fields.get("reference", hosted.reference[:200])
@@ -185,8 +186,8 @@ def _adopt(environment: Environment, deployment: Deployment, hosted: HostedDeplo
     deployment.save(update_fields=ADOPTED_FIELDS)
     link_deployment(deployment)
     if has_other_reference or was_unconfirmed:
-        details = {"host": report.host, "reference": deployment.reference, **get_event_details(deployment)}
-        record_event(events.DEPLOYMENT_CONFIRMED, deployment, by=SYSTEM, **details)
+        details = {"host": report.host, "reference": deployment.reference}
+        record_event(events.DEPLOYMENT_CONFIRMED, deployment, details, by=SYSTEM, **get_deployment_names(deployment))
 
 
 def _keep_unmatched(environment: Environment, deployment: Deployment, report: HostReport) -> None:

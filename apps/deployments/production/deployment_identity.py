@@ -7,17 +7,16 @@ observed for it, and its reference follows the provider's numbering.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from datetime import datetime, timedelta
-from typing import Any
+from typing import TypedDict
 from uuid import UUID
 
 from django.db.models import Q
 
 from apps.deployments import events
+from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.host import HostReport
-from apps.deployments.production.live_release import get_event_details
 from apps.deployments.releases.linking import link_deployment
 from apps.deployments.versions import is_same_version
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -72,11 +71,22 @@ def find_deployment(environment: Environment, hosted: HostedDeployment) -> Deplo
     return None
 
 
+class IdentityFields(TypedDict, total=False):
+    """The fields of `Deployment` that identify it."""
+
+    immutable_id: str
+    image_digest: str
+    reference: str
+    version: str
+    commit: str
+    deployed_at: datetime
+
+
 def get_identity_fields(
     environment: Environment, hosted: HostedDeployment, version: str, observed_at: datetime
-) -> dict[str, Any]:
+) -> IdentityFields:
     """Return the identity of a new deployment. If its revision ran another digest before, it gets its own labels."""
-    fields: dict[str, Any] = {"immutable_id": hosted.immutable_id, "image_digest": hosted.image_digest}
+    fields: IdentityFields = {"immutable_id": hosted.immutable_id, "image_digest": hosted.image_digest}
     used_references = set(
         environment.deployments.filter(reference__in=hosted.references).values_list("reference", flat=True)
     )
@@ -91,12 +101,6 @@ def get_identity_fields(
         "commit": "",  # parsed from the tag, which has moved
         "deployed_at": observed_at,
     }
-
-
-def serialize_identities(deployments: Iterable[HostedDeployment]) -> dict[str, Any]:
-    """Return the "identities" entry of `Environment.host_report`, if any: the known digest by immutable ID."""
-    identities = {hosted.immutable_id: hosted.image_digest for hosted in deployments if hosted.immutable_id}
-    return {"identities": identities} if identities else {}
 
 
 def free_reference_if_gone(environment: Environment, reference: str) -> None:
@@ -149,11 +153,11 @@ def _free_reference(deployment: Deployment) -> None:
 
 
 def _set_reference(deployment: Deployment, reference: str) -> None:
-    details = {"previous": deployment.reference, "reference": reference, **get_event_details(deployment)}
+    details = {"previous": deployment.reference, "reference": reference}
     deployment.reference = reference
     deployment.usable, deployment.usable_reason, deployment.checked_at = None, "", None
     deployment.save(update_fields=["reference", "usable", "usable_reason", "checked_at"])
-    record_event(events.REFERENCE_CHANGED, deployment, by=SYSTEM, **details)
+    record_event(events.REFERENCE_CHANGED, deployment, details, by=SYSTEM, **get_deployment_names(deployment))
 
 
 def _add_suffix(text: str, suffix: str, max_length: int) -> str:

@@ -32,7 +32,7 @@ def get_or_create_release(
     if existing:
         return existing
     version = infer_version(reference, hosted)[:100]
-    fields = {
+    fields: deployment_identity.IdentityFields = {
         "reference": reference[:200],
         "version": version,
         "commit": hosted.commit[:64] if hosted else "",

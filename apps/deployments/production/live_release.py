@@ -6,7 +6,8 @@ A release counts as live once it is observed or, where nothing can observe it, w
 from __future__ import annotations
 
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Protocol
+from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from django.db import transaction
@@ -15,6 +16,7 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import events
+from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment, Environment, Pin
 from apps.deployments.production import live_history
 from apps.deployments.releases.pin_approvals import is_redeployment_approved
@@ -26,9 +28,35 @@ SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE_RUN, SOURCE_REGISTRATION = "host", "addre
 MAX_CLOCK_SKEW = timedelta(minutes=10)  # a pipeline's clock may lag; a release this recent counts as the latest
 
 
+class RunIncident(Protocol):
+    @property
+    def reference(self) -> str: ...
+
+
+class Run(Protocol):
+    """A rollback or roll-forward that changes the live release. The model is in a higher layer."""
+
+    pk: UUID
+    kind: str
+    incident_id: UUID
+    target_id: UUID
+    finished_at: datetime | None
+    previous_id: UUID | None
+    previous: Deployment | None
+
+    @property
+    def incident(self) -> RunIncident: ...
+
+    @property
+    def reference(self) -> str: ...
+
+    @property
+    def is_unattended_drill(self) -> bool: ...
+
+
 @transaction.atomic
 def record_went_live(
-    environment: Environment, deployment: Deployment, *, by: Person | System, pinned: bool, rollback: Any = None
+    environment: Environment, deployment: Deployment, *, by: Person | System, pinned: bool, rollback: Run | None = None
 ) -> Environment:
     """Record that `deployment` was observed, not merely requested, to serve the environment. Idempotent.
 
@@ -43,8 +71,8 @@ def record_went_live(
     previous = environment.live
     now = timezone.now()
     verifies = not (rollback and rollback.is_unattended_drill)  # a drill must not change a release's verdict
-    replaced = (getattr(rollback, "previous", None) or previous) if rollback else None
-    if pinned and replaced and replaced != deployment:  # a roll-forward neither pins nor marks releases
+    replaced = (rollback.previous or previous) if rollback else None
+    if rollback and pinned and replaced and replaced != deployment:  # a roll-forward neither pins nor marks releases
         mark_rolled_back_by_run(replaced, deployment, rollback)
         # The run also replaces a release that went live after planning, or that served during a stuck rollout.
         if previous and previous != replaced and live_history.is_ahead_of(previous, deployment):
@@ -60,9 +88,9 @@ def record_went_live(
             events.WENT_LIVE,
             deployment,
             by=by,
-            incident=getattr(rollback, "incident_id", None),
+            incident=rollback.incident_id if rollback else None,
             previous=describe_previous(previous, deployment),
-            **get_event_details(deployment),
+            **get_deployment_names(deployment),
         )
     _set_pin(environment, deployment if pinned else None, by=by, now=now, rollback=rollback)
     environment.next_poll_at = None  # poll the provider immediately
@@ -71,7 +99,7 @@ def record_went_live(
 
 
 @transaction.atomic
-def lift_pin(environment: Environment, *, by: Person | System, rollback: Any) -> None:
+def lift_pin(environment: Environment, *, by: Person | System, rollback: Run) -> None:
     """Lift any open pin after a roll-forward that had no target. The next poll finds out which release is live."""
     environment = lock_environment(environment)
     _set_pin(environment, None, by=by, now=timezone.now(), rollback=rollback)
@@ -157,7 +185,7 @@ def set_live(
         clear_verdicts(deployment, rollbacks)
 
 
-def mark_rolled_back_by_run(previous: Deployment, target: Deployment, rollback: Any) -> None:
+def mark_rolled_back_by_run(previous: Deployment, target: Deployment, rollback: Run) -> None:
     """Like `mark_rolled_back`, for a rollback that the portal ran. An unattended drill marks nothing."""
     if rollback.is_unattended_drill:
         return
@@ -185,7 +213,7 @@ def mark_rolled_back(
     )
 
 
-def format_run_label(rollback: Any) -> str:
+def format_run_label(rollback: Run) -> str:
     """Return the label that identifies a run in a deployment's `rolled_back_by`."""
     # Do not reword: stored labels are matched by prefix in `_clear_rolled_back_marks`.
     return f"{rollback.reference} because of {rollback.incident.reference}"
@@ -198,16 +226,6 @@ def describe_previous(previous: Deployment | None, deployment: Deployment) -> st
     if previous.version == deployment.version:
         return f"deployment {previous.reference} of the same version"
     return previous.version
-
-
-def get_event_details(deployment: Deployment) -> dict[str, Any]:
-    """Return the version, service and environment names for audit events about a deployment."""
-    environment = deployment.environment
-    return {
-        "version": deployment.version,
-        "service": environment.service.name,
-        "environment": environment.name,
-    }
 
 
 def _start_live_period(environment: Environment, deployment: Deployment, since: datetime) -> bool:
@@ -237,7 +255,7 @@ def request_verification(deployment: Deployment) -> None:
         deployment.verification_reason = QUEUED_REASON
 
 
-def _clear_rolled_back_marks(live: Deployment, rollback: Any) -> None:
+def _clear_rolled_back_marks(live: Deployment, rollback: Run) -> None:
     """Clear the marks of a run that was undone, or those of the release that an approved run rolled forward to."""
     live.environment.deployments.filter(rolled_back_by__startswith=format_run_label(rollback)).update(rolled_back_by="")
     if rollback.target_id == live.pk:
@@ -260,13 +278,13 @@ def _list_own_rollbacks(deployment: Deployment) -> list[Verdict]:
 
 
 def _set_pin(
-    environment: Environment, deployment: Deployment | None, *, by: Person | System, now: datetime, rollback: Any
+    environment: Environment, deployment: Deployment | None, *, by: Person | System, now: datetime, rollback: Run | None
 ) -> None:
     """Replace the active pin with one on `deployment`, or lift it if that is None. Idempotent for the same run."""
     pin = get_active_pin(environment)
     if pin and deployment and rollback and pin.rollback_id == rollback.pk and pin.deployment_id == deployment.pk:
         return
-    incident_id = getattr(rollback, "incident_id", None)
+    incident_id = rollback.incident_id if rollback else None
     if pin:
         pin.lifted_at = now
         pin.save(update_fields=["lifted_at"])
@@ -275,9 +293,11 @@ def _set_pin(
             organisation_id=environment.organisation_id,
             environment=environment,
             deployment=deployment,
-            rollback_id=getattr(rollback, "pk", None),
+            rollback_id=rollback.pk if rollback else None,
             since=now,
         )
-        record_event(events.RELEASES_GATED, environment, by=by, incident=incident_id, **get_event_details(deployment))
+        record_event(
+            events.RELEASES_GATED, environment, by=by, incident=incident_id, **get_deployment_names(deployment)
+        )
     elif pin:
-        record_event(events.UNPINNED, environment, by=by, incident=incident_id, **get_event_details(pin.deployment))
+        record_event(events.UNPINNED, environment, by=by, incident=incident_id, **get_deployment_names(pin.deployment))

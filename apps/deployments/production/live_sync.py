@@ -18,8 +18,8 @@ from django.utils import timezone
 from apps.core.clock import is_recent
 from apps.core.task_isolation import NO_LEASE, process_batch, process_each
 from apps.deployments import events
+from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import deployment_identity
 from apps.deployments.production.confirmation import confirm_deployments
 from apps.deployments.production.discovery import get_or_create_release
 from apps.deployments.production.host import POLL_INTERVAL, HostReport, get_hosting_connection
@@ -27,7 +27,6 @@ from apps.deployments.production.live_release import (
     SOURCE_HOST,
     SOURCE_PUBLIC_URL,
     get_active_pin,
-    get_event_details,
     lock_environment,
 )
 from apps.deployments.production.pin_sync import get_pending_pin_reference, sync_pin
@@ -188,7 +187,7 @@ def _save_rollout(
             by=SYSTEM,
             incident=incident,
             reason=stuck_reason,
-            **get_event_details(desired),
+            **get_deployment_names(desired),
         )
 
 
@@ -204,17 +203,12 @@ def is_report_unchanged(environment: Environment, report: HostReport) -> bool:
     processed in full.
     """
     stored_report = environment.host_report
-    if (
-        report.problem
-        or report.live is None
-        or not report.live.reference
-        or report.pinned
-        or environment.open_pins  # type: ignore[attr-defined]
-        or environment.live_source != SOURCE_HOST
-        or (environment.desired_id and not report.live.moving_to)  # waiting for a run's outcome
-    ):
+    if report.problem or report.live is None or not report.live.reference:
         return False
-    if _is_seen_in_future(environment):
+    if report.pinned or environment.open_pins:
+        return False
+    is_awaiting_run = environment.desired_id and not report.live.moving_to
+    if is_awaiting_run or environment.live_source != SOURCE_HOST or _is_seen_in_future(environment):
         return False
     manual_promotion = stored_report.get("by_hand") if report.live.by_hand is None else report.live.by_hand
     return stored_report == serialize_host_report(report) | {"at": stored_report.get("at"), "by_hand": manual_promotion}
@@ -363,23 +357,26 @@ def get_poll_delay(host_report: Mapping[str, Any]) -> timedelta:
     return max(timedelta(seconds=host_report.get("min_poll_seconds", 0)) - POLL_INTERVAL, timedelta())
 
 
-def serialize_host_report(report: HostReport) -> dict[str, Any]:
+def serialize_host_report(report: HostReport) -> dict[str, object]:
     """Return the report in the format of `Environment.host_report`."""
-    # An unconfirmed switch is shown as a stuck rollout, and is no fault once something else has confirmed it.
-    live_problem = report.live.problem if report.live and not report.live.is_unconfirmed else ""
-    return {
+    live = report.live or LiveRelease(reference="", source="")
+    required = {
         "host": report.host,
         "at": report.fetched_at.isoformat(),
-        "live": report.live.reference if report.live else "",
-        "source": report.live.source if report.live else "",
+        "live": live.reference,
+        "source": live.source,
         "pinned": report.pinned.reference if report.pinned else "",
-        **({"gitops_suspended": True} if report.pinned and report.pinned.suspends_gitops else {}),
-        "addresses": dict(report.live.addresses) if report.live else {},
-        "shares": dict(report.live.shares) if report.live else {},
-        "moving_to": report.live.moving_to if report.live else "",
-        "stuck_reason": report.live.stuck_reason if report.live else "",
+        "addresses": dict(live.addresses),
+        "shares": dict(live.shares),
+        "moving_to": live.moving_to,
+        "stuck_reason": live.stuck_reason,
         "problem": report.problem[:500],
-        **({"live_problem": live_problem[:500]} if live_problem else {}),
-        **({"min_poll_seconds": report.min_poll_seconds} if report.min_poll_seconds else {}),
-        **deployment_identity.serialize_identities(report.live.deployments if report.live else ()),
     }
+    optional = {
+        "gitops_suspended": bool(report.pinned and report.pinned.suspends_gitops),
+        # An unconfirmed switch is shown as a stuck rollout, and is no fault once something else has confirmed it.
+        "live_problem": "" if live.is_unconfirmed else live.problem[:500],
+        "min_poll_seconds": report.min_poll_seconds,
+        "identities": {hosted.immutable_id: hosted.image_digest for hosted in live.deployments if hosted.immutable_id},
+    }
+    return {**required, **{key: value for key, value in optional.items() if value}}

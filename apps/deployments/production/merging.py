@@ -8,8 +8,8 @@ from uuid import UUID
 from django.db import connection
 
 from apps.deployments import events
+from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment
-from apps.deployments.production.live_release import get_event_details
 from apps.deployments.releases.linking import link_deployment
 from apps.timeline.audit_log import SYSTEM, record_event
 
@@ -26,8 +26,8 @@ def merge_deployments(survivor: Deployment, duplicate: Deployment) -> bool:
             return False
     survivor.refresh_from_db()
     link_deployment(survivor)
-    details = {"reference": survivor.reference, "duplicate": str(duplicate.pk), **get_event_details(survivor)}
-    record_event(events.DEPLOYMENT_MERGED, survivor, by=SYSTEM, **details)
+    details = {"reference": survivor.reference, "duplicate": str(duplicate.pk)}
+    record_event(events.DEPLOYMENT_MERGED, survivor, details, by=SYSTEM, **get_deployment_names(survivor))
     return True
 
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from apps.deployments import events
+from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment, Environment, Pin
 from apps.deployments.production import live_history
 from apps.deployments.production.host import HostReport
-from apps.deployments.production.live_release import get_active_pin, get_event_details
+from apps.deployments.production.live_release import get_active_pin
 from apps.timeline.audit_log import SYSTEM, record_event
 
 
@@ -39,7 +40,7 @@ def sync_pin(environment: Environment, deployment: Deployment | None, report: Ho
     elif pin and not is_same_deployment and (is_blocking or not (deployment and deployment.rolled_back_by)):
         pin.lifted_at = report.fetched_at
         pin.save(update_fields=["lifted_at"])
-        record_event(events.UNPINNED, environment, by=SYSTEM, **get_event_details(pin.deployment))
+        record_event(events.UNPINNED, environment, by=SYSTEM, **get_deployment_names(pin.deployment))
         pin = None
     if report.pinned and deployment and pin is None:
         pin = Pin.objects.create(
@@ -68,4 +69,4 @@ def _has_bypassed_block(pin: Pin, deployment: Deployment, report: HostReport) ->
 
 def _record_pin_event(environment: Environment, pin: Pin) -> None:
     event_kind = events.PINNED if pin.holds else events.UNPINNED
-    record_event(event_kind, environment, by=SYSTEM, **get_event_details(pin.deployment))
+    record_event(event_kind, environment, by=SYSTEM, **get_deployment_names(pin.deployment))

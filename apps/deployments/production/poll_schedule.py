@@ -7,12 +7,12 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import F, Prefetch, Q, QuerySet
+from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
 from apps.core.clock import database_now
 from apps.core.task_isolation import load_rows
-from apps.deployments.models import Environment, Pin
+from apps.deployments.models import Environment, prefetch_open_pins
 from apps.deployments.production.host import get_hosting_connection
 from apps.providers.registry import UnknownProviderError, get_provider
 
@@ -28,9 +28,8 @@ def get_due(due_field: str, now: datetime | None = None) -> QuerySet[Environment
 
 def claim_due(due_field: str, interval: timedelta) -> list[Environment]:
     """Claim the environments that are due, and advance their `due_field` by `interval` or the provider's minimum."""
-    open_pins = Prefetch("pins", Pin.objects.filter(lifted_at=None), "open_pins")
     environments = Environment.objects.filter(pk__in=_claim_ids(due_field, interval)).select_related("service")
-    return load_rows(environments.prefetch_related("connections__connection", open_pins), lease=interval)
+    return load_rows(environments.prefetch_related("connections__connection", prefetch_open_pins()), lease=interval)
 
 
 @transaction.atomic

@@ -5,18 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from uuid import UUID
 
 from apps.core.hooks import RequiredHook
 from apps.deployments import events
+from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import live_history
 from apps.deployments.production.live_release import (
     SOURCE_HOST,
     SOURCE_PUBLIC_URL,
     SOURCE_REGISTRATION,
+    Run,
     describe_previous,
-    get_event_details,
     mark_rolled_back,
     mark_rolled_back_by_run,
     record_went_live,
@@ -33,9 +34,9 @@ class ReleaseCause:
     or started something that may have produced it.
     """
 
-    rollback: Any = None
-    incident: Any = None
-    builder: Any = None
+    rollback: Run | None = None
+    incident: UUID | None = None
+    builder: Run | None = None
     is_target: bool = False  # `rollback` switches to the deployment
     is_undo: bool = False  # `rollback` switched away from it, and has asked the provider to switch back
     is_in_progress: bool = False  # `rollback` has neither ended nor stopped
@@ -91,11 +92,12 @@ def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
         return _confirm_live_release(environment, sighting)
     cause = find_cause(environment, deployment)
     run = cause.rollback
-    if cause.is_undo:
+    if run and cause.is_undo:
         return record_went_live(environment, deployment, by=SYSTEM, pinned=run.kind != "rollback", rollback=run)
-    is_copy_of_target = cause.is_target and run.target_id != deployment.pk and run.target_id == environment.live_id
-    if cause.is_target and not sighting.has_problem and not is_copy_of_target:
-        return record_went_live(environment, deployment, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+    if run and cause.is_target and not sighting.has_problem:
+        is_copy_of_target = run.target_id != deployment.pk and run.target_id == environment.live_id
+        if not is_copy_of_target:
+            return record_went_live(environment, deployment, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
     builder = cause.builder
     if previous and builder and builder.kind == "rollback" and previous.pk == builder.previous_id:
         mark_rolled_back_by_run(previous, deployment, builder)
@@ -173,9 +175,9 @@ def _confirm_live_release(environment: Environment, sighting: Sighting) -> Envir
     if not sighting.has_recovered or sighting.desired:
         return environment
     cause = find_cause(environment, sighting.deployment)
-    if not cause.is_target or cause.is_switch_done:
-        return environment
     run = cause.rollback
+    if run is None or not cause.is_target or cause.is_switch_done:
+        return environment
     return record_went_live(environment, sighting.deployment, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
 
 
@@ -221,10 +223,11 @@ def _is_same_release_again(previous: Deployment, deployment: Deployment, *, is_f
 
 def _record_change(sighting: Sighting, previous: Deployment | None, cause: ReleaseCause) -> None:
     deployment = sighting.deployment
-    details = get_event_details(deployment)
-    details |= {"witness": sighting.source_name, "previous": describe_previous(previous, deployment)}
+    details = {"witness": sighting.source_name, "previous": describe_previous(previous, deployment)}
     run = cause.rollback if cause.is_target else cause.builder
     if run:
         details["rollback"] = run.reference
     event_kind = events.LIVE_AFTER_RUN if run else events.OBSERVED_LIVE
-    record_event(event_kind, deployment, by=SYSTEM, incident=cause.incident, **details)
+    record_event(
+        event_kind, deployment, details, by=SYSTEM, incident=cause.incident, **get_deployment_names(deployment)
+    )

@@ -13,7 +13,6 @@ import logging
 from collections.abc import Mapping
 from datetime import datetime
 from itertools import pairwise
-from typing import Any
 
 from django.conf import settings
 from django.utils import timezone
@@ -73,7 +72,7 @@ def _get_key_id(key: bytes) -> str:
 
 def _fetch_and_store(host: SupportsVariables, access: ConnectionConfig, deployment: Deployment) -> None:
     key = derive_fingerprint_key(deployment.environment)
-    snapshot: dict[str, Any] = {"at": timezone.now().isoformat(), "key": _get_key_id(key)}
+    snapshot: dict[str, object] = {"at": timezone.now().isoformat(), "key": _get_key_id(key)}
     try:
         snapshot["seen"] = [
             _serialize_variable(variable) for variable in host.variables(access, key, deployment.reference)

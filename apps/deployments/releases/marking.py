@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.db import transaction
 from django.db.models import Q
 
@@ -12,7 +10,7 @@ from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import Deployment, Release
 from apps.deployments.releases.verdicts import Verdict, clear_verdicts, list_release_verdicts
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import DetailValue, record_event
 from apps.timeline.event_kinds import ReasonDetails
 from apps.timeline.models import Event
 
@@ -35,10 +33,10 @@ def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
     clear_verdicts(deployment, verdicts)
     deployment.good, deployment.rolled_back_by = True, ""
     deployment.save(update_fields=["good", "rolled_back_by"])
-    details: dict[str, Any] = (
-        {"cleared_in": sorted({verdict.environment.name for verdict in verdicts})} if verdicts else {}
-    )
-    record_event(events.MARKED_GOOD, deployment, by=by, reason=reason, **_get_names(deployment), **details)
+    details = _get_names(deployment)
+    if verdicts:
+        details["cleared_in"] = sorted({verdict.environment.name for verdict in verdicts})
+    record_event(events.MARKED_GOOD, deployment, details, by=by, reason=reason)
     return deployment
 
 
@@ -50,7 +48,7 @@ def mark_unfit(deployment: Deployment, *, by: Person, reason: str) -> Deployment
     deployment = _lock_with_release(deployment)
     deployment.good = False
     deployment.save(update_fields=["good"])
-    record_event(events.MARKED_UNFIT, deployment, by=by, reason=reason, **_get_names(deployment))
+    record_event(events.MARKED_UNFIT, deployment, _get_names(deployment), by=by, reason=reason)
     return deployment
 
 
@@ -90,5 +88,5 @@ def _lock_with_release(deployment: Deployment) -> Deployment:
     return Deployment.objects.select_related("service", "environment").get(pk=deployment.pk)
 
 
-def _get_names(deployment: Deployment) -> dict[str, Any]:
+def _get_names(deployment: Deployment) -> dict[str, DetailValue]:
     return {"version": deployment.version, "service": deployment.service.name}

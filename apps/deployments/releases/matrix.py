@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import cached_property
-from typing import Any
+from typing import NamedTuple
 from uuid import UUID
 
-from django.db.models import Exists, OuterRef, Prefetch
+from django.db.models import Exists, OuterRef
 
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
-from apps.deployments.models import Deployment, Environment, Pin, Release, Service
+from apps.deployments.models import Deployment, Environment, Release, Service, prefetch_open_pins
 from apps.deployments.production.live_release import get_held_deployment
 from apps.deployments.production.live_status import LiveStatus, get_live_status
 from apps.deployments.releases import still_running
@@ -115,31 +115,35 @@ def _intersect(service: Service, first: Visibility, second: Visibility) -> Visib
 
 
 def _load_environments(service: Service, visibility: Visibility) -> list[Environment]:
-    open_pins = Prefetch("pins", Pin.objects.filter(lifted_at=None).select_related("deployment"), "open_pins")
     environments = (
         still_running.annotate_rollback_origin(filter_by_visibility(service.environments.active(), visibility))
         .select_related("live", "desired")
-        .prefetch_related(open_pins)
+        .prefetch_related(prefetch_open_pins())
         .order_by("created_at")
     )
     return sorted(environments, key=lambda environment: not environment.is_production)
 
 
-def _select_releases(service: Service, environments: Sequence[Any]) -> tuple[list[Release], bool]:
+class ReleaseSelection(NamedTuple):
+    releases: list[Release]
+    has_more: bool
+
+
+def _select_releases(service: Service, environments: Sequence[Environment]) -> ReleaseSelection:
     """Return the releases in use and the latest ones, newest first, and whether there are others."""
     in_use_ids = {
         deployment.release_id
         for environment in environments
         for deployment in (environment.live, environment.desired, *(pin.deployment for pin in environment.open_pins))
-        if deployment
+        if deployment and deployment.release_id
     }
     deployed = Deployment.objects.filter(release=OuterRef("pk"), environment__in=environments)
     newest_first = service.releases.order_by("-first_deployed_at", "-pk")
-    in_use = list(newest_first.filter(pk__in=in_use_ids - {None})[: MAX_RELEASES + 1])
+    in_use = list(newest_first.filter(pk__in=in_use_ids)[: MAX_RELEASES + 1])
     recent = list(newest_first.filter(Exists(deployed))[: MAX_RELEASES + 1])
     selected = list(dict.fromkeys([*in_use, *recent[:MAX_RECENT_RELEASES]]))[:MAX_RELEASES]
     selected.sort(key=lambda release: (release.first_deployed_at, release.pk), reverse=True)
-    return selected, len({*in_use, *recent}) > len(selected)
+    return ReleaseSelection(selected, has_more=len({*in_use, *recent}) > len(selected))
 
 
 def _load_deployments(
@@ -156,11 +160,11 @@ def _load_deployments(
     return {
         (deployment.environment_id, deployment.release_id): deployment
         for deployment in (*latest, *in_use)
-        if deployment
+        if deployment and deployment.release_id
     }
 
 
-def _build_cell(environment: Any, release: Release, deployment: Deployment | None) -> MatrixCell:
+def _build_cell(environment: Environment, release: Release, deployment: Deployment | None) -> MatrixCell:
     if deployment is None:
         return MatrixCell(release, CellState.NEVER_DEPLOYED)
     percent = (environment.host_report.get("shares") or {}).get(deployment.reference) or None

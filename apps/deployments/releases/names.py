@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from functools import lru_cache
+from typing import NamedTuple
 
 from apps.deployments.versions import (
     COMMIT_HASH_RE,
@@ -132,7 +133,7 @@ def add_digest(text: str, image_digest: str) -> str:
     """Return the name with the digest, if there is one, in place of any that it has."""
     if not image_digest:
         return text
-    label, _ = _split_digest(text.strip())
+    label = _split_digest(text.strip()).label
     return f"{label}@{image_digest}" if label else image_digest
 
 
@@ -143,13 +144,20 @@ class _Version:
     package: str = ""
 
 
-def _split_digest(text: str) -> tuple[str, str]:
-    """Return the text before an image digest, and the digest."""
+class ImageName(NamedTuple):
+    """The text before an image digest, and the digest. Either may be empty."""
+
+    label: str
+    digest: str
+
+
+def _split_digest(text: str) -> ImageName:
     match = DIGEST_RE.search(text)
     if match is None:
-        return text, ""
+        return ImageName(text, digest="")
     is_scheme = match[0].startswith("://")
-    return "" if is_scheme else text[: match.start()], f"{match[1]}:{match[2]}".lower()
+    label = "" if is_scheme else text[: match.start()]
+    return ImageName(label, digest=f"{match[1]}:{match[2]}".lower())
 
 
 def _strip_location(label: str, *, has_digest: bool) -> str:

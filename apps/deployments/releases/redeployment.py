@@ -6,7 +6,7 @@ An approval request covers one version and one pin, so a later rollback needs a 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from uuid import UUID
 
 from django.db import transaction
 from django.urls import reverse
@@ -26,6 +26,7 @@ from apps.approvals.voters.slot_matching import require_other_approver
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions, validation
 from apps.deployments.archive_guard import require_active
+from apps.deployments.event_names import get_environment_names
 from apps.deployments.models import Environment, Pin
 from apps.deployments.production.live_release import get_active_pin
 from apps.deployments.releases import identity, resolving
@@ -49,7 +50,7 @@ def request_redeployment(
     """
     permissions.may_register(by, environment).raise_if_denied()
     require_active(environment)
-    content: dict[str, Any] = {
+    content = {
         "version": validation.clean_name(version, "version", limit=100),
         "root_cause": validation.clean_text(root_cause, "root_cause", limit=2000),
         "evidence": validation.clean_text(evidence, "evidence", limit=2000),
@@ -79,11 +80,10 @@ def request_redeployment(
     record_event(
         events.REDEPLOYMENT_REQUESTED,
         environment,
+        content,
         by=by,
-        environment=environment.name,
-        service=environment.service.name,
         question=str(approval_request.pk),
-        **content,
+        **get_environment_names(environment),
     )
     return approval_request
 
@@ -176,7 +176,7 @@ def list_requests(environment: Environment) -> list[tuple[ApprovalRequest, Mappi
     return [(approval_request, content) for approval_request, content in pairs if content]
 
 
-def list_root_causes(rollback_ids: Iterable[Any]) -> list[Mapping[str, str]]:
+def list_root_causes(rollback_ids: Iterable[UUID]) -> list[Mapping[str, str]]:
     """Return the `root_cause` and `evidence` submitted after these rollbacks, oldest first."""
     pin_ids = [str(pin_id) for pin_id in Pin.objects.filter(rollback_id__in=rollback_ids).values_list("pk", flat=True)]
     pin_requests = ApprovalRequest.objects.filter(

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
 from zoneinfo import ZoneInfo
 
 from django.db import transaction
@@ -15,6 +14,7 @@ from apps.accounts.actors import Actor, Principal
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import events, permissions, validation
 from apps.deployments.archive_guard import require_locked_active
+from apps.deployments.event_names import get_environment_names
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.schedule_models import ReleaseWindow
 from apps.timeline.audit_log import record_event
@@ -107,7 +107,15 @@ def plan_window(
     )
     zone = ZoneInfo(environment.organisation.time_zone)
     since, until = (f"{timestamp.astimezone(zone):%-d %b, %H:%M %Z}" for timestamp in (starts_at, ends_at))
-    record_event(events.WINDOW_PLANNED, window, by=by, since=since, until=until, **_event_details(window))
+    record_event(
+        events.WINDOW_PLANNED,
+        window,
+        by=by,
+        since=since,
+        until=until,
+        window=window.name,
+        **get_environment_names(window.environment),
+    )
     return window
 
 
@@ -120,10 +128,7 @@ def cancel_window(window: ReleaseWindow, *, by: Principal) -> ReleaseWindow:
     if window.cancelled_at is None:
         window.cancelled_at = timezone.now()
         window.save(update_fields=["cancelled_at"])
-        record_event(events.WINDOW_CANCELLED, window, by=by, **_event_details(window))
+        record_event(
+            events.WINDOW_CANCELLED, window, by=by, window=window.name, **get_environment_names(window.environment)
+        )
     return window
-
-
-def _event_details(window: ReleaseWindow) -> dict[str, Any]:
-    environment = window.environment
-    return {"window": window.name, "environment": environment.name, "service": environment.service.name}

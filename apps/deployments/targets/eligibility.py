@@ -12,7 +12,7 @@ that matches decides:
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -20,7 +20,7 @@ from uuid import UUID
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
-from django.db.models import Case, Exists, F, Func, OuterRef, Q, QuerySet, Subquery, Value, When
+from django.db.models import Case, Exists, F, Func, Model, OuterRef, Q, QuerySet, Subquery, Value, When
 from django.db.models.functions import Cast, Coalesce, JSONObject, Now
 from django.db.models.lookups import GreaterThan
 
@@ -122,8 +122,8 @@ class IncidentSource:
     `impact_end` (null while it lasts).
     """
 
-    get_causes: Callable[[], QuerySet[Any]]
-    list_impacts: Callable[[], list[QuerySet[Any]]]
+    get_causes: Callable[[], QuerySet[Model]]
+    list_impacts: Callable[[], Sequence[QuerySet[Model]]]
 
 
 class _EqualsAny(Func):

@@ -12,11 +12,12 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import events, permissions
+from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.confirmation import confirm_deployments
 from apps.deployments.production.discovery import get_or_create_listed
 from apps.deployments.production.host import HostReport, fetch_host_report
-from apps.deployments.production.live_release import get_event_details, lock_environment
+from apps.deployments.production.live_release import lock_environment
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
@@ -97,7 +98,9 @@ def _store_as_good(
         deployment.good = True
         deployment.served_at = deployment.served_at or release.created_at
         deployment.save(update_fields=["good", "served_at"])
-        record_event(events.MARKED_GOOD, deployment, by=by, reason=MARKED_GOOD_REASON, **get_event_details(deployment))
+        record_event(
+            events.MARKED_GOOD, deployment, by=by, reason=MARKED_GOOD_REASON, **get_deployment_names(deployment)
+        )
         deployments.append(deployment)
     return deployments
 

@@ -9,7 +9,6 @@ from collections.abc import Iterable
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Any
 from uuid import UUID
 
 from django.db import transaction
@@ -127,7 +126,7 @@ def check_due_images() -> int:
     return len(process_each(environment_ids, partial(_check_due_deployments, batch=batch), lease=LEASE))
 
 
-def on_event_recorded(sender: Any, *, event_id: Any, kind: str, organisation_id: UUID, **kwargs: Any) -> None:
+def on_event_recorded(sender: object, *, event_id: UUID, kind: str, organisation_id: UUID, **kwargs: object) -> None:
     """Check the organisation's images again when a connection that can look them up has changed."""
     if kind not in CONNECTION_EVENT_KINDS:
         return

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import Any
 
 from django.db.models import Count, IntegerField, OuterRef, QuerySet, Subquery
 from django.db.models.functions import Coalesce
@@ -23,10 +22,9 @@ def annotate_releases_behind(deployments: QuerySet[Deployment]) -> QuerySet[Depl
 
 def count_releases_behind(deployment: Deployment) -> int:
     """Return how many releases a rollback to it reverts. One query, unless loaded with `annotate_releases_behind`."""
-    row: Any = deployment
-    if not hasattr(row, "releases_behind"):
-        row = annotate_releases_behind(Deployment.objects.only("pk")).get(pk=deployment.pk)
-    return int(row.releases_behind)
+    if hasattr(deployment, "releases_behind"):
+        return int(deployment.releases_behind)
+    return count_releases_behind(annotate_releases_behind(Deployment.objects.only("pk")).get(pk=deployment.pk))
 
 
 def describe_staleness(deployment: Deployment) -> str:

@@ -34,11 +34,11 @@ class LinesField(forms.CharField):
 
     widget = forms.Textarea({"rows": 3})
 
-    def prepare_value(self, value: Any) -> Any:
+    def prepare_value(self, value: object) -> object:
         """Render a list as one entry per line."""
         return "\n".join(str(line) for line in value) if isinstance(value, list) else value
 
-    def to_python(self, value: Any) -> Any:
+    def to_python(self, value: object) -> Any:
         """Return the non-empty lines."""
         return [line.strip() for line in (super().to_python(value) or "").splitlines() if line.strip()]
 
@@ -48,7 +48,7 @@ class NamesField(LinesField):
 
     known_names: Collection[str] = ()
 
-    def to_python(self, value: Any) -> Any:
+    def to_python(self, value: object) -> Any:
         """Return the names. Reject a line with commas that could be either one name or several."""
         try:
             return parse_names("\n".join(super().to_python(value)), self.known_names)
@@ -59,7 +59,7 @@ class NamesField(LinesField):
 class TokensField(LinesField):
     """Tokens that contain no comma, entered on separate lines or on the same line."""
 
-    def to_python(self, value: Any) -> Any:
+    def to_python(self, value: object) -> Any:
         """Split the input into tokens."""
         return parse_identifiers("\n".join(super().to_python(value)))
 
@@ -113,7 +113,7 @@ class EditServiceForm(ServiceForm):
     def __init__(self, service: Service, person: Person, data: QueryDict | None = None) -> None:
         self.person = person
         field_names = ("name", "slug", "rto_minutes", "audience", "description")
-        initial: dict[str, Any] = {name: getattr(service, name) for name in field_names}
+        initial = {name: getattr(service, name) for name in field_names}
         initial["parts"] = service_description.list_components(service)
         initial["dependencies"] = [
             service_description.DependencySpec(
@@ -173,8 +173,10 @@ class EnvironmentForm(forms.Form):
         help_text="How long each release is observed before it counts as verified.",
     )
 
-    def __init__(self, organisation: Organisation, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(
+        self, organisation: Organisation, data: QueryDict | None = None, initial: dict[str, object] | None = None
+    ) -> None:
+        super().__init__(data, initial=initial)
         connections = Connection.objects.active_in(organisation)
         roles_by_connection = {connection.pk: get_provider(connection.provider).roles for connection in connections}
         for role, title in ROLES.items():
@@ -233,14 +235,14 @@ class EditEnvironmentForm(EnvironmentForm):
         help_text="What the deploy gate does if a release could not be rolled back. A block can be overridden.",
     )
 
-    def __init__(self, environment: Environment, *args: Any) -> None:
-        initial: dict[str, Any] = {f"serving_{name}": value for name, value in environment.serving.items()}
+    def __init__(self, environment: Environment, data: QueryDict | None = None) -> None:
+        initial = {f"serving_{name}": value for name, value in environment.serving.items()}
         initial |= {f"connections_{binding.role}": binding.connection_id for binding in environment.connections.all()}
         initial["name"], initial["public_url"] = environment.name, environment.public_url
         initial["verification_minutes"] = environment.verification_minutes
         initial["requires_rollback_readiness"] = environment.requires_rollback_readiness
         initial["kind"] = PRODUCTION if environment.is_production else environment.kind
-        super().__init__(environment.organisation, *args, initial=initial)
+        super().__init__(environment.organisation, data, initial=initial)
         self.fields["name"].required = not self.is_bound or "name" in self.data  # older clients omit it
         self._add_requirement_field(environment)
 
@@ -283,11 +285,11 @@ class EditEnvironmentForm(EnvironmentForm):
 class MigrationsField(LinesField):
     """Migrations, one per line: id, additive or destructive, reversible or irreversible."""
 
-    def to_python(self, value: Any) -> Any:
+    def to_python(self, value: object) -> Any:
         """Return the migrations in the format that `register_deployment` expects."""
         return [self._parse_migration(line.split()) for line in super().to_python(value)]
 
-    def _parse_migration(self, tokens: list[str]) -> dict[str, Any]:
+    def _parse_migration(self, tokens: list[str]) -> dict[str, str | bool]:
         if len(tokens) != 3 or tokens[2] not in ("reversible", "irreversible"):
             raise forms.ValidationError(
                 "Each line must contain an ID, “additive” or “destructive”, and “reversible” or “irreversible”."

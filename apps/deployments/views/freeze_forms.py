@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django import forms
+from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.accounts.pickers.registry import get_picker
@@ -23,17 +22,17 @@ class FreezeForm(forms.Form):
     """The type, scope and reason of a new freeze."""
 
     stops = forms.ChoiceField(label="Freeze type", choices=FREEZE_TYPE_CHOICES, widget=forms.RadioSelect)
-    where = PickerField(label="Scope", initial="organisation")
+    scope = PickerField(label="Scope", initial="organisation")
     reason = forms.CharField(max_length=2000, widget=forms.Textarea({"rows": 2}))
 
-    def __init__(self, person: Person, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, person: Person, data: QueryDict | None = None, initial: dict[str, str] | None = None) -> None:
+        super().__init__(data, initial=initial)
         self.person = person
-        bind_pickers(self, where=get_picker("places-to-freeze", person))
+        bind_pickers(self, scope=get_picker("places-to-freeze", person))
 
     def create(self) -> Freeze | None:
         """Create the freeze, or add the errors to the form and return None."""
-        target = self.cleaned_data["where"]
+        target = self.cleaned_data["scope"]
         return call_with_form_errors(
             self,
             lambda: lifecycle.freeze(

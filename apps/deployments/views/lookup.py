@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Any
 
 from django.http import HttpResponse
 from django.shortcuts import get_object_or_404, redirect
@@ -26,7 +25,7 @@ def redirect_if_renamed(view: Callable[..., HttpResponse]) -> Callable[..., Http
     """Redirect to the page's current URL. The redirect is temporary, because a rename can be reversed."""
 
     @wraps(view)
-    def wrapper(request: Request, **kwargs: Any) -> HttpResponse:
+    def wrapper(request: Request, **kwargs: object) -> HttpResponse:
         try:
             return view(request, **kwargs)
         except RenamedError as error:

@@ -12,6 +12,7 @@ from django.views.decorators.http import require_http_methods, require_POST
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError
+from apps.core.forms import ReasonForm
 from apps.core.local_times import show_dst_notes
 from apps.deployments import permissions, reservations
 from apps.deployments.releases.windows import cancel_window, list_windows, plan_window
@@ -47,9 +48,9 @@ def release_reservation(request: Request, taken_id: UUID) -> HttpResponse:
 @require_POST
 def request_handover(request: Request, slug: str, name: str) -> HttpResponse:
     """Ask the current holder to release the environment."""
-    reservation = reservations.request_from_holder(
-        get_environment_or_404(request, slug, name), by=request.person, reason=request.POST.get("reason", "")
-    )
+    environment = get_environment_or_404(request, slug, name)
+    reason = ReasonForm(request.POST).get_reason()
+    reservation = reservations.request_from_holder(environment, by=request.person, reason=reason)
     messages.success(request, f"Request sent to {reservation.person.name} by chat and email.")
     return redirect("deployments:service", slug)
 

@@ -5,21 +5,23 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
+from uuid import UUID
 
-from django.db.models import F, Prefetch
+from django.db.models import F
 from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
 from apps.deployments.freezes.shared_accounts import SharedAccountBlock, find_shared_blocks
-from apps.deployments.models import Environment, Freeze, Pin, Service
+from apps.deployments.models import Environment, Freeze, Pin, Service, prefetch_open_pins
 from apps.deployments.production.account_usage import AccountUse, list_production_uses, match_production_uses
 from apps.deployments.production.live_status import LiveStatus, get_live_status
 from apps.deployments.production.traffic import TrafficSlot, get_traffic_slots
 from apps.deployments.reservations import get_active_reservations
 from apps.deployments.schedule_models import ReleaseWindow, Reservation
 from apps.deployments.targets.candidates import MAX_RECENT_TARGETS, Target, list_targets, select_default
+from apps.deployments.targets.fitness import FitnessResult
 from apps.deployments.targets.suspects import describe_changes
 from apps.providers.models import Connection
 
@@ -40,7 +42,7 @@ class HistoryRow:
         return sum(test.result is True for test in self.tests)
 
     @property
-    def tests(self) -> list[Any]:
+    def tests(self) -> list[FitnessResult]:
         """The fitness tests that apply without an issue."""
         return [test for test in self.target.tests if test.name != "before_the_issue"]
 
@@ -80,10 +82,9 @@ def build_environment_panels(
 
     Uses stored results only and calls no provider.
     """
-    pins = Pin.objects.filter(lifted_at=None).select_related("deployment")
     queryset = (
         filter_by_visibility(service.environments.select_related("service", "live"), visibility)
-        .prefetch_related("connections__connection", Prefetch("pins", pins, "open_pins"))
+        .prefetch_related("connections__connection", prefetch_open_pins())
         .order_by(F("archived_at").desc(nulls_first=True), "created_at")
     )
     freezes = list(
@@ -113,7 +114,7 @@ def build_environment_panels(
 
 
 def _add_shared_accounts(
-    panels: list[EnvironmentPanel], organisation_id: Any, freezes: Sequence[Freeze]
+    panels: list[EnvironmentPanel], organisation_id: UUID, freezes: Sequence[Freeze]
 ) -> list[EnvironmentPanel]:
     """Add the production links and freeze holds that arise from shared provider accounts.
 
@@ -154,13 +155,13 @@ def _filter_shared_holds(panel: EnvironmentPanel, holds: Sequence[SharedAccountB
 
 def get_traffic_split(environment: Environment) -> list[TrafficSlot]:
     """Return an environment's traffic split for the API. Calls no provider. Two queries."""
-    environment.open_pins = list(environment.pins.filter(lifted_at=None))  # type: ignore[attr-defined]
+    environment.open_pins = list(environment.pins.filter(lifted_at=None))
     recent_deployments = list(environment.deployments.order_by("-deployed_at", "-pk")[:MAX_RECENT_TARGETS])
     return get_traffic_slots(environment.live, recent_deployments, get_current_host_report(environment))
 
 
 def _build_panel(
-    environment: Any,
+    environment: Environment,
     freezes: Sequence[Freeze],
     reservation: Reservation | None,
     window: ReleaseWindow | None,
@@ -185,7 +186,7 @@ def _build_panel(
     )
 
 
-def _build_restricted_panel(environment: Any, freezes: Sequence[Freeze]) -> EnvironmentPanel:
+def _build_restricted_panel(environment: Environment, freezes: Sequence[Freeze]) -> EnvironmentPanel:
     covering_freezes = [freeze for freeze in freezes if freeze.covers(environment)]
     return EnvironmentPanel(
         environment,
@@ -197,19 +198,15 @@ def _build_restricted_panel(environment: Any, freezes: Sequence[Freeze]) -> Envi
     )
 
 
-def get_current_host_report(environment: Any) -> Mapping[str, Any]:
+def get_current_host_report(environment: Environment) -> Mapping[str, Any]:
     """Return the last host report, or an empty mapping if it failed or predates the last recorded change.
 
     `environment.open_pins` must be prefetched.
     """
     report = environment.host_report
     reported_at = parse_datetime(report["at"]) if report else None
-    change_times = [
-        timestamp for timestamp in (environment.live_since, *(pin.since for pin in environment.open_pins)) if timestamp
-    ]
-    is_current = (
-        reported_at is not None
-        and not report["problem"]
-        and all(reported_at >= timestamp for timestamp in change_times)
-    )
-    return report if is_current else {}
+    if reported_at is None or report["problem"]:
+        return {}
+    change_times = [environment.live_since, *(pin.since for pin in environment.open_pins)]
+    is_outdated = any(changed_at and reported_at < changed_at for changed_at in change_times)
+    return {} if is_outdated else report

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -44,6 +43,7 @@ from apps.deployments.views.reservation_forms import get_default_reservation_end
 from apps.deployments.views.service_page import build_environment_panels
 from apps.providers.models import Connection
 from apps.timeline.live.stream import get_latest_seq
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
 SERVICE_SEARCH_FIELDS = ("name", "slug")
 ENVIRONMENT_SEARCH_FIELDS = ("service__name", "service__slug", "name", "public_url", "live__version")
@@ -229,7 +229,7 @@ def sync_targets(request: Request, slug: str, name: str) -> HttpResponse:
     return redirect("deployments:service", slug)
 
 
-def _list_unregistered_releases(environment: Environment) -> list[Any]:
+def _list_unregistered_releases(environment: Environment) -> list[HostedDeployment]:
     """Return the hosting provider's releases that are not registered, latest first."""
     host_report = fetch_host_report(environment)
     if host_report is None:

@@ -1,7 +1,5 @@
 """Offers the rollback of a failed release on pages of apps that cannot import this one."""
 
-from typing import Any
-
 from django import template
 
 from apps.accounts.models import Person
@@ -16,7 +14,7 @@ register.filter("live_failure", find_live_failure)
 
 
 @register.inclusion_tag("detection/_rollback_offer.html")
-def rollback_offer(deployment: Deployment, person: Person) -> dict[str, Any]:
+def rollback_offer(deployment: Deployment, person: Person) -> dict[str, object]:
     """Render the rollback button, or a link to the rollback that has already been proposed."""
     may_see_rollbacks = may(person, SEE_INTERNAL, deployment)
     return {

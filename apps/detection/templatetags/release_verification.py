@@ -1,7 +1,6 @@
 """Provides verification charts and connection errors to the service page, whose app cannot import this one."""
 
 from collections.abc import Iterable, Mapping
-from typing import Any
 from uuid import UUID
 
 from django import template
@@ -41,6 +40,6 @@ def history_connection_errors(
 
 
 @register.filter
-def for_deployment(items_by_deployment: Mapping[UUID, list[Any]], deployment: Deployment) -> list[Any]:
+def for_deployment(items_by_deployment: Mapping[UUID, list[object]], deployment: Deployment) -> list[object]:
     """Return one deployment's part of the result of `history_charts` or `history_connection_errors`."""
     return items_by_deployment.get(deployment.pk, [])

@@ -12,9 +12,10 @@ from datetime import datetime, timedelta
 from django.db import transaction
 
 from apps.deployments import events
+from apps.deployments.event_names import get_deployment_names
 from apps.deployments.history_models import LivePeriod
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.live_release import get_event_details, lock_environment
+from apps.deployments.production.live_release import lock_environment
 from apps.deployments.verification import Verification, VerificationState
 from apps.detection import failed_verifications
 from apps.detection.verification import decision, interference
@@ -307,7 +308,7 @@ def _finish(observation: ReleaseObservation, verdict: Verification, now: datetim
     is_live_again = period.ended_at is not None and period.environment.live_id == deployment.pk
     if verdict.state == VerificationState.VERIFIED or not is_live_again:  # otherwise its next observation is queued
         _store_on_deployment(deployment, verdict)
-    details = get_event_details(deployment)
+    details = get_deployment_names(deployment)
     record_event(
         EVENT_BY_STATE[verdict.state], deployment, by=SYSTEM, occurred_at=now, reason=verdict.reason, **details
     )

@@ -43,7 +43,7 @@ class GroupMember(Protocol):
     pk: UUID
     incident_id: UUID
     group_id: UUID | None
-    group_stage: int | None
+    group_stage: int
 
     @property
     def environment(self) -> Environment: ...

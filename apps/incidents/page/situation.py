@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta
-from typing import Any
 
 from django.utils import timezone
 
@@ -54,12 +53,12 @@ def find_rollback_target(incident: Incident) -> Target | None:
     return candidates.select_default(targets)
 
 
-def build_header_context(incident: Incident, current_tab: str = "") -> dict[str, Any]:
+def build_header_context(incident: Incident, current_tab: str = "") -> dict[str, object]:
     """Return the context for `parts/_strip.html`, the header of all incident pages. The service must be loaded."""
     return build_header(incident, current_tab, recovered_at=get_recovered_at(incident))
 
 
-def build_header(incident: Incident, current_tab: str, *, recovered_at: datetime | None) -> dict[str, Any]:
+def build_header(incident: Incident, current_tab: str, *, recovered_at: datetime | None) -> dict[str, object]:
     """Like `build_header_context`, for a page that has already loaded the recovery time. Runs no query."""
     deadline = get_recovery_deadline(incident)
     is_counting_down = incident.resolved_at is None and timezone.now() < deadline and recovered_at is None

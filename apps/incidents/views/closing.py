@@ -12,6 +12,7 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.audit_log.permissions import may_read_audit_log
 from apps.accounts.requests import Request
+from apps.core.forms import ReasonForm
 from apps.incidents import lifecycle
 from apps.incidents.commitments import list_follow_ups
 from apps.incidents.page.situation import build_header_context
@@ -22,7 +23,8 @@ from apps.incidents.views.lookup import get_internal_incident
 @require_GET
 def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
     """List an incident's open and completed follow-ups with their evidence."""
-    incident, now = get_internal_incident(request, pk), timezone.now()
+    incident = get_internal_incident(request, pk)
+    now = timezone.now()
     follow_ups = list_follow_ups(incident)
     rows = [{"follow_up": follow_up, "is_late": follow_up.is_late(now)} for follow_up in follow_ups]
     open_count = sum(follow_up.completed_at is None for follow_up in follow_ups)
@@ -34,6 +36,7 @@ def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def close_incident(request: Request, pk: UUID) -> HttpResponse:
     """Close the incident. A reason is required while follow-ups are open."""
-    lifecycle.close(get_internal_incident(request, pk), by=request.person, reason=request.POST.get("reason", ""))
+    incident = get_internal_incident(request, pk)
+    lifecycle.close(incident, by=request.person, reason=ReasonForm(request.POST).get_reason())
     messages.success(request, "Incident closed. Its history remains available.")
     return redirect("incidents:promises", pk)

@@ -11,7 +11,7 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts.requests import Request
-from apps.core.forms import capture_form_errors
+from apps.core.forms import ReasonForm, capture_form_errors
 from apps.core.local_times import show_dst_notes
 from apps.incidents import corrections, lifecycle
 from apps.incidents.models import Incident
@@ -53,11 +53,11 @@ def update_severity(request: Request, pk: UUID) -> HttpResponse:
 def update_commander(request: Request, pk: UUID) -> HttpResponse:
     """Take command of the incident, or assign another commander."""
     incident = get_internal_incident(request, pk)
-    if "commander" not in request.POST:
+    form = CommanderForm(request.POST, incident=incident, person=request.person)
+    if form.is_taking_command:
         lifecycle.take_command(incident, by=request.person)
         messages.success(request, "You are now the incident commander.")
         return redirect(incident)
-    form = CommanderForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
         return render_invalid_form(request, incident, form, "Assign commander")
     commander = form.cleaned_data["commander"]
@@ -82,9 +82,8 @@ def update_cause(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def reopen_incident(request: Request, pk: UUID) -> HttpResponse:
     """Reopen a resolved incident."""
-    incident = lifecycle.reopen(
-        get_internal_incident(request, pk), by=request.person, reason=request.POST.get("reason", "")
-    )
+    incident = get_internal_incident(request, pk)
+    lifecycle.reopen(incident, by=request.person, reason=ReasonForm(request.POST).get_reason())
     messages.success(
         request, f"{incident.reference} reopened. Post an update for anyone who was notified of the resolution."
     )

@@ -16,7 +16,7 @@ from apps.accounts.pickers.registry import get_picker
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import ApplicationError
-from apps.core.forms import capture_form_errors
+from apps.core.forms import capture_form_errors, clean_or_raise
 from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
 from apps.core.pickers.picker import QuerySetPicker
 from apps.deployments.models import Environment
@@ -26,6 +26,7 @@ from apps.incidents.models import IMPACT_BY_SEVERITY, ImpactLevel, Incident
 from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.scope_changes import ImpactChange
+from apps.incidents.views.forms import ImpactForm
 from apps.incidents.views.lookup import get_internal_incident
 
 RECOVERED = "recovered"
@@ -88,7 +89,7 @@ def add_environments(request: Request, pk: UUID) -> HttpResponse:
 def update_impact(request: Request, pk: UUID, environment_id: UUID) -> HttpResponse:
     """Set an environment's impact, or mark it as recovered."""
     incident, environment = get_internal_incident(request, pk), _get_environment(request, environment_id)
-    impact = request.POST.get("impact", "")
+    impact = clean_or_raise(ImpactForm(request.POST))["impact"]
     if impact == RECOVERED:
         change = ImpactChange(environment, recovered=True)
     else:

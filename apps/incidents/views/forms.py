@@ -67,8 +67,10 @@ class DeclareForm(forms.Form):
         widget=forms.CheckboxSelectMultiple,
     )
 
-    def __init__(self, *args: Any, person: Person, environment_id: str | None = None, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(
+        self, data: QueryDict | None = None, *, person: Person, environment_id: str | None = None, **kwargs: Any
+    ) -> None:
+        super().__init__(data, **kwargs)
         severity_field = self.fields["severity"]
         assert isinstance(severity_field, forms.ChoiceField)
         severity_field.choices = terms.get_severity_choices(person.organisation_id)
@@ -76,10 +78,8 @@ class DeclareForm(forms.Form):
         bind_pickers(self, environment=environment_picker, additional_environments=environment_picker)
         selected: Environment | None = environment_picker.resolve_instance(environment_id or "")
         if selected is None and not self.is_bound:  # preselect only if there are few environments
-            selected = next(
-                (option.instance for option in environment_picker.plain_choices or () if option.instance.is_production),
-                None,
-            )
+            choices = environment_picker.plain_choices or ()
+            selected = next((choice.instance for choice in choices if choice.instance.is_production), None)
         self.fields["environment"].initial = selected
         components_field = self.fields["parts"]
         assert isinstance(components_field, forms.ModelMultipleChoiceField)
@@ -179,7 +179,7 @@ class EditIncidentForm(forms.Form):
         if incident.resolved_at is None or (data and "resolved_at" not in data):  # resolved since the form was opened
             del self.fields["resolved_at"]
 
-    def get_changed_values(self) -> dict[str, Any]:
+    def get_changed_values(self) -> dict[str, object]:
         """Return the cleaned values of the fields that the user changed."""
         return {name: self.cleaned_data[name] for name in self.changed_data}
 
@@ -192,6 +192,11 @@ class CommanderForm(forms.Form):
     def __init__(self, data: QueryDict | None = None, *, incident: Incident, person: Person) -> None:
         super().__init__(data, initial={"commander": incident.commander_id}, auto_id="command_%s")
         bind_pickers(self, commander=get_picker("people", person))
+
+    @property
+    def is_taking_command(self) -> bool:
+        """Whether the user pressed the button that takes command, which submits no commander."""
+        return "commander" not in self.data
 
 
 class AffectedForm(forms.Form):
@@ -282,6 +287,11 @@ class ResolveForm(forms.Form):
     )
     resolved_at = LocalDateTimeField(label="End time", required=False, help_text="In your time zone. Defaults to now.")
 
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether the user chose to resolve despite a breached threshold or a firing alert."""
+        return "anyway" in self.data
+
 
 class ReopenForm(forms.Form):
     """The reason for reopening an incident."""
@@ -292,3 +302,18 @@ class ReopenForm(forms.Form):
         widget=forms.Textarea(attrs={"rows": 2}),
         help_text="Internal. Stakeholders see only that the incident was reopened.",
     )
+
+
+class PrivacyRiskForm(forms.Form):
+    """Whether personal data or compliance is at risk."""
+
+    at_risk = forms.CharField(required=False, strip=False)
+
+    def clean_at_risk(self) -> bool:
+        return bool(self.cleaned_data["at_risk"] == "yes")
+
+
+class ImpactForm(forms.Form):
+    """An environment's impact level, or that it has recovered."""
+
+    impact = forms.CharField(required=False, strip=False)

@@ -13,7 +13,7 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import paginate_history
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.exceptions import InvalidInputError
-from apps.core.forms import add_form_error
+from apps.core.forms import add_form_error, clean_or_raise
 from apps.core.list_pages import ListPage, update_query_string
 from apps.core.local_times import show_dst_notes
 from apps.incidents import affected, lifecycle, streams
@@ -26,6 +26,7 @@ from apps.incidents.views.corrections import render_invalid_form
 from apps.incidents.views.forms import (
     AffectedForm,
     DeclareForm,
+    PrivacyRiskForm,
     ResolveForm,
     TimelineFilterForm,
 )
@@ -73,8 +74,9 @@ def incident_timeline_page(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def update_privacy_risk(request: Request, pk: UUID) -> HttpResponse:
     """Set whether personal data or compliance is at risk."""
-    at_risk = request.POST.get("at_risk") == "yes"
-    lifecycle.set_privacy_risk(get_internal_incident(request, pk), by=request.person, at_risk=at_risk)
+    incident = get_internal_incident(request, pk)
+    at_risk = clean_or_raise(PrivacyRiskForm(request.POST))["at_risk"]
+    lifecycle.set_privacy_risk(incident, by=request.person, at_risk=at_risk)
     return _redirect_with_success(
         request, pk, f"Personal data or compliance marked as {'at risk' if at_risk else 'not at risk'}."
     )
@@ -97,19 +99,19 @@ def update_affected(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
     """Resolve the incident, asking for confirmation first if a threshold is breached or an alert is firing."""
-    incident, anyway = get_internal_incident(request, pk), "anyway" in request.POST
+    incident = get_internal_incident(request, pk)
     may_lead(request.person, incident).raise_if_denied()
     form = ResolveForm(request.POST)
     if not form.is_valid():
         return render_invalid_form(request, incident, form, "Resolve incident")
-    if not anyway and incident.resolved_at is None:
+    if not form.is_confirmed and incident.resolved_at is None:
         breaches = describe_breaches(incident, incident.viewer_visibility)
         firing = describe_firing_alerts(incident, incident.viewer_visibility)
         if breaches or firing:
             context = {"incident": incident, "form": form, "breaches": breaches, "firing": firing}
             return render(request, "incidents/resolve_anyway.html", context, status=409)
     try:
-        lifecycle.resolve(incident, by=request.person, anyway=anyway, **form.cleaned_data)
+        lifecycle.resolve(incident, by=request.person, anyway=form.is_confirmed, **form.cleaned_data)
     except InvalidInputError as error:
         add_form_error(form, error)
         return render_invalid_form(request, incident, form, "Resolve incident")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django import forms
@@ -37,13 +36,15 @@ class MergeForm(forms.Form):
 @require_http_methods(["GET", "POST"])
 def merge_incident(request: Request, pk: UUID) -> HttpResponse:
     """Select the surviving incident and preview the merge with GET, then merge with POST."""
-    incident, is_post = get_internal_incident(request, pk), request.method == "POST"
+    incident = get_internal_incident(request, pk)
+    is_post = request.method == "POST"
     may_lead(request.person, incident).raise_if_denied()
     form = MergeForm(request.POST if is_post else request.GET or None, incident=incident, person=request.person)
-    context: dict[str, Any] = {"incident": incident, "form": form, "strip": build_header_context(incident)}
+    context: dict[str, object] = {"incident": incident, "form": form, "strip": build_header_context(incident)}
     status = 422 if form.errors else 200
     if form.is_valid():
-        survivor = context["survivor"] = form.cleaned_data["into"]
+        survivor = form.cleaned_data["into"]
+        context["survivor"] = survivor
         try:
             if is_post:
                 merging.merge(incident, survivor, by=request.person, reason=form.cleaned_data["reason"])
@@ -51,5 +52,6 @@ def merge_incident(request: Request, pk: UUID) -> HttpResponse:
                 return redirect(survivor)
             context["preview"] = merging.preview_merge(incident, survivor, by=request.person)
         except ApplicationError as error:
-            context["error"], status = error, error.status
+            context["error"] = error
+            status = error.status
     return render(request, "incidents/merge.html", context, status=status if is_post else 200)

@@ -8,7 +8,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import cache
 from itertools import groupby
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from django.db import DEFAULT_DB_ALIAS, connection, connections, models, transaction
 
@@ -97,7 +97,7 @@ def update(row: models.Model, field_names: tuple[str, ...]) -> None:
         batch.rows.append((sql, values))
 
 
-def _execute(sql: str, values: list[object]) -> None:
+def _execute(sql: str, values: list[Any]) -> None:
     with connection.cursor() as cursor:
         cursor.execute(sql, values)
 
@@ -120,7 +120,8 @@ PLAIN_FIELD_TYPES = (
 
 def _build_column(field: models.Field) -> Column:
     is_auto_timestamp = getattr(field, "auto_now", False) or getattr(field, "auto_now_add", False)
-    return Column(field.column, field.attname, field, isinstance(field, PLAIN_FIELD_TYPES) and not is_auto_timestamp)
+    is_plain = isinstance(field, PLAIN_FIELD_TYPES) and not is_auto_timestamp
+    return Column(str(field.column), field.attname, field, is_plain)
 
 
 def _is_filled_by_postgres(field: models.Field) -> bool:

@@ -22,7 +22,7 @@ class Command(BaseCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         add_freeze_arguments(parser)
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, **options: Any) -> None:
         """Create the freeze. Shell access implies operating the installation, so --all needs no further permission."""
         person = get_person_by_email(options["user"], options["organisation"])
         target = resolve_freeze_scope(person, options)

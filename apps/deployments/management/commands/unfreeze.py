@@ -42,7 +42,7 @@ class Command(BaseCommand):
         )
         parser.add_argument("--second", metavar="EMAIL", dest="approver", help="deprecated; use --approver")
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, **options: Any) -> None:
         """Request a lift for each freeze of the scope. With --approver, lift it immediately as the operator."""
         person = get_person_by_email(options["user"], options["organisation"])
         approver = get_person_by_email(options["approver"], person.organisation.slug) if options["approver"] else None
