@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from typing import Any
+from typing import Any, get_args
 
 from django.contrib.auth.decorators import login_not_required
 from django.core.exceptions import RequestDataTooBig
 from django.db import DatabaseError, DataError
 from django.http import Http404, HttpRequest, HttpResponse
+from django.utils.datastructures import MultiValueDict
 from ninja import NinjaAPI
 from ninja.errors import HttpError, ValidationError
+from ninja.operation import Operation
 from ninja.parser import Parser
+from pydantic import BaseModel
 
 from apps.accounts import middleware, rest_api
 from apps.accounts.access.api import router as access
@@ -36,6 +39,7 @@ from apps.communications.api.public_page import router as status_page
 from apps.communications.api.routes import router as routes
 from apps.communications.api.subscribers import router as subscribers
 from apps.communications.api.updates import router as communications
+from apps.core.api.deprecated_names import FieldNameTranslator, get_deprecated_names
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.deployments.api.deployments import router as deployments
 from apps.detection.alert_api import router as alerts
@@ -61,7 +65,7 @@ from apps.providers.api.webhooks import router as webhooks
 from apps.readiness.api import router as readiness
 from apps.readiness.gate_api import router as deploy_gate
 from apps.rollbacks.api.advice import router as advice
-from apps.rollbacks.api.dry_run import router as trials
+from apps.rollbacks.api.dry_run import router as dry_runs
 from apps.rollbacks.api.groups import router as rollback_groups
 from apps.rollbacks.api.rollbacks import router as rollbacks
 from apps.rollbacks.api.schema import router as schema
@@ -73,14 +77,25 @@ from rollback_portal.request_body import get_limit_megabytes
 
 
 class StrictParser(Parser):
-    """Parses request bodies with the strict JSON reader of `rest_api` and rejects encoded bodies."""
+    """Parses request bodies with the strict JSON reader of `rest_api`, and translates deprecated field names."""
 
     def parse_body(self, request: HttpRequest) -> Any:
         if request.headers.get("Content-Encoding", "identity").lower() != "identity":
             raise rest_api.UnsupportedEncodingError(
                 "Content-Encoding is not supported. Send the request body uncompressed. Nothing was changed."
             )
-        return rest_api.parse_json(request.body)
+        payload = rest_api.parse_json(request.body)
+        return _get_field_names(request).to_standard(payload) if isinstance(payload, dict) else payload
+
+    def parse_querydict(
+        self, data: MultiValueDict[str, object], list_fields: list[str], request: HttpRequest
+    ) -> dict[str, object]:
+        return _get_field_names(request).to_standard(super().parse_querydict(data, list_fields, request))
+
+
+def _get_field_names(request: HttpRequest) -> FieldNameTranslator:
+    """Return the translator that `declare_parameters` attached."""
+    return getattr(request, "field_names", FieldNameTranslator({}))
 
 
 class PortalAPI(NinjaAPI):
@@ -88,9 +103,9 @@ class PortalAPI(NinjaAPI):
 
     _document: Any = None
 
-    def get_openapi_operation_id(self, operation: Any) -> str:
+    def get_openapi_operation_id(self, operation: Operation) -> str:
         """Return the view's name. A test ensures that these are unique."""
-        return str(operation.view_func.__name__)
+        return operation.view_func.__name__
 
     def get_openapi_schema(self, *args: Any, **kwargs: Any) -> Any:
         """Return the OpenAPI document with the shared definitions added. Built once per process."""
@@ -110,22 +125,39 @@ api = PortalAPI(
 )
 
 
-def declare_query_parameters(run: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
-    """Attach the operation's declared query parameters to the request; authentication rejects any others."""
+def declare_parameters(run: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
+    """Attach the operation's query parameters and renamed fields to the request.
+
+    Authentication rejects undeclared query parameters.
+    """
     # django-ninja passes the bound method `Operation.run` to decorators in "view" mode.
-    operation: Any = run.__self__  # type: ignore[attr-defined]
+    operation: Operation = run.__self__  # type: ignore[attr-defined]
     query_models = [model for model in operation.models if model.__ninja_param_source__ == "query"]
-    declared = frozenset(name for model in query_models for name in getattr(model, "__ninja_flatten_map__", {}))
+    query_names = {name for model in query_models for name in getattr(model, "__ninja_flatten_map__", {})}
+    deprecated_names = _collect_deprecated_names(operation)
+    deprecated_query_names = {deprecated_names[name] for name in query_names if name in deprecated_names}
+    declared = frozenset(query_names | deprecated_query_names)
 
     @functools.wraps(run)
-    def wrapper(request: Request, *args: Any, **kwargs: Any) -> HttpResponse:
+    def wrapper(request: Request, *args: object, **kwargs: object) -> HttpResponse:
         request.declared_parameters = declared
+        request.field_names = FieldNameTranslator(deprecated_names)
         return run(request, *args, **kwargs)
 
     return wrapper
 
 
-api.default_router.add_decorator(declare_query_parameters, mode="view")
+def _collect_deprecated_names(operation: Operation) -> dict[str, str]:
+    """Return the deprecated names in the operation's body and query schemas, by standard name."""
+    names: dict[str, str] = {}
+    for parameter in operation.signature.params:
+        for model in get_args(parameter.annotation) or [parameter.annotation]:  # a body can be optional
+            if isinstance(model, type) and issubclass(model, BaseModel):
+                names |= get_deprecated_names(model)
+    return names
+
+
+api.default_router.add_decorator(declare_parameters, mode="view")
 for router in (
     accounts,
     access,
@@ -157,7 +189,7 @@ for router in (
     rollback_groups,
     steps,
     schema,
-    trials,
+    dry_runs,
     detection,
     alerts,
     communications,
@@ -184,6 +216,11 @@ for router in (
 def handle_application_error(request: HttpRequest, error: ApplicationError) -> HttpResponse:
     """Return a problem response for an application error, and audit it if a permission was missing."""
     middleware.record_denial(request, error)
+    if field := error.extra.get("field"):
+        written_field = _get_field_names(request).as_written(field)
+        error.extra = {**error.extra, "field": written_field}
+        if error.message.startswith(f"{field}:"):
+            error.message = written_field + error.message.removeprefix(field)
     return rest_api.error_to_problem(error)
 
 
@@ -192,15 +229,17 @@ def handle_validation_error(request: HttpRequest, exc: ValidationError) -> HttpR
     """Return 422 with the invalid fields. A malformed id in the path is a 404."""
     if any(error["loc"][0] == "path" for error in exc.errors):
         return rest_api.error_to_problem(NotFoundError("Resource not found."))
-    field_errors = [{"field": _format_field_path(error["loc"]), "message": error["msg"]} for error in exc.errors]
-    first_error = field_errors[0]
-    detail = (
-        f"{first_error['field']}: {first_error['message']}" if first_error["field"] else str(first_error["message"])
-    )
-    return rest_api.problem_response(422, "invalid", detail, field=first_error["field"], errors=field_errors)
+    field_names = _get_field_names(request)
+    field_errors = [
+        {"field": field_names.as_written(_format_field_path(error["loc"])), "message": error["msg"]}
+        for error in exc.errors
+    ]
+    field, message = field_errors[0]["field"], field_errors[0]["message"]
+    detail = f"{field}: {message}" if field else message
+    return rest_api.problem_response(422, "invalid", detail, field=field, errors=field_errors)
 
 
-def _format_field_path(location: tuple[Any, ...]) -> str:
+def _format_field_path(location: tuple[str | int, ...]) -> str:
     """Return the dotted name: ("body", "<argument>", "settings", "token") → "settings.token"."""
     parts = location[2:] if location[0] in {"body", "query"} and len(location) > 2 else location[1:]
     return ".".join(str(part) for part in parts)

@@ -24,8 +24,7 @@ from django.core.management.base import CommandError
 from django.db import connections
 from django.db.backends.postgresql.client import DatabaseClient
 
-from apps.core.clock import database_now
-from apps.timeline.entries import format_timestamp
+from apps.core.clock import database_now, format_timestamp
 from rollback_portal.database_grants import grant_privileges
 from rollback_portal.database_version import major_version
 from rollback_portal.distribution import VERSION, format_command

@@ -1,6 +1,24 @@
 """The OpenAPI document for tests that sweep every operation."""
 
-from typing import Any
+from typing import Any, NamedTuple
+
+from apps.core.api.deprecated_names import OPENAPI_KEYWORD
+
+
+class RenamedField(NamedTuple):
+    deprecated_name: str
+    name: str
+    schema: str
+
+
+def list_renamed_fields(document: dict[str, Any]) -> list[RenamedField]:
+    """Return every field that also has a deprecated name, including query parameters."""
+    return [
+        RenamedField(field[OPENAPI_KEYWORD], name, schema_name)
+        for schema_name, schema in document["components"]["schemas"].items()
+        for name, field in schema.get("properties", {}).items()
+        if OPENAPI_KEYWORD in field
+    ]
 
 
 def omit_deprecated(document: dict[str, Any]) -> dict[str, Any]:

@@ -11,6 +11,7 @@ if TYPE_CHECKING:
 
     from apps.accounts.actors import Principal
     from apps.accounts.models import Organisation, Person, Token, User
+    from apps.core.api.deprecated_names import FieldNameTranslator
 
 
 class Request(HttpRequest):
@@ -26,6 +27,7 @@ class Request(HttpRequest):
     actor: Principal
     htmx: HtmxDetails
     declared_parameters: frozenset[str]
+    field_names: FieldNameTranslator
 
 
 def get_user(request: Request) -> User:

@@ -55,7 +55,9 @@ class ChecklistItemResponse(rest_api.ResponseSchema):
     owner: IncidentParticipant | None
     due_at: rest_api.PreciseTimestamp | None
     state: ItemState
-    ticked: ChecklistCompletion | None = Field(description="The latest result.")
+    completion: Annotated[ChecklistCompletion | None, rest_api.Formerly("ticked")] = Field(
+        description="The latest result."
+    )
     html_url: str
 
     @classmethod
@@ -70,7 +72,7 @@ class ChecklistItemResponse(rest_api.ResponseSchema):
             owner=IncidentParticipant.model_validate(item.owner) if item.owner else None,
             due_at=item.due_at,
             state=cast(ItemState, item.state),
-            ticked=ChecklistCompletion.model_validate(completion) if completion else None,
+            completion=ChecklistCompletion.model_validate(completion) if completion else None,
             html_url=settings.BASE_URL + reverse("checklists:item", args=[item.pk]),
         )
 

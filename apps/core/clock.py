@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from datetime import datetime, timedelta
-from typing import Any
+from datetime import UTC, datetime, timedelta
+from typing import overload
 
 from django.db import connection
 from django.db.models import DateTimeField, Func
@@ -22,7 +22,7 @@ def clock_timestamp() -> Func:
 @contextmanager
 def frozen_at(timestamp: datetime) -> Iterator[None]:
     """Freeze `database_now()` in the block, so that writes made together share one timestamp and one query."""
-    token: Any = _frozen_time.set(timestamp)
+    token = _frozen_time.set(timestamp)
     try:
         yield
     finally:
@@ -41,3 +41,12 @@ def database_now() -> datetime:
     with connection.cursor() as cursor:
         cursor.execute("SELECT clock_timestamp()")
         return cursor.fetchone()[0]
+
+
+@overload
+def format_timestamp(timestamp: datetime) -> str: ...
+@overload
+def format_timestamp(timestamp: None) -> None: ...
+def format_timestamp(timestamp: datetime | None) -> str | None:
+    """Format as RFC 3339 in UTC with microsecond precision, so that equal times compare equal."""
+    return timestamp.astimezone(UTC).isoformat().replace("+00:00", "Z") if timestamp else None

@@ -21,7 +21,7 @@ from apps.detection.schemas import (
 )
 from apps.providers.models import Connection
 
-router = Router(tags=["signals"])
+router = Router(tags=["detection"])
 
 
 class AlertFilters(rest_api.Listing):

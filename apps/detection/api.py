@@ -30,7 +30,7 @@ from apps.incidents.models import Incident, Severity
 from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
 
-router = Router(tags=["signals"])
+router = Router(tags=["detection"])
 
 
 class EnvironmentSelection(rest_api.Body):
@@ -84,7 +84,7 @@ class NewUserReport(EnvironmentSelection):
 class AlertClassification(rest_api.Body):
     """Whether the alert indicated a real problem."""
 
-    right: bool
+    true_positive: Annotated[bool, rest_api.Formerly("right")]
 
 
 @router.get("/monitors", response=rest_api.Page[MonitorResponse], summary="List automatic rollback monitors")
@@ -206,7 +206,7 @@ def create_user_report(request: Request, body: NewUserReport) -> Status[UserRepo
     "/alerts", response=rest_api.Page[DetectionResponse], summary="List alerts that declared or escalated an incident"
 )
 def list_alerts(request: Request, listing: Query[rest_api.Listing]) -> rest_api.Page[DetectionResponse]:
-    """Newest first. `right` is true for a real problem, false for a false positive, and null until reviewed."""
+    """Newest first. `true_positive` is true for a real problem, false for a false positive, and null until reviewed."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     detections = filter_visible_to(IncidentDetection.objects.select_related("incident"), request.actor)
     detections = detections.filter(incident__merged_into=None)
@@ -224,7 +224,7 @@ def classify_alert(request: Request, id: str, body: AlertClassification) -> Stat
     rest_api.require_scope(request, rest_api.WRITE)
     person, incident = rest_api.require_person(request), rest_api.get_or_404(Incident, request, pk=id)
     may(person, SEE_INTERNAL, incident).raise_if_denied()
-    detection = verdicts.set_verdict(incident, by=person, is_real=body.right)
+    detection = verdicts.set_verdict(incident, by=person, is_real=body.true_positive)
     return Status(201, DetectionResponse.from_model(detection))
 
 

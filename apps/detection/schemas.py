@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.accounts.rest_api import ResponseSchema
+from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.detection.alert_rules import describe_rule
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, IncidentDetection, UserReport
 from apps.detection.received_alerts import AlertSummary, RuleResult, RuleTest
@@ -25,7 +25,7 @@ class MonitorTrigger(ResponseSchema):
     text: str = Field(description="The trigger as a sentence")
     state: str = Field(description="`unknown`, `calm`, `high` (above the threshold, not yet for long enough) or `met`")
     value: int | float | None
-    found: str = Field(description="The latest reading as a sentence")
+    reading: Annotated[str, Formerly("found")] = Field(description="The latest reading as a sentence")
     since: datetime | None = Field(description="Since when the value has been above the threshold")
 
     @classmethod
@@ -37,7 +37,7 @@ class MonitorTrigger(ResponseSchema):
             text=trigger.description,
             state=trigger.state,
             value=reading.value if reading else None,
-            found=reading.text if reading else "",
+            reading=reading.text if reading else "",
             since=reading.since if reading else None,
         )
 
@@ -46,9 +46,9 @@ class MonitorPreApproval(ResponseSchema):
     """Advance approval for a monitor to start a rollback automatically."""
 
     state: str = Field(description="`asked` (pending), `armed` (active), `over` (expired or outdated), or empty (void)")
-    question: UUID = Field(description="ID of the approval request")
+    approval_request: Annotated[UUID, Formerly("question")] = Field(description="ID of the approval request")
     revision: int = Field(description="Number of the pre-approved playbook revision")
-    agreed_by: str = Field(description="The approvers' names")
+    approved_by: Annotated[str, Formerly("agreed_by")] = Field(description="The approvers' names")
     every_minutes: int = Field(description="Minimum interval between automatic starts")
     until: datetime
     covers_verification: bool = Field(description="Whether it also applies to a failed release verification")
@@ -60,9 +60,9 @@ class MonitorPreApproval(ResponseSchema):
             return None
         return cls(
             state=summary.state,
-            question=pre_approval.approval_request_id,
+            approval_request=pre_approval.approval_request_id,
             revision=pre_approval.revision.number,
-            agreed_by=summary.approver_names,
+            approved_by=summary.approver_names,
             every_minutes=pre_approval.every_minutes,
             until=pre_approval.until,
             covers_verification=not summary.uncovered_verification_reason,
@@ -78,10 +78,12 @@ class MonitorResponse(ResponseSchema):
     environment: str = Field(description="Environment name")
     severity: str
     proposes_as: str = Field(description="Name of the user on whose behalf rollbacks are proposed")
-    looked_at: datetime | None = Field(description="When the triggers were last evaluated")
+    checked_at: Annotated[datetime | None, Formerly("looked_at")] = Field(
+        description="When the triggers were last evaluated"
+    )
     problem: str = Field(description="Why the last proposal failed")
     triggers: list[MonitorTrigger]
-    agreement: MonitorPreApproval | None
+    pre_approval: Annotated[MonitorPreApproval | None, Formerly("agreement")]
 
     @classmethod
     def from_summary(cls, summary: WatchSummary) -> Self:
@@ -93,10 +95,10 @@ class MonitorResponse(ResponseSchema):
             environment=watch.environment.name,
             severity=watch.severity,
             proposes_as=watch.person.name,
-            looked_at=watch.checked_at,
+            checked_at=watch.checked_at,
             problem=watch.problem,
             triggers=[MonitorTrigger.from_summary(trigger) for trigger in summary.triggers],
-            agreement=MonitorPreApproval.from_summary(summary),
+            pre_approval=MonitorPreApproval.from_summary(summary),
         )
 
 
@@ -110,7 +112,7 @@ class AlertRuleResponse(ResponseSchema):
     environment: str = Field(description="Environment name")
     severity: str
     externally_visible: bool
-    says: str = Field(description="The rule as a sentence")
+    description: Annotated[str, Formerly("says")] = Field(description="The rule as a sentence")
 
     @classmethod
     def from_model(cls, rule: AlertRule) -> Self:
@@ -122,7 +124,7 @@ class AlertRuleResponse(ResponseSchema):
             environment=rule.environment.name,
             severity=rule.severity,
             externally_visible=rule.externally_visible,
-            says=describe_rule(rule),
+            description=describe_rule(rule),
         )
 
 
@@ -154,19 +156,21 @@ class DetectionResponse(ResponseSchema):
     """The alert or trigger that declared or escalated an incident."""
 
     incident: UUID
-    told: str = Field(description="What the alert or trigger reported")
+    description: Annotated[str, Formerly("told")] = Field(description="What the alert or trigger reported")
     severity: str
     raised_at: datetime
-    right: bool | None = Field(description="True for a real problem, false for a false positive, null until reviewed")
+    true_positive: Annotated[bool | None, Formerly("right")] = Field(
+        description="True for a real problem, false for a false positive, null until reviewed"
+    )
 
     @classmethod
     def from_model(cls, detection: IncidentDetection) -> Self:
         return cls(
             incident=detection.incident_id,
-            told=detection.description,
+            description=detection.description,
             severity=detection.severity,
             raised_at=detection.raised_at,
-            right=detection.confirmed,
+            true_positive=detection.confirmed,
         )
 
 

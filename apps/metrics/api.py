@@ -30,7 +30,7 @@ from apps.metrics.schemas import (
 )
 from apps.metrics.selection import Selection, build_selection
 
-router = Router(tags=["figures"])
+router = Router(tags=["metrics"])
 
 
 class MetricFilters(rest_api.Body):
@@ -38,7 +38,7 @@ class MetricFilters(rest_api.Body):
 
     since: date | None = None
     until: date | None = Field(None, description="End date (inclusive)")
-    of: Literal["production", "practice"] = Field(
+    scope: Annotated[Literal["production", "practice"], rest_api.Formerly("of")] = Field(
         "production", description="Production environments, or non-production environments (`practice`)"
     )
     service: str | None = None
@@ -57,7 +57,9 @@ class MetricSampleListing(MetricFilters):
 
     after: str | None = Field(None, description="The `next` cursor from the previous page.")
     limit: int = Field(50, ge=1, le=200, description="Page size, from 1 to 200.")
-    missing: bool = Field(False, description="Return only the cases that miss the target")
+    missed_target: Annotated[bool, rest_api.Formerly("missing")] = Field(
+        False, description="Return only the cases that miss the target"
+    )
 
 
 TARGET_FIELDS: dict[str, Any] = {metric.name: (float | None, None) for metric in METRICS}
@@ -70,7 +72,7 @@ class MetricTargetsUpdate(TargetFields):
 
 @router.get("/metrics", response=MetricsResponse, summary="Get incident and rollback metrics")
 def get_metrics(request: Request, filters: Query[GroupedMetricFilters]) -> MetricsResponse:
-    """Durations are in minutes. `value` is the median and `nine_of_ten` is the 90th percentile.
+    """Durations are in minutes. `value` is the median and `p90` is the 90th percentile.
 
     `delivery` has each service's deployment frequency, change failure rate and median recovery time. Null is no data.
     """
@@ -91,7 +93,7 @@ def list_metric_samples(
     metric = _get_metric_or_404(name)
     selection = _parse_selection(request, filters)
     target = get_effective_targets(request.organisation, selection.playbook)[metric.name]
-    case_rows = select_cases(selection, metric, target.value if filters.missing else None)
+    case_rows = select_cases(selection, metric, target.value if filters.missed_target else None)
     return rest_api.paginate(
         request,
         case_rows,
@@ -102,10 +104,10 @@ def list_metric_samples(
 
 @router.get("/targets", response=MetricTargetsResponse, summary="Get metric targets")
 def get_targets(request: Request) -> MetricTargetsResponse:
-    """Values are in minutes or percent. `whose` is `yours` for a custom target and `usual` for the default."""
+    """Values are in minutes or percent. `source` is `yours` for a custom target and `usual` for the default."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     targets = {
-        name: MetricTargetValue(value=target.value, whose=target.source)
+        name: MetricTargetValue(value=target.value, source=target.source)
         for name, target in get_effective_targets(request.organisation).items()
     }
     return MetricTargetsResponse(**targets)
@@ -121,7 +123,8 @@ def set_own_targets(request: Request, body: MetricTargetsUpdate) -> MetricTarget
 
 def _parse_selection(request: Request, filters: MetricFilters) -> Selection:
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
-    return build_selection(request.organisation, get_internal_visibility(request.actor), filters.model_dump())
+    params = {**filters.model_dump(), "of": filters.scope}
+    return build_selection(request.organisation, get_internal_visibility(request.actor), params)
 
 
 def _get_metric_or_404(name: str) -> Metric:

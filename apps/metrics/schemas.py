@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import date
-from typing import Literal, Self
+from typing import Annotated, Literal, Self
 from uuid import UUID
 
 from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.accounts.rest_api import PreciseTimestamp, ResponseSchema
+from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 from apps.metrics.delivery import DeliveryMetrics
 from apps.metrics.export import MetricCase
 from apps.metrics.report import MetricResult, Report, ReportRow
@@ -25,9 +25,11 @@ class MetricValue(ResponseSchema):
     name: str
     title: str
     unit: str = Field(description="`min` or `%`.")
-    cases: int = Field(description="The number of incidents or rollbacks that were counted.")
+    sample_count: Annotated[int, Formerly("cases")] = Field(
+        description="The number of incidents or rollbacks that were counted."
+    )
     value: float | None = Field(description="The median or, for a ratio, the percentage. Null without cases.")
-    nine_of_ten: float | None = Field(description="The 90th percentile. Null for a ratio.")
+    p90: Annotated[float | None, Formerly("nine_of_ten")] = Field(description="The 90th percentile. Null for a ratio.")
     target: int | float
     state: str = Field(description="How the metric compares with its target.")
 
@@ -37,9 +39,9 @@ class MetricValue(ResponseSchema):
             name=result.metric.name,
             title=result.metric.title,
             unit=result.metric.unit,
-            cases=result.stats.cases,
+            sample_count=result.stats.cases,
             value=result.value,
-            nine_of_ten=result.p90,
+            p90=result.p90,
             target=result.target.value,
             state=result.state,
         )
@@ -48,24 +50,24 @@ class MetricValue(ResponseSchema):
 class OverallMetricValue(MetricValue):
     """One metric over the whole period."""
 
-    counted: str = Field(description="The metric's definition.")
+    description: Annotated[str, Formerly("counted")] = Field(description="The metric's definition.")
 
     @classmethod
     def from_result(cls, result: MetricResult) -> Self:
-        return cls(**dict(MetricValue.from_result(result)), counted=result.metric.description)
+        return cls(**dict(MetricValue.from_result(result)), description=result.metric.description)
 
 
 class MetricGroup(ResponseSchema):
     """The metrics of one month, service, severity or playbook."""
 
     group: str | None = Field(description="YYYY-MM, a slug or a severity. Null for incidents without a playbook.")
-    figures: list[MetricValue]
+    metrics: Annotated[list[MetricValue], Formerly("figures")]
 
     @classmethod
     def from_row(cls, row: ReportRow) -> Self:
         return cls(
             group=f"{row.group:%Y-%m}" if isinstance(row.group, date) else row.group or None,
-            figures=[MetricValue.from_result(result) for result in row.metrics],
+            metrics=[MetricValue.from_result(result) for result in row.metrics],
         )
 
 
@@ -101,8 +103,8 @@ class MetricsResponse(ResponseSchema):
     since: date
     until: date
     practice: bool = Field(description="Whether the metrics cover non-production environments.")
-    verdict: str = Field(description="A plain-text summary.")
-    figures: list[OverallMetricValue]
+    summary: Annotated[str, Formerly("verdict")] = Field(description="A plain-text summary.")
+    metrics: Annotated[list[OverallMetricValue], Formerly("figures")]
     by: MetricGrouping
     groups: list[MetricGroup]
     html_url: str
@@ -114,8 +116,8 @@ class MetricsResponse(ResponseSchema):
             since=report.selection.since,
             until=report.selection.until,
             practice=report.selection.practice,
-            verdict=report.verdict,
-            figures=[OverallMetricValue.from_result(result) for result in report.overall],
+            summary=report.verdict,
+            metrics=[OverallMetricValue.from_result(result) for result in report.overall],
             by=grouping,
             groups=[MetricGroup.from_row(row) for row in report.rows],
             html_url=settings.BASE_URL + reverse("figures:figures"),
@@ -155,7 +157,9 @@ class MetricTargetValue(ResponseSchema):
     """A target in minutes or percent."""
 
     value: int | float
-    whose: str = Field(description="`yours` for a custom target and `usual` for the default.")
+    source: Annotated[str, Formerly("whose")] = Field(
+        description="`yours` for a custom target and `usual` for the default."
+    )
 
 
 class MetricTargetsResponse(ResponseSchema):

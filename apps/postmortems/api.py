@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import date
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -44,7 +44,9 @@ class NewPostmortemRevision(rest_api.Body):
     causes: str | None = None
     went_well: str | None = None
     went_badly: str | None = None
-    chosen: list[int] | None = Field(None, description="The `seq` of each event to include in the timeline")
+    timeline_events: Annotated[list[int] | None, rest_api.Formerly("chosen")] = Field(
+        None, description="The `seq` of each event to include in the timeline"
+    )
 
 
 class PostmortemSections(rest_api.Body):
@@ -94,7 +96,9 @@ class PostmortemResponse(rest_api.ResponseSchema):
     causes: str
     went_well: str
     went_badly: str
-    chosen: list[int] = Field(description="The `seq` of each event in the timeline.")
+    timeline_events: Annotated[list[int], rest_api.Formerly("chosen")] = Field(
+        description="The `seq` of each event in the timeline."
+    )
     author: IncidentParticipant
     written_at: rest_api.PreciseTimestamp
     reviewed_at: rest_api.PreciseTimestamp | None
@@ -114,7 +118,7 @@ class PostmortemResponse(rest_api.ResponseSchema):
             causes=revision.causes,
             went_well=revision.went_well,
             went_badly=revision.went_badly,
-            chosen=revision.event_seqs,
+            timeline_events=revision.event_seqs,
             author=IncidentParticipant.model_validate(revision.author),
             written_at=revision.written_at,
             reviewed_at=postmortem.reviewed_at,
@@ -161,7 +165,9 @@ def create_wording(request: Request, id: str, body: NewPostmortemRevision) -> St
     """Returns 409 `changed_meanwhile`, with the other text in `theirs`, if another user changed the same section."""
     rest_api.require_scope(request, rest_api.WRITE)
     postmortem = _get_postmortem(request, id)
-    changes = body.model_dump(exclude={"based_on"}, exclude_none=True)
+    changes = body.model_dump(exclude={"based_on", "timeline_events"}, exclude_none=True)
+    if body.timeline_events is not None:
+        changes[lifecycle.TIMELINE_FIELD] = body.timeline_events
     lifecycle.revise(postmortem, by=rest_api.require_person(request), based_on=body.based_on, changes=changes)
     return Status(201, PostmortemResponse.from_model(_get_postmortem(request, id)))
 

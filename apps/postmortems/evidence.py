@@ -11,6 +11,7 @@ from django.utils import timezone
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.checklists.models import ItemCompletion
 from apps.communications.api.updates import as_json as update_as_json
+from apps.core.clock import format_timestamp
 from apps.incidents.api.schemas import IncidentSummaryResponse
 from apps.incidents.models import Attachment, Incident
 from apps.incidents.notes import sanitise_filename
@@ -18,7 +19,6 @@ from apps.metrics.segregation_of_duties.bundle import BundleFile, build_zip_resp
 from apps.metrics.selection import TimeRange
 from apps.postmortems.document import export_markdown
 from apps.postmortems.models import Postmortem
-from apps.timeline import entries
 from apps.timeline.audit import export
 from apps.timeline.models import Event
 from apps.timeline.schemas import AuditEventResponse
@@ -76,7 +76,7 @@ def _iter_completions(incident: Incident) -> Iterator[dict[str, object]]:
     for completion in completions.order_by("at"):
         outcome = {"result": completion.result, "note": completion.note, "evidence": completion.evidence}
         location = {"checklist": completion.item.checklist.title, "item": completion.item.text}
-        yield {"at": entries.format_timestamp(completion.at), "person": completion.person.name, **location, **outcome}
+        yield {"at": format_timestamp(completion.at), "person": completion.person.name, **location, **outcome}
 
 
 def _get_audit_period(incident: Incident) -> TimeRange:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from datetime import UTC, datetime
 
 from django.db.models import Exists, OuterRef
 from django.http import HttpRequest
@@ -34,11 +33,6 @@ def exclude_replaced(events: EventQuerySet) -> EventQuerySet:
         revises=OuterRef("pk"),
     )
     return events.exclude(Exists(replacements))
-
-
-def format_timestamp(timestamp: datetime | None) -> str | None:
-    """Format as RFC 3339 in UTC with microsecond precision, so that equal times compare equal."""
-    return timestamp.astimezone(UTC).isoformat().replace("+00:00", "Z") if timestamp else None
 
 
 def paginate_events(request: HttpRequest, events: EventQuerySet, serialize: Callable[[Event], ItemT]) -> Page[ItemT]:

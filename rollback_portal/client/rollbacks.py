@@ -43,19 +43,19 @@ def propose(portal: PortalClient, args: Namespace) -> dict[str, Any]:
 def _choose_playbook(portal: PortalClient, incident: dict[str, Any], location: dict[str, Any]) -> str:
     """Let the user choose among the recommended playbooks, listed best first, and return its slug."""
     advice = portal.get(f"/incidents/{incident['id']}/advice", **location)
-    options = [option for option in advice["options"] if option["way"] == "rollback"]
+    options = [option for option in advice["options"] if option["strategy"] == "rollback"]
     if options and is_interactive():
-        print_message(f"{lookup.format_incident(incident)}\n{advice['because']}")
+        print_message(f"{lookup.format_incident(incident)}\n{advice['reason']}")
     choice = choose("playbook", options, _format_option, "Specify a playbook with --playbook SLUG.")
     return str(choice["playbook"])
 
 
 def _format_option(option: dict[str, Any]) -> str:
-    has_estimate = option["run_minutes"] is not None
-    duration = (
-        f"{option['agree_minutes'] + option['run_minutes']}m including approval" if has_estimate else "no time estimate"
-    )
-    return f"{option['playbook']}  ({duration}; {option['who_agrees']}; data loss: {option['lost'] or 'none'})"
+    duration = "no time estimate"
+    if option["run_minutes"] is not None:
+        duration = f"{option['approval_minutes'] + option['run_minutes']}m including approval"
+    data_loss = option["data_loss_description"] or "none"
+    return f"{option['playbook']}  ({duration}; {option['approvers']}; data loss: {data_loss})"
 
 
 def _parse_input(assignment: str) -> tuple[str, str]:
@@ -184,7 +184,7 @@ def _describe_situation(portal: PortalClient, rollback: dict[str, Any]) -> list[
 
 
 def _format_request(approval_request: dict[str, Any]) -> str:
-    requested_at = format_time(approval_request["asked_at"])
+    requested_at = format_time(approval_request["requested_at"])
     return f"{approval_request['title']}, requested by {approval_request['requester']} at {requested_at}"
 
 

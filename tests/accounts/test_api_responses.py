@@ -35,11 +35,12 @@ def test_on_call_schedule_includes_its_overrides(ada: Person) -> None:
 def test_business_calendar_lists_custom_days_off(ada: Person) -> None:
     today = timezone.localdate()
     next_monday = (today + timedelta(days=7 - today.weekday())).isoformat()
-    body = {"closed": [{"day": next_monday, "name": "Retreat"}]}
+    body = {"extra_days_off": [{"day": next_monday, "name": "Retreat"}]}
     response = make_api_client(ada).put("/api/v1/business-days", body, content_type=JSON)
     assert response.json() == {
         "region": "",
-        "days_off": [{"day": next_monday, "name": "Retreat", "own": True}],
+        "days_off": [{"day": next_monday, "name": "Retreat", "custom": True, "own": True}],
+        "extra_working_days": [],
         "worked": [],
     }
 

@@ -21,9 +21,9 @@ def api(api_client_for, environment):
 
 
 def test_mention_policy_returns_saved_severities(api):
-    assert api.get("/mention-policy").json() == {"everybody": [], "present": []}
-    policy = {"everybody": ["P0"], "present": ["P1"]}
-    assert api.put("/mention-policy", policy).json() == policy
+    assert api.get("/mention-policy").json()["channel_severities"] == []
+    policy = {"channel_severities": ["P0"], "here_severities": ["P1"]}
+    assert api.put("/mention-policy", policy).json() == {**policy, "everybody": ["P0"], "present": ["P1"]}
 
 
 def test_chat_groups_return_saved_mapping(api, chat):

@@ -172,6 +172,9 @@ def test_api_updates_status_page_settings(client, api_client_for, amy, environme
         == client.get("/api/v1/status-page", headers=headers).json()
         == {
             **payload,
+            "introduction": "Hello",
+            "components": payload["parts"],
+            "email_connection": None,
             "logo_url": None,
             "url": f"http://localhost:8000{PAGE}",
         }

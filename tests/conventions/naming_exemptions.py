@@ -11,15 +11,7 @@ EXEMPT_NAMES: dict[str, set[str]] = {
     "apps/rollbacks/planning/schema_compatibility.py": {"because"},
     "apps/timeline/anchors/webhooks.py": {"trouble"},
     # API schemas and fields.
-    "apps/accounts/bulk_import/api.py": {"because", "told"},
-    "apps/approvals/api/acknowledgements.py": {"because"},
-    "apps/approvals/api/rule_schemas.py": {"because", "told"},
-    "apps/approvals/api/rules.py": {"because"},
-    "apps/approvals/api/schemas.py": {"because", "given"},
-    "apps/detection/schemas.py": {"found", "told"},
-    "apps/playbooks/api/documents.py": {"wish"},
-    "apps/postmortems/api.py": {"chosen"},
-    "apps/rollbacks/api/advice.py": {"way"},
+    "apps/approvals/api/schemas.py": {"given"},
     # Form fields.
     "apps/approvals/views/rule_forms.py": {"because"},
     "apps/communications/views/chat.py": {"mine"},

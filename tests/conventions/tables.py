@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from importlib import import_module
 from typing import Any
@@ -53,6 +54,18 @@ def build_deprecated_api_paths_table() -> str:
     return _format_table(("Deprecated", "Replacement", "Operation IDs"), rows)
 
 
+def build_deprecated_api_fields_table() -> str:
+    """Return the table of deprecated API fields, with the OpenAPI schemas that have them."""
+    from rollback_portal.api import api
+    from tests.openapi import list_renamed_fields
+
+    schemas_by_names = defaultdict(list)
+    for field in sorted(list_renamed_fields(api.get_openapi_schema())):
+        schemas_by_names[field.deprecated_name, field.name].append(field.schema)
+    rows = [(f"`{old}`", f"`{new}`", ", ".join(schemas)) for (old, new), schemas in schemas_by_names.items()]
+    return _format_table(("Deprecated", "Replacement", "Schemas"), rows)
+
+
 def build_deprecated_page_urls_table() -> str:
     """Return the table of deprecated page URLs."""
     from rollback_portal.deprecated_urls import PAGE_PATHS
@@ -100,6 +113,7 @@ GENERATED_TABLES: tuple[tuple[str, str, Callable[[], str]], ...] = (
     ("reference/events.md", "events", build_events_table),
     ("reference/api.md", "operations", build_operations_table),
     ("reference/deprecations.md", "deprecated-api-paths", build_deprecated_api_paths_table),
+    ("reference/deprecations.md", "deprecated-api-fields", build_deprecated_api_fields_table),
     ("reference/deprecations.md", "deprecated-page-urls", build_deprecated_page_urls_table),
     ("reference/deprecations.md", "deprecated-commands", build_deprecated_commands_table),
     ("reference/deprecations.md", "deprecated-settings", build_deprecated_settings_table),

@@ -48,7 +48,7 @@ MISDOCUMENTED_BODIES = (
     ),
     *(
         f"POST /api/v1/playbooks/documents/{{id}}/corrections body.{change}"
-        for change in ("line is now required", "wish is now required", "text is no longer accepted")
+        for change in ("line is now required", "treat_as is now required", "text is no longer accepted")
     ),
 )
 

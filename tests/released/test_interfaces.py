@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from typing import Any
 
 import pytest
@@ -16,13 +16,14 @@ from rollback_portal.environment import DEPRECATED_NAMES
 from tests.released import snapshot
 from tests.released.accepted_changes import list_unaccepted
 from tests.released.conftest import Release
-from tests.released.schemas import SchemaComparison
+from tests.released.schemas import SchemaComparison, get_released_name
 
 HTTP_METHODS = ("get", "post", "put", "patch", "delete")
 
 
 def test_api_operations_are_compatible(release: Release) -> None:
-    old_document, new_document = release.load("openapi.json"), json.loads(json.dumps(api.get_openapi_schema()))
+    old_document = release.load("openapi.json")
+    new_document = json.loads(json.dumps(api.get_openapi_schema()))
     comparison = SchemaComparison(old_document, new_document)
     new_paths = {_strip_parameter_names(path): operations for path, operations in new_document["paths"].items()}
     changes: list[str] = []
@@ -45,7 +46,8 @@ def _operation_changes(comparison: SchemaComparison, old: Any, new: Any, label: 
     # Generated clients name their methods after the operationId, which is the view function's name.
     if new["operationId"] != old["operationId"]:
         yield f"{label} has operationId {new['operationId']}, was {old['operationId']}"
-    old_parameters, new_parameters = _parameters(old), _parameters(new)
+    old_parameters = _parameters(old)
+    new_parameters = _parameters(new, released_names={parameter["name"] for parameter in old_parameters.values()})
     for name, parameter in old_parameters.items():
         if name in new_parameters:
             yield from comparison.input_changes(parameter["schema"], new_parameters[name]["schema"], f"{label} {name}")
@@ -63,13 +65,16 @@ def _operation_changes(comparison: SchemaComparison, old: Any, new: Any, label: 
             yield f"{label} no longer returns {status}"
 
 
-def _parameters(operation: Any) -> dict[str, Any]:
+def _parameters(operation: Any, released_names: Container[str] = ()) -> dict[str, Any]:
     """Return an operation's parameters, keyed by location and name. Path parameters are keyed by position."""
     parameters = operation.get("parameters", [])
     path_parameters = [parameter for parameter in parameters if parameter["in"] == "path"]
-    return {f"path {position}": parameter for position, parameter in enumerate(path_parameters)} | {
-        f"{parameter['in']} {parameter['name']}": parameter for parameter in parameters if parameter["in"] != "path"
-    }
+    keyed_parameters = {f"path {position}": parameter for position, parameter in enumerate(path_parameters)}
+    for parameter in parameters:
+        if parameter["in"] != "path":
+            name = get_released_name(parameter["name"], parameter["schema"], released_names)
+            keyed_parameters[f"{parameter['in']} {name}"] = parameter
+    return keyed_parameters
 
 
 def _newly_required(old: dict[str, Any], new: dict[str, Any]) -> list[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from typing import Annotated
 
 from ninja import Query, Router, Status
 from pydantic import Field
@@ -27,19 +28,21 @@ router = Router(tags=["people"])
 class NewAccessConfirmation(rest_api.Body):
     """Identifies the version of the access list that was reviewed."""
 
-    seal: str = Field(min_length=64, max_length=64, description="The `seal` value from GET /access-review.")
+    content_hash: Annotated[str, rest_api.Formerly("seal")] = Field(
+        min_length=64, max_length=64, description="The `content_hash` value from GET /access-review."
+    )
 
 
 class TwoFactorPolicyChange(rest_api.Body):
     """Whether administrators and approvers must use two-factor authentication."""
 
-    demanded: bool
+    required: Annotated[bool, rest_api.Formerly("demanded")]
 
 
 class TwoFactorPolicyResponse(rest_api.ResponseSchema):
     """The two-factor authentication requirement for administrators and approvers."""
 
-    demanded: bool = Field(description="Whether it is required.")
+    required: Annotated[bool, rest_api.Formerly("demanded")] = Field(description="Whether it is required.")
     since: datetime | None
     waits_for: list[rest_api.PendingChangeSummary]
 
@@ -48,7 +51,7 @@ class TwoFactorPolicyResponse(rest_api.ResponseSchema):
 def get_access_review(request: Request, listing: Query[rest_api.Listing]) -> AccessReviewResponse:
     """Lists active users with their roles, permissions, last sign-in, 2FA methods and tokens. Administrators only.
 
-    `people` is one page and `next` points to the following page. `seal` is a hash of the whole list.
+    `people` is one page and `next` points to the following page. `content_hash` is a hash of the whole list.
     """
     may(rest_api.get_actor(request), ADMINISTER, request.organisation).raise_if_denied()
     entries, status = list_access_entries(request.organisation), confirmation.get_review_status(request.organisation)
@@ -58,7 +61,7 @@ def get_access_review(request: Request, listing: Query[rest_api.Listing]) -> Acc
         confirmed=status.is_confirmed,
         overdue=status.overdue_quarter or None,
         newest=AccessConfirmationResponse.from_model(status.latest_review) if status.latest_review else None,
-        seal=compute_digest(entries),
+        content_hash=compute_digest(entries),
         people=page.items,
         next=page.next,
     )
@@ -73,7 +76,9 @@ def get_access_review(request: Request, listing: Query[rest_api.Listing]) -> Acc
 def create_access_confirmation(request: Request, body: NewAccessConfirmation) -> Status[AccessConfirmationResponse]:
     """Returns 409 if any access has changed since the list was read. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    review = confirmation.confirm(request.organisation, reviewed_digest=body.seal, by=rest_api.require_person(request))
+    review = confirmation.confirm(
+        request.organisation, reviewed_digest=body.content_hash, by=rest_api.require_person(request)
+    )
     return Status(201, AccessConfirmationResponse.from_model(review))
 
 
@@ -99,10 +104,10 @@ def list_access_confirmations(
 def set_two_factor_policy(request: Request, body: TwoFactorPolicyChange) -> TwoFactorPolicyResponse:
     """You must enable 2FA on your own account before you can require it. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    organisation = mfa_policy.set_required(request.organisation, body.demanded, by=rest_api.require_person(request))
+    organisation = mfa_policy.set_required(request.organisation, body.required, by=rest_api.require_person(request))
     required_since = organisation.mfa_required_since
     return TwoFactorPolicyResponse(
-        demanded=required_since is not None,
+        required=required_since is not None,
         since=required_since,
         waits_for=rest_api.PendingChangeSummary.list_for(organisation),
     )

@@ -91,7 +91,7 @@ def confirm(organisation: Organisation, *, reviewed_digest: str, by: Person) -> 
         organisation=locked_organisation,
         quarter=get_review_status(locked_organisation).quarter,
         person=by,
-        people=[AccessReviewPerson.from_entry(entry).model_dump(mode="json") for entry in entries],
+        people=[AccessReviewPerson.from_entry(entry).to_stored_json() for entry in entries],
     )
     record_event(ACCESS_REVIEWED, review, by=by, quarter=review.quarter, people=len(entries), seal=reviewed_digest)
     return review

@@ -20,7 +20,7 @@ from apps.accounts.mfa_policy import PRIVILEGED_PERMISSIONS
 from apps.accounts.models import Grant, Organisation, Person, Role, Token
 from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.accounts.roles.holders import Holder, list_holders
-from apps.timeline.entries import format_timestamp
+from apps.core.clock import format_timestamp
 
 INACTIVITY_THRESHOLD = timedelta(days=90)
 CSV_COLUMNS = (
@@ -134,7 +134,7 @@ def iter_csv_rows(entries: Sequence[AccessEntry]) -> Iterator[dict[str, str]]:
             "rights_in_places": "; ".join(f"{permission} in {scope}" for scope, permission in entry.scoped_permissions),
             "last_sign_in": format_timestamp(entry.last_sign_in) or "",
             "tokens": str(len(entry.tokens)),
-            "oldest_token": (format_timestamp(entry.tokens[0].created_at) or "") if entry.tokens else "",
+            "oldest_token": format_timestamp(entry.tokens[0].created_at) if entry.tokens else "",
         }
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from pydantic import Field
@@ -27,8 +27,10 @@ class AccessReviewToken(rest_api.ResponseSchema):
 class AccessReviewPermission(rest_api.ResponseSchema):
     """A permission in one service or environment."""
 
-    place: str = Field(description="The service's slug, followed by a space and the environment's name if it has one.")
-    right: str = Field(description="The permission.")
+    scope: Annotated[str, rest_api.Formerly("place")] = Field(
+        description="The service's slug, followed by a space and the environment's name if it has one."
+    )
+    permission: Annotated[str, rest_api.Formerly("right")] = Field(description="The permission.")
 
 
 # Confirmed reviews store this as JSON, so a new field needs a default.
@@ -39,8 +41,8 @@ class AccessReviewPerson(rest_api.ResponseSchema):
     name: str
     email: str
     roles: list[str] = Field(description="Role names.")
-    rights: list[str] = Field(description="Organisation-wide permissions.")
-    rights_in_places: list[AccessReviewPermission]
+    permissions: Annotated[list[str], rest_api.Formerly("rights")] = Field(description="Organisation-wide permissions.")
+    scoped_permissions: Annotated[list[AccessReviewPermission], rest_api.Formerly("rights_in_places")]
     last_sign_in: rest_api.PreciseTimestamp | None
     second_factors: list[str] = Field(description="`authenticator app` and `passkey`, if the user has them.")
     tokens: list[AccessReviewToken]
@@ -53,15 +55,22 @@ class AccessReviewPerson(rest_api.ResponseSchema):
             name=entry.person.name,
             email=entry.person.email,
             roles=list(entry.roles),
-            rights=sorted(entry.permissions),
-            rights_in_places=[
-                AccessReviewPermission(place=scope, right=permission) for scope, permission in entry.scoped_permissions
+            permissions=sorted(entry.permissions),
+            scoped_permissions=[
+                AccessReviewPermission(scope=scope, permission=permission)
+                for scope, permission in entry.scoped_permissions
             ],
             last_sign_in=entry.last_sign_in,
             second_factors=list(entry.factors),
             tokens=[AccessReviewToken.model_validate(token) for token in entry.tokens],
             remarks=entry.remarks,
         )
+
+    def to_stored_json(self) -> dict[str, object]:
+        """Return the entry as a confirmed review stores it, with only the deprecated names."""
+        stored = self.model_dump(mode="json", exclude={"permissions", "scoped_permissions"})
+        scoped_permissions = [{"place": entry.scope, "right": entry.permission} for entry in self.scoped_permissions]
+        return {**stored, "rights": self.permissions, "rights_in_places": scoped_permissions}
 
 
 class AccessConfirmationResponse(rest_api.ResponseSchema):
@@ -96,6 +105,6 @@ class AccessReviewResponse(rest_api.ResponseSchema):
     confirmed: bool
     overdue: str | None = Field(description="The quarter that ended without a review, if one did.")
     newest: AccessConfirmationResponse | None
-    seal: str = Field(description="A hash of the whole access list.")
+    content_hash: Annotated[str, rest_api.Formerly("seal")] = Field(description="A hash of the whole access list.")
     people: list[AccessReviewPerson]
     next: str | None = Field(description="Pass it as `after` to get the next page. Null on the last page.")

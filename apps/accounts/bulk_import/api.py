@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, Literal, Self
+from typing import Annotated, Literal, Self
 
 from pydantic import Field
 
@@ -25,7 +25,9 @@ class ImportOptions(rest_api.Body):
     """Options that apply to the whole import."""
 
     dry_run: bool = Field(False, description="Preview the import without saving.")
-    partly: bool = Field(False, description="Skip invalid rows instead of rejecting the whole import.")
+    skip_invalid: Annotated[bool, rest_api.Formerly("partly")] = Field(
+        False, description="Skip invalid rows instead of rejecting the whole import."
+    )
 
 
 class DatedImportOptions(ImportOptions):
@@ -40,8 +42,12 @@ class ImportRow(rest_api.ResponseSchema):
     """A row of the imported file."""
 
     line: int
-    says: str = Field(description="A summary of the row, or its text if it could not be parsed.")
-    because: str = Field(description="Why the row is invalid or skipped. Empty for a new row.")
+    summary: Annotated[str, rest_api.Formerly("says")] = Field(
+        description="A summary of the row, or its text if it could not be parsed."
+    )
+    reason: Annotated[str, rest_api.Formerly("because")] = Field(
+        description="Why the row is invalid or skipped. Empty for a new row."
+    )
     details: dict[str, str] = Field(description="Values that the summary does not show, by column name.")
     warnings: list[str]
 
@@ -50,8 +56,8 @@ class ImportRow(rest_api.ResponseSchema):
         entry = checked_row.entry or ImportEntry(None, checked_row.row.text)
         return cls(
             line=checked_row.row.line_number,
-            says=entry.summary,
-            because=checked_row.error or entry.skip_reason,
+            summary=entry.summary,
+            reason=checked_row.error or entry.skip_reason,
             details={name: value for name, value in entry.details.items() if value},
             warnings=list(entry.warnings),
         )
@@ -61,11 +67,13 @@ class ImportResponse(rest_api.ResponseSchema):
     """The rows of an import or of its dry run, by outcome."""
 
     new: list[ImportRow]
-    known: list[ImportRow] = Field(description="Skipped rows, such as those that already exist.")
-    unreadable: list[ImportRow] = Field(description="Invalid rows.")
+    skipped: Annotated[list[ImportRow], rest_api.Formerly("known")] = Field(
+        description="Skipped rows, such as those that already exist."
+    )
+    invalid: Annotated[list[ImportRow], rest_api.Formerly("unreadable")] = Field(description="Invalid rows.")
     notes: list[str]
     columns: dict[str, list[str]] = Field(description="The file's headings, by the column that they were read as.")
-    told: str | None = Field(
+    message: Annotated[str | None, rest_api.Formerly("told")] = Field(
         None, exclude_if=lambda message: message is None, description="What was imported. Absent in a dry run."
     )
 
@@ -73,20 +81,25 @@ class ImportResponse(rest_api.ResponseSchema):
     def from_preview(cls, preview: ImportPreview, message: str | None = None) -> Self:
         return cls(
             new=[ImportRow.from_checked_row(row) for row in preview.new_rows],
-            known=[ImportRow.from_checked_row(row) for row in preview.skipped_rows],
-            unreadable=[ImportRow.from_checked_row(row) for row in preview.invalid_rows],
+            skipped=[ImportRow.from_checked_row(row) for row in preview.skipped_rows],
+            invalid=[ImportRow.from_checked_row(row) for row in preview.invalid_rows],
             notes=list(preview.notes),
             columns={name: list(headings) for name, headings in preview.headings.items()},
-            told=message,
+            message=message,
         )
 
 
 def handle_import(
-    request: Request, importer: Importer, options: ImportOptions, *, scope: str = rest_api.ADMIN, **extra_options: Any
+    request: Request,
+    importer: Importer,
+    options: ImportOptions,
+    *,
+    scope: str = rest_api.ADMIN,
+    **extra_options: object,
 ) -> ImportResponse:
     """Return the import preview and, unless it is a dry run, save the new rows.
 
-    Raises InvalidInputError listing every invalid row, unless `partly` is set.
+    Raises InvalidInputError listing every invalid row, unless `skip_invalid` is set.
     """
     rest_api.require_scope(request, scope)
     importer.may(rest_api.get_actor(request)).raise_if_denied()
@@ -100,7 +113,7 @@ def handle_import(
     preview = build_preview(importer, context, request.body)
     if options.dry_run:
         return ImportResponse.from_preview(preview)
-    if preview.invalid_rows and not options.partly:
+    if preview.invalid_rows and not options.skip_invalid:
         first_invalid = preview.invalid_rows[0]
         message = (
             f"Line {first_invalid.row.line_number}: {first_invalid.error} Nothing was imported. Invalid rows: "

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import date, datetime, time
-from typing import Any, Self
+from typing import Annotated, Any, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -89,7 +89,9 @@ class RotationResponse(rest_api.ResponseSchema):
     person: OnCallPerson | None
     until: datetime | None
     next: list[OnCallShift]
-    covers: list[OnCallOverrideResponse] = Field(description="Current and future overrides.")
+    overrides: Annotated[list[OnCallOverrideResponse], rest_api.Formerly("covers")] = Field(
+        description="Current and future overrides."
+    )
     html_url: str
 
     @classmethod
@@ -103,7 +105,7 @@ class RotationResponse(rest_api.ResponseSchema):
             person=OnCallPerson.model_validate(current.person) if current else None,
             until=current.until if current else None,
             next=[OnCallShift.from_period(period) for period in schedule.list_upcoming(rotation, now)],
-            covers=[OnCallOverrideResponse.model_validate(override) for override in rotation.covered],
+            overrides=[OnCallOverrideResponse.model_validate(override) for override in rotation.covered],
             html_url=settings.BASE_URL + reverse("accounts:on_call"),
         )
 

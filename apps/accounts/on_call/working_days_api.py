@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import date, timedelta
-from typing import Self
+from typing import Annotated, Self
 
 from django.utils import timezone
 from ninja import Query, Router
@@ -34,8 +34,10 @@ class HolidayCalendarUpdate(rest_api.Body):
         "",
         description="Country or region code, such as AU or AU-VIC. Empty means Monday to Friday, with no holidays.",
     )
-    closed: list[NewDayOff] = Field(default_factory=list, max_length=300)
-    worked: list[date] = Field(default_factory=list, max_length=300)
+    extra_days_off: Annotated[list[NewDayOff], rest_api.Formerly("closed")] = Field(
+        default_factory=list, max_length=300
+    )
+    extra_working_days: Annotated[list[date], rest_api.Formerly("worked")] = Field(default_factory=list, max_length=300)
 
 
 class BusinessCalendarDayOff(rest_api.ResponseSchema):
@@ -43,7 +45,7 @@ class BusinessCalendarDayOff(rest_api.ResponseSchema):
 
     day: date
     name: str
-    own: bool = Field(description="Whether the organisation added it.")
+    custom: Annotated[bool, rest_api.Formerly("own")] = Field(description="Whether the organisation added it.")
 
 
 class BusinessCalendarResponse(rest_api.ResponseSchema):
@@ -51,16 +53,18 @@ class BusinessCalendarResponse(rest_api.ResponseSchema):
 
     region: str
     days_off: list[BusinessCalendarDayOff]
-    worked: list[date] = Field(description="Weekend days and holidays that count as business days.")
+    extra_working_days: Annotated[list[date], rest_api.Formerly("worked")] = Field(
+        description="Weekend days and holidays that count as business days."
+    )
 
     @classmethod
     def from_calendar(cls, calendar: BusinessCalendar) -> Self:
         today = timezone.localdate()
         days_off = [
-            BusinessCalendarDayOff(day=day_off.day, name=day_off.name, own=day_off.is_custom)
+            BusinessCalendarDayOff(day=day_off.day, name=day_off.name, custom=day_off.is_custom)
             for day_off in calendar.iter_days_off(today, today + timedelta(days=365))
         ]
-        return cls(region=calendar.region, days_off=days_off, worked=sorted(calendar.extra_working_days))
+        return cls(region=calendar.region, days_off=days_off, extra_working_days=sorted(calendar.extra_working_days))
 
 
 @router.get("/business-days", response=BusinessCalendarResponse, summary="List days off in the next 12 months")
@@ -74,10 +78,16 @@ def get_working_days(request: Request) -> BusinessCalendarResponse:
 def set_working_days(request: Request, body: HolidayCalendarUpdate) -> BusinessCalendarResponse:
     """Requires the `admin` scope. Existing due dates do not change."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    closed = [(closed_day.day, closed_day.name) for closed_day in body.closed]
+    closed = [(closed_day.day, closed_day.name) for closed_day in body.extra_days_off]
     actor = rest_api.get_actor(request)
     return BusinessCalendarResponse.from_calendar(
-        set_calendar(request.organisation, by=actor, region=body.region, closed=closed, extra_working_days=body.worked)
+        set_calendar(
+            request.organisation,
+            by=actor,
+            region=body.region,
+            closed=closed,
+            extra_working_days=body.extra_working_days,
+        )
     )
 
 

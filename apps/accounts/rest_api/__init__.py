@@ -37,6 +37,7 @@ Conventions:
 
 - Every JSON operation declares a response schema and returns an instance of it. Where all fields are attributes of the
   object, `model_validate(row)` replaces `from_model`.
+- To rename a released field, annotate it with `Formerly("old_name")`. Both names then work.
 - A `datetime` field is truncated to milliseconds. `PreciseTimestamp` keeps microseconds.
 - The request has `token`, `organisation`, `person` (None for a service token) and `actor`.
 - Use `require_person(request)` where a human is needed (403 for a service token), and `get_actor(request)` where a
@@ -78,6 +79,7 @@ from apps.core.api.bodies import (
     exceeds_json_limits,
     parse_json,
 )
+from apps.core.api.deprecated_names import Formerly, add_deprecated_names
 from apps.core.api.problems import (
     BodyTooLargeError,
     RateLimitError,
@@ -98,6 +100,7 @@ __all__ = [
     "BearerAuth",
     "Body",
     "BodyTooLargeError",
+    "Formerly",
     "Listing",
     "Minutes",
     "OneOf",
@@ -111,6 +114,7 @@ __all__ = [
     "Timestamp",
     "UnauthenticatedError",
     "UnsupportedEncodingError",
+    "add_deprecated_names",
     "created_with_secret",
     "csv_response",
     "error_to_problem",

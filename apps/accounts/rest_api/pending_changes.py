@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
 from django.db.models import Model
 from pydantic import Field
 
 from apps.accounts.dual_control import list_pending_changes
+from apps.core.api.deprecated_names import Formerly
 from apps.core.api.responses import ResponseSchema
 
 
@@ -13,14 +16,14 @@ class PendingChangeSummary(ResponseSchema):
     """A change that awaits a second user's approval."""
 
     title: str
-    who: str = Field(description="The users who can approve it.")
+    approvers: Annotated[str, Formerly("who")] = Field(description="The users who can approve it.")
     html_url: str
 
     @classmethod
     def list_for(cls, *subjects: Model) -> list[PendingChangeSummary]:
         """Return the pending changes to `subjects`."""
         return [
-            cls(title=change.title, who=change.approvers, html_url=change.url)
+            cls(title=change.title, approvers=change.approvers, html_url=change.url)
             for change in list_pending_changes(*subjects)
         ]
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated
 
 from django.apps import apps
 from django.db.models import Model
@@ -40,7 +40,7 @@ class NewRole(rest_api.Body):
         "", max_length=60, description="Defaults to a slug generated from the name. Cannot be changed later."
     )
     duties: str = Field("", max_length=2000)
-    rights: list[PermissionCode] = Field(
+    permissions: Annotated[list[PermissionCode], rest_api.Formerly("rights")] = Field(
         default_factory=list, max_length=50, description="Organisation-wide permissions."
     )
 
@@ -50,7 +50,7 @@ class RoleChange(rest_api.Body):
 
     name: str | None = Field(None, min_length=1, max_length=120)
     duties: str | None = Field(None, max_length=2000)
-    rights: list[PermissionCode] | None = Field(None, max_length=50)
+    permissions: Annotated[list[PermissionCode] | None, rest_api.Formerly("rights")] = Field(None, max_length=50)
 
 
 class RoleGrantChange(rest_api.Body):
@@ -58,7 +58,7 @@ class RoleGrantChange(rest_api.Body):
 
     service: str
     environment: str | None = None
-    rights: list[ScopedPermissionCode] = Field(
+    permissions: Annotated[list[ScopedPermissionCode], rest_api.Formerly("rights")] = Field(
         max_length=50, description="Permissions in this scope. An empty list removes the grant."
     )
 
@@ -104,8 +104,8 @@ def create_role(request: Request, body: NewRole) -> Status[RoleResponse]:
     """Administrators only. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
     actor = rest_api.require_person(request)
-    fields = body.model_dump(exclude={"rights"})
-    role = changes.create_role(request.organisation, by=actor, permission_codes=body.rights, **fields)
+    fields = body.model_dump(exclude={"permissions"})
+    role = changes.create_role(request.organisation, by=actor, permission_codes=body.permissions, **fields)
     return Status(201, _load_role(request, role.slug))
 
 
@@ -113,9 +113,13 @@ def create_role(request: Request, body: NewRole) -> Status[RoleResponse]:
 def change_role(request: Request, slug: str, body: RoleChange) -> ChangedRoleResponse:
     """Permission changes apply from each member's next request."""
     role = _get_role_for_update(request, slug)
-    current_fields = {"name": role.name, "duties": role.duties, "rights": role.permission_codes}
-    fields: dict[str, Any] = {**current_fields, **body.model_dump(exclude_none=True)}
-    changes.change_role(role, by=rest_api.require_person(request), permission_codes=fields.pop("rights"), **fields)
+    changes.change_role(
+        role,
+        by=rest_api.require_person(request),
+        name=role.name if body.name is None else body.name,
+        duties=role.duties if body.duties is None else body.duties,
+        permission_codes=role.permission_codes if body.permissions is None else body.permissions,
+    )
     return _reload_changed_role(request, role)
 
 
@@ -129,7 +133,7 @@ def set_grant(request: Request, slug: str, body: RoleGrantChange) -> ChangedRole
     if body.environment is not None:
         environments = apps.get_model(ENVIRONMENT_LABEL).objects.filter(service=target)
         target = rest_api.resolve_reference(environments, request, "environment", name__or_former=body.environment)
-    changes.set_grant(role, target, permission_codes=body.rights, by=rest_api.require_person(request))
+    changes.set_grant(role, target, permission_codes=body.permissions, by=rest_api.require_person(request))
     return _reload_changed_role(request, role)
 
 

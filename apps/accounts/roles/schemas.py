@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, Self
+from typing import Annotated, Any, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -65,14 +65,14 @@ class RoleGrant(rest_api.ResponseSchema):
 
     service: str
     environment: str | None
-    rights: list[str] = Field(description="Permissions in this scope.")
+    permissions: Annotated[list[str], rest_api.Formerly("rights")] = Field(description="Permissions in this scope.")
 
     @classmethod
     def from_model(cls, grant: Grant) -> Self:
         service = grant.environment.service if grant.environment else grant.service
         assert service is not None
         environment_name = grant.environment.name if grant.environment else None
-        return cls(service=service.slug, environment=environment_name, rights=grant.permission_codes)
+        return cls(service=service.slug, environment=environment_name, permissions=grant.permission_codes)
 
 
 class RoleResponse(rest_api.ResponseSchema):
@@ -82,10 +82,12 @@ class RoleResponse(rest_api.ResponseSchema):
     slug: str
     name: str
     duties: str
-    rights: list[str] = Field(description="Organisation-wide permissions.")
+    permissions: Annotated[list[str], rest_api.Formerly("rights")] = Field(description="Organisation-wide permissions.")
     grants: list[RoleGrant] = Field(description="Grants in the scopes that you can see.")
     people: list[str] = Field(description="The IDs of its active members.")
-    substitutes: list[UUID] = Field(description="The IDs of its backup approvers, by priority.")
+    backup_approvers: Annotated[list[UUID], rest_api.Formerly("substitutes")] = Field(
+        description="The IDs of its backup approvers, by priority."
+    )
     html_url: str
 
     @classmethod
@@ -96,10 +98,10 @@ class RoleResponse(rest_api.ResponseSchema):
             slug=role.slug,
             name=role.name,
             duties=role.duties,
-            rights=role.permission_codes,
+            permissions=role.permission_codes,
             grants=[RoleGrant.from_model(grant) for grant in role.prefetched_grants if can_see(viewer, grant)],
             people=role.holder_ids,
-            substitutes=[substitute.person_id for substitute in role.prefetched_substitutes],
+            backup_approvers=[substitute.person_id for substitute in role.prefetched_substitutes],
             html_url=settings.BASE_URL + reverse("accounts:role", args=[role.slug]),
         )
 

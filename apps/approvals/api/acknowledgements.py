@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -24,8 +24,8 @@ class PendingAcknowledgementResponse(ApprovalAcknowledgement):
     id: UUID
     approval: UUID = Field(description="The approval request of the action.")
     title: str
-    because: str = Field(description="Why the acknowledgement is required.")
-    owed_at: datetime = Field(description="When it was created.")
+    reason: Annotated[str, rest_api.Formerly("because")] = Field(description="Why the acknowledgement is required.")
+    created_at: Annotated[datetime, rest_api.Formerly("owed_at")] = Field(description="When it was created.")
     html_url: str
 
     @classmethod
@@ -35,8 +35,8 @@ class PendingAcknowledgementResponse(ApprovalAcknowledgement):
             id=acknowledgement.pk,
             approval=acknowledgement.approval_request_id,
             title=acknowledgement.approval_request.title,
-            because=acknowledgement.reason,
-            owed_at=acknowledgement.created_at,
+            reason=acknowledgement.reason,
+            created_at=acknowledgement.created_at,
             html_url=settings.BASE_URL + acknowledgement.approval_request.url,
         )
 

@@ -49,7 +49,7 @@ class ApprovalRequestVote(rest_api.Body):
 class NewApprovalReminder(rest_api.Body):
     """The approvers to remind."""
 
-    seat: int | None = Field(
+    approver_slot: Annotated[int | None, rest_api.Formerly("seat")] = Field(
         None, description="Position of the required approver to remind. Omit to remind all pending approvers."
     )
 
@@ -62,7 +62,9 @@ class ApprovalReminderResponse(rest_api.ResponseSchema):
     """The result of a reminder."""
 
     missing: str = Field(description="The names of the roles whose approval is still required.")
-    told_by: list[str] = Field(description="The notification channels that were used.")
+    channels: Annotated[list[str], rest_api.Formerly("told_by")] = Field(
+        description="The notification channels that were used."
+    )
     approval: UUID
 
 
@@ -120,12 +122,12 @@ def delete_vote(request: HttpRequest, id: str) -> ApprovalRequestResponse:
 def create_reminder(request: HttpRequest, id: str, body: NewApprovalReminder) -> Status[ApprovalReminderResponse]:
     """Limited to once a minute and recorded in the audit log.
 
-    `told_by` lists the notification channels used. If it is empty, no reminder was sent and you should call the
+    `channels` lists the notification channels used. If it is empty, no reminder was sent and you should call the
     approvers.
     """
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
-    missing_roles = reminders.remind(approval_request, by=person, slot_position=body.seat)
-    channels = reminders.list_channels(approval_request, body.seat)
-    return Status(201, ApprovalReminderResponse(missing=missing_roles, told_by=channels, approval=approval_request.pk))
+    missing_roles = reminders.remind(approval_request, by=person, slot_position=body.approver_slot)
+    channels = reminders.list_channels(approval_request, body.approver_slot)
+    return Status(201, ApprovalReminderResponse(missing=missing_roles, channels=channels, approval=approval_request.pk))

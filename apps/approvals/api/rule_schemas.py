@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable
 from datetime import datetime
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.accounts.rest_api import PendingChangeSummary, ResponseSchema
+from apps.accounts.rest_api import Formerly, PendingChangeSummary, ResponseSchema
 from apps.approvals.approver_preview import ApproverPreview, Candidate, SlotPreview
 from apps.approvals.models import Rule
 from apps.approvals.permissions import get_role_names
@@ -32,7 +32,9 @@ class RuleConflict(ResponseSchema):
 
     rule: UUID
     name: str
-    decides: str = Field(description="The name of the rule that applies where both match.")
+    deciding_rule: Annotated[str, Formerly("decides")] = Field(
+        description="The name of the rule that applies where both match."
+    )
 
 
 class RuleResponse(ResponseSchema):
@@ -40,12 +42,12 @@ class RuleResponse(ResponseSchema):
 
     id: UUID
     name: str
-    because: str = Field(description="The reason for the rule.")
-    says: str = Field(description="A plain-text description.")
+    reason: Annotated[str, Formerly("because")] = Field(description="The reason for the rule.")
+    description: Annotated[str, Formerly("says")] = Field(description="A plain-text description.")
     active: bool
     kinds: list[str]
     severities: list[str]
-    procedures: list[str] = Field(description="Playbook slugs.")
+    playbooks: Annotated[list[str], Formerly("procedures")] = Field(description="Playbook slugs.")
     environment_kinds: list[str]
     service: str | None
     environment: str | None
@@ -55,10 +57,16 @@ class RuleResponse(ResponseSchema):
     needed: int = Field(description="The number of approvals required from the `any_of` roles.")
     due_minutes: int | None
     expires_minutes: int | None
-    ladder: list[RuleEscalationLevel] = Field(description="The escalation policy.")
-    told_after: list[str] = Field(description="The roles that must acknowledge an action that needed no approval.")
-    told_within_minutes: int = Field(description="The deadline for those acknowledgements.")
-    disagrees_with: list[RuleConflict]
+    escalation_policy: Annotated[list[RuleEscalationLevel], Formerly("ladder")] = Field(
+        description="The escalation policy."
+    )
+    notify_afterwards: Annotated[list[str], Formerly("told_after")] = Field(
+        description="The roles that must acknowledge an action that needed no approval."
+    )
+    acknowledgement_minutes: Annotated[int, Formerly("told_within_minutes")] = Field(
+        description="The deadline for those acknowledgements."
+    )
+    conflicts: Annotated[list[RuleConflict], Formerly("disagrees_with")]
     html_url: str
 
 
@@ -76,7 +84,7 @@ class RuleSerializer:
         self.conflicts_by_rule: dict[UUID, list[RuleConflict]] = defaultdict(list)
         for overlap in find_overlaps(list(active_rules)):
             for rule, other_rule in ((overlap.rule_a, overlap.rule_b), (overlap.rule_b, overlap.rule_a)):
-                conflict = RuleConflict(rule=other_rule.pk, name=other_rule.name, decides=overlap.winner.name)
+                conflict = RuleConflict(rule=other_rule.pk, name=other_rule.name, deciding_rule=overlap.winner.name)
                 self.conflicts_by_rule[rule.pk].append(conflict)
 
     def serialize(self, rule: Rule) -> RuleResponse:
@@ -85,12 +93,12 @@ class RuleSerializer:
         return RuleResponse(
             id=rule.pk,
             name=rule.name,
-            because=rule.reason,
-            says=describe_rule(rule, self.names_by_role),
+            reason=rule.reason,
+            description=describe_rule(rule, self.names_by_role),
             active=rule.active,
             kinds=rule.kinds,
             severities=rule.severities,
-            procedures=rule.procedures,
+            playbooks=rule.procedures,
             environment_kinds=rule.environment_kinds,
             service=service.slug if service else None,
             environment=environment.name if environment else None,
@@ -100,10 +108,10 @@ class RuleSerializer:
             needed=rule.required_approvers.get("needed", 1),
             due_minutes=rule.due_minutes,
             expires_minutes=rule.expires_minutes,
-            ladder=[RuleEscalationLevel.model_validate(level) for level in rule.escalation_policy],
-            told_after=rule.acknowledgement_roles,
-            told_within_minutes=rule.acknowledgement_minutes,
-            disagrees_with=self.conflicts_by_rule[rule.pk],
+            escalation_policy=[RuleEscalationLevel.model_validate(level) for level in rule.escalation_policy],
+            notify_afterwards=rule.acknowledgement_roles,
+            acknowledgement_minutes=rule.acknowledgement_minutes,
+            conflicts=self.conflicts_by_rule[rule.pk],
             html_url=settings.BASE_URL + reverse("rules:rules") + f"#rule-{rule.pk}",
         )
 
@@ -126,8 +134,8 @@ class EligibleApproverCandidate(ResponseSchema):
     role: str
     phone: str
     last_seen: datetime | None = Field(description="The last sign-in.")
-    can: bool = Field(description="Whether the user can approve.")
-    because: str = Field(description="Why the user cannot approve. Empty if they can.")
+    can_approve: Annotated[bool, Formerly("can")] = Field(description="Whether the user can approve.")
+    reason: Annotated[str, Formerly("because")] = Field(description="Why the user cannot approve. Empty if they can.")
 
     @classmethod
     def from_candidate(cls, candidate: Candidate) -> Self:
@@ -137,8 +145,8 @@ class EligibleApproverCandidate(ResponseSchema):
             role=candidate.role,
             phone=candidate.phone,
             last_seen=candidate.last_seen,
-            can=candidate.can_vote,
-            because=candidate.denial_reason,
+            can_approve=candidate.can_vote,
+            reason=candidate.denial_reason,
         )
 
 
@@ -148,8 +156,10 @@ class EligibleApproverSlot(ResponseSchema):
     position: int
     roles: str = Field(description="The names of the roles that may give it.")
     people: list[EligibleApproverCandidate]
-    substitutes: list[EligibleApproverCandidate]
-    gap: str = Field(description="Why no one can give it. Empty if someone can.")
+    backup_approvers: Annotated[list[EligibleApproverCandidate], Formerly("substitutes")]
+    unfilled_reason: Annotated[str, Formerly("gap")] = Field(
+        description="Why no one can give it. Empty if someone can."
+    )
 
     @classmethod
     def from_slot(cls, slot: SlotPreview) -> Self:
@@ -157,8 +167,8 @@ class EligibleApproverSlot(ResponseSchema):
             position=slot.position,
             roles=slot.roles,
             people=[EligibleApproverCandidate.from_candidate(candidate) for candidate in slot.candidates],
-            substitutes=[EligibleApproverCandidate.from_candidate(candidate) for candidate in slot.substitutes],
-            gap=slot.gap,
+            backup_approvers=[EligibleApproverCandidate.from_candidate(candidate) for candidate in slot.substitutes],
+            unfilled_reason=slot.gap,
         )
 
 
@@ -168,22 +178,36 @@ class EligibleApproversResponse(ResponseSchema):
     all_of: list[str]
     any_of: list[str]
     needed: int = Field(description="The number of approvals required from the `any_of` roles.")
-    also: list[EligibleApproverGroup] = Field(
+    additional_groups: Annotated[list[EligibleApproverGroup], Formerly("also")] = Field(
         default=[], exclude_if=lambda groups: not groups, description="Further required groups. Absent if none."
     )
     due_minutes: int | None
     expires_minutes: int
-    ladder: list[RuleEscalationLevel] = Field(description="The escalation policy.")
-    told_after: list[str] = Field(description="The roles that must acknowledge an action that needed no approval.")
-    told_within_minutes: int = Field(description="The deadline for those acknowledgements.")
-    right: str = Field(description="The permission that approvers need.")
+    escalation_policy: Annotated[list[RuleEscalationLevel], Formerly("ladder")] = Field(
+        description="The escalation policy."
+    )
+    notify_afterwards: Annotated[list[str], Formerly("told_after")] = Field(
+        description="The roles that must acknowledge an action that needed no approval."
+    )
+    acknowledgement_minutes: Annotated[int, Formerly("told_within_minutes")] = Field(
+        description="The deadline for those acknowledgements."
+    )
+    permission: Annotated[str, Formerly("right")] = Field(description="The permission that approvers need.")
     name: str = Field(description="The name of the deciding rule.")
-    because: str = Field(description="Why that rule decides.")
+    reason: Annotated[str, Formerly("because")] = Field(description="Why that rule decides.")
     possible: bool = Field(description="Whether every approval can be given by a different user.")
-    considered: list[str] = Field(description="The names of the rules that match.")
-    seats: list[EligibleApproverSlot] = Field(description="The required approvals.")
-    told: list[EligibleApproverCandidate] = Field(description="The users who would have to acknowledge the action.")
-    blocks_if_asking: list[str] = Field(description="The users whose own request could not be approved, by email.")
+    matching_rules: Annotated[list[str], Formerly("considered")] = Field(
+        description="The names of the rules that match."
+    )
+    approver_slots: Annotated[list[EligibleApproverSlot], Formerly("seats")] = Field(
+        description="The required approvals."
+    )
+    acknowledgers: Annotated[list[EligibleApproverCandidate], Formerly("told")] = Field(
+        description="The users who would have to acknowledge the action."
+    )
+    blocked_requesters: Annotated[list[str], Formerly("blocks_if_asking")] = Field(
+        description="The users whose own request could not be approved, by email."
+    )
 
     @classmethod
     def from_preview(cls, preview: ApproverPreview) -> Self:
@@ -192,15 +216,15 @@ class EligibleApproversResponse(ResponseSchema):
             **decision.required_approvers,
             due_minutes=decision.due_minutes,
             expires_minutes=decision.expires_minutes,
-            ladder=[RuleEscalationLevel.model_validate(level) for level in decision.escalation_policy],
-            told_after=list(decision.acknowledgement_roles),
-            told_within_minutes=decision.acknowledgement_minutes,
-            right=decision.required_permission,
+            escalation_policy=[RuleEscalationLevel.model_validate(level) for level in decision.escalation_policy],
+            notify_afterwards=list(decision.acknowledgement_roles),
+            acknowledgement_minutes=decision.acknowledgement_minutes,
+            permission=decision.required_permission,
             name=decision.name,
-            because=decision.explanation,
+            reason=decision.explanation,
             possible=preview.is_satisfiable,
-            considered=[rule.name for rule in decision.considered],
-            seats=[EligibleApproverSlot.from_slot(slot) for slot in preview.slots],
-            told=[EligibleApproverCandidate.from_candidate(candidate) for candidate in preview.acknowledgers],
-            blocks_if_asking=[person.email for person in preview.blocking_requesters],
+            matching_rules=[rule.name for rule in decision.considered],
+            approver_slots=[EligibleApproverSlot.from_slot(slot) for slot in preview.slots],
+            acknowledgers=[EligibleApproverCandidate.from_candidate(candidate) for candidate in preview.acknowledgers],
+            blocked_requesters=[person.email for person in preview.blocking_requesters],
         )

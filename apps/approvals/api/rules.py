@@ -36,12 +36,14 @@ class NewRule(rest_api.Body):
     """A rule's conditions and required approvers. An empty condition matches everything."""
 
     name: str = Field(min_length=1, max_length=200)
-    because: str = Field("", max_length=300)
+    reason: Annotated[str, rest_api.Formerly("because")] = Field("", max_length=300)
     kinds: list[RequestKind] = Field(
         default=[], max_length=50, description="The request types that the rule applies to."
     )
     severities: list[Severity] = Field(default=[], max_length=4)
-    procedures: list[str] = Field(default=[], max_length=50, description="Slugs of published playbooks.")
+    playbooks: Annotated[list[str], rest_api.Formerly("procedures")] = Field(
+        default=[], max_length=50, description="Slugs of published playbooks."
+    )
     environment_kinds: list[EnvironmentKind] = Field(default=[], max_length=50)
     service: str | None = None
     environment: str | None = Field(None, description="The name of an environment of `service`.")
@@ -53,9 +55,15 @@ class NewRule(rest_api.Body):
     needed: int = Field(1, description="Number of approvals required from the `any_of` roles.")
     due_minutes: rest_api.Minutes | None = None
     expires_minutes: rest_api.Minutes | None = None
-    ladder: list[NewRuleEscalationLevel] = Field(default=[], max_length=20)
-    told_after: list[str] = Field(default=[], max_length=50)
-    told_within_minutes: rest_api.Minutes = 60
+    escalation_policy: Annotated[list[NewRuleEscalationLevel], rest_api.Formerly("ladder")] = Field(
+        default=[], max_length=20
+    )
+    notify_afterwards: Annotated[list[str], rest_api.Formerly("told_after")] = Field(default=[], max_length=50)
+    acknowledgement_minutes: Annotated[rest_api.Minutes, rest_api.Formerly("told_within_minutes")] = 60
+
+    def to_rule_input(self) -> dict[str, object]:
+        """Return the input for `clean_rule`, which reads the deprecated names."""
+        return rest_api.add_deprecated_names(NewRule, self.model_dump())
 
 
 class RuleListing(rest_api.Listing):
@@ -65,11 +73,11 @@ class RuleListing(rest_api.Listing):
 
 
 class EligibleApproversQuery(rest_api.Body):
-    """The situation to preview. `service` and `environment` are names; `procedure` is a playbook's slug."""
+    """The situation to preview. `service` and `environment` are names; `playbook` is a playbook's slug."""
 
     kind: RequestKind = "rollback.start"
     severity: Severity = "P1"
-    procedure: str | None = None
+    playbook: Annotated[str | None, rest_api.Formerly("procedure")] = None
     service: str | None = None
     environment: str | None = None
     impact: Impact | None = None
@@ -79,7 +87,7 @@ class EligibleApproversQuery(rest_api.Body):
 def list_rules(request: Request, listing: Query[RuleListing]) -> rest_api.Page[RuleResponse]:
     """Oldest first, including retired rules.
 
-    `disagrees_with` lists overlapping rules that require different approvers.
+    `conflicts` lists overlapping rules that require different approvers.
     """
     may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
     rules = RULE_QUERYSET.filter(organisation=request.organisation)
@@ -100,7 +108,7 @@ def create_rule(request: Request, body: NewRule) -> Status[RuleResponse | rest_a
     """
     rest_api.require_scope(request, rest_api.ADMIN)
     rule = rule_lifecycle.create_rule(
-        request.organisation, by=rest_api.require_person(request), rule_input=body.model_dump()
+        request.organisation, by=rest_api.require_person(request), rule_input=body.to_rule_input()
     )
     if rule is None:
         pending_changes = rest_api.PendingChangeSummary.list_for(request.organisation)
@@ -121,7 +129,7 @@ def create_rule_change(request: Request, id: str, body: NewRule) -> Status[RuleC
     """The body replaces the whole rule. A change to fewer or different approvers requires another user's approval."""
     rest_api.require_scope(request, rest_api.ADMIN)
     rule = rest_api.get_or_404(RULE_QUERYSET, request, pk=id)
-    rule = rule_lifecycle.change_rule(rule, by=rest_api.require_person(request), rule_input=body.model_dump())
+    rule = rule_lifecycle.change_rule(rule, by=rest_api.require_person(request), rule_input=body.to_rule_input())
     return Status(201, _build_serializer(request).serialize_change(rule))
 
 
@@ -145,7 +153,7 @@ def get_eligible_approvers(request: Request, query: Query[EligibleApproversQuery
     """Returns the deciding rule and the reason, the candidates for each required approval, and any gaps."""
     may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
     environment = _resolve_environment(request, query.service or "", query.environment or "")
-    params = {**query.model_dump(), "impacts": [query.impact] if query.impact else []}
+    params = {**query.model_dump(), "procedure": query.playbook, "impacts": [query.impact] if query.impact else []}
     preview = approver_preview.build_preview(
         request.organisation, approver_preview.parse_query(request.organisation, params, environment)
     )

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from datetime import datetime
-from typing import Literal, Self, cast
+from typing import Annotated, Literal, Self, cast
 from uuid import UUID
 
 from django.conf import settings
 from pydantic import Field
 
-from apps.accounts.rest_api import ResponseSchema
+from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement, Vote
 from apps.approvals.requests.handlers import get_facts
 from apps.approvals.voters.involvement import list_involved_people
@@ -53,7 +53,7 @@ class ApprovalInvolvedPerson(ResponseSchema):
 
     person: str = Field(description="The user's email address.")
     name: str
-    by: str = Field(description="How the user is involved.")
+    involvement: Annotated[str, Formerly("by")] = Field(description="How the user is involved.")
 
 
 class ApprovalEscalationLevel(ResponseSchema):
@@ -97,14 +97,22 @@ class ApprovalStatus(ResponseSchema):
     given: list[ApprovalVote]
     due_at: datetime | None = Field(description="When a decision is overdue. Votes count until `expires_at`.")
     expires_at: datetime
-    because: str = Field(description="Why these approvers are required.")
+    reason: Annotated[str, Formerly("because")] = Field(description="Why these approvers are required.")
     break_glass: bool = Field(description="Whether approval was bypassed with break-glass.")
-    beforehand: bool = Field(description="Whether the votes are those of a pre-approval.")
+    pre_approved: Annotated[bool, Formerly("beforehand")] = Field(
+        description="Whether the votes are those of a pre-approval."
+    )
     needs_confirmation: bool = Field(description="Whether the requester must still confirm a request made in chat.")
     involved: list[ApprovalInvolvedPerson]
-    substitutes_from: datetime | None = Field(description="The earliest time at which a substitute may vote.")
-    ladder: list[ApprovalEscalationLevel] = Field(description="The escalation policy.")
-    told_after: list[ApprovalAcknowledgement] = Field(description="The required acknowledgements.")
+    backup_approvers_from: Annotated[datetime | None, Formerly("substitutes_from")] = Field(
+        description="The earliest time at which a substitute may vote."
+    )
+    escalation_policy: Annotated[list[ApprovalEscalationLevel], Formerly("ladder")] = Field(
+        description="The escalation policy."
+    )
+    acknowledgements: Annotated[list[ApprovalAcknowledgement], Formerly("told_after")] = Field(
+        description="The required acknowledgements."
+    )
 
     @classmethod
     def from_model(cls, approval_request: ApprovalRequest) -> Self:
@@ -118,19 +126,21 @@ class ApprovalStatus(ResponseSchema):
             given=[ApprovalVote.from_model(vote) for vote in votes],
             due_at=approval_request.due_at,
             expires_at=approval_request.expires_at,
-            because=approval_request.rule.get("because", ""),
+            reason=approval_request.rule.get("because", ""),
             break_glass=approval_request.break_glass_id is not None,
-            beforehand=approval_request.pre_approval_id is not None,
+            pre_approved=approval_request.pre_approval_id is not None,
             needs_confirmation=approval_request.needs_confirmation,
             involved=[
-                ApprovalInvolvedPerson(person=person.email, name=person.name, by=person.involvement)
+                ApprovalInvolvedPerson(person=person.email, name=person.name, involvement=person.involvement)
                 for person in list_involved_people(approval_request)
             ],
-            substitutes_from=min((slot.substitutes_from for slot in slots if slot.substitutes_from), default=None),
-            ladder=[
+            backup_approvers_from=min((slot.substitutes_from for slot in slots if slot.substitutes_from), default=None),
+            escalation_policy=[
                 ApprovalEscalationLevel.model_validate(level) for level in approval_request.escalation_levels.all()
             ],
-            told_after=[ApprovalAcknowledgement.from_model(acknowledgement) for acknowledgement in acknowledgements],
+            acknowledgements=[
+                ApprovalAcknowledgement.from_model(acknowledgement) for acknowledgement in acknowledgements
+            ],
         )
 
 
@@ -146,7 +156,7 @@ class ApprovalRequestResponse(ApprovalStatus):
     losses: list[str] = Field(description="The data loss that an approver must accept.")
     risks: list[str] = Field(description="The risks that an approver must accept.")
     confirm: str = Field(description="The text that an approver must send as `confirm`, if any.")
-    asked_at: datetime
+    requested_at: Annotated[datetime, Formerly("asked_at")]
     facts: list[ApprovalFact]
     html_url: str
 
@@ -163,7 +173,7 @@ class ApprovalRequestResponse(ApprovalStatus):
             losses=approval_request.losses,
             risks=approval_request.risks,
             confirm=approval_request.confirm,
-            asked_at=approval_request.requested_at,
+            requested_at=approval_request.requested_at,
             facts=[ApprovalFact.model_validate(fact) for fact in get_facts(approval_request)],
             html_url=settings.BASE_URL + approval_request.url,
         )

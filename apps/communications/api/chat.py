@@ -59,12 +59,12 @@ def delete_chat_account(request: Request, id: str) -> Status:
 class MentionPolicySettings(rest_api.Body):
     """The severities, such as P0, at which a whole channel is mentioned."""
 
-    everybody: list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]] = Field(
-        [], max_length=10, description="Severities that trigger an @channel mention (all members)"
-    )
-    present: list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]] = Field(
-        [], max_length=10, description="Severities that trigger an @here mention (active members only)"
-    )
+    channel_severities: Annotated[
+        list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]], rest_api.Formerly("everybody")
+    ] = Field([], max_length=10, description="Severities that trigger an @channel mention (all members)")
+    here_severities: Annotated[
+        list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]], rest_api.Formerly("present")
+    ] = Field([], max_length=10, description="Severities that trigger an @here mention (active members only)")
 
 
 @router.get("/mention-policy", response=MentionPolicyResponse, summary="Get @channel mention settings")
@@ -79,7 +79,10 @@ def set_mention_policy(request: Request, body: MentionPolicySettings) -> Mention
     """Applies to future incidents."""
     rest_api.require_scope(request, rest_api.ADMIN)
     policy = outbox.set_mention_policy(
-        request.organisation, by=request.actor, channel_severities=body.everybody, here_severities=body.present
+        request.organisation,
+        by=request.actor,
+        channel_severities=body.channel_severities,
+        here_severities=body.here_severities,
     )
     return MentionPolicyResponse.from_model(policy)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
 from django.conf import settings
 from ninja import Field, Query, Router, Status
 
@@ -27,7 +29,9 @@ class MaintenanceAnnouncement(rest_api.Body):
     text: str = Field("", description="Expected customer impact")
     starts_at: rest_api.Timestamp | None = None
     ends_at: rest_api.Timestamp | None = None
-    parts: list[str] = Field([], max_length=200, description="Names of the affected status page components")
+    components: Annotated[list[str], rest_api.Formerly("parts")] = Field(
+        [], max_length=200, description="Names of the affected status page components"
+    )
 
 
 class NewMaintenance(MaintenanceAnnouncement):
@@ -95,10 +99,12 @@ def _build_announcement(request: Request, body: MaintenanceAnnouncement, window:
             "Start and end times are required.", field="starts_at" if starts_at is None else "ends_at"
         )
     all_components = Component.objects.active().filter(organisation=request.organisation)
-    if window and not body.parts:
+    if window and not body.components:
         components = list(all_components.filter(environment=window.environment_id))
     else:
-        components = [rest_api.resolve_reference(all_components, request, "parts", name=name) for name in body.parts]
+        components = [
+            rest_api.resolve_reference(all_components, request, "components", name=name) for name in body.components
+        ]
     title = body.title or (window.name if window else "")
     return Announcement(title, body.text, starts_at, ends_at, tuple(component.pk for component in components))
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
 from ninja import Field, File, Router, Status
 from ninja.files import UploadedFile
 
@@ -22,9 +24,13 @@ class StatusPageSettings(rest_api.Body):
     """The complete status page configuration. Anything omitted is removed."""
 
     open: bool = Field(description="Whether the page is publicly accessible")
-    words: str = Field("", description="Introduction shown at the top of the page")
-    parts: dict[str, str] = Field({}, description="Map of environment ID to public component name, in display order")
-    mail: str | None = Field(
+    introduction: Annotated[str, rest_api.Formerly("words")] = Field(
+        "", description="Introduction shown at the top of the page"
+    )
+    components: Annotated[dict[str, str], rest_api.Formerly("parts")] = Field(
+        {}, description="Map of environment ID to public component name, in display order"
+    )
+    email_connection: Annotated[str | None, rest_api.Formerly("mail")] = Field(
         None, description="ID of the email connection for subscriber notifications. If null, subscriptions are disabled"
     )
 
@@ -42,14 +48,18 @@ def put_status_page(request: Request, body: StatusPageSettings) -> StatusPageRes
     rest_api.require_scope(request, rest_api.ADMIN)
     component_names = {
         rest_api.resolve_reference(Environment, request, "parts", pk=environment_id).pk: name
-        for environment_id, name in body.parts.items()
+        for environment_id, name in body.components.items()
     }
-    email_connection = rest_api.resolve_reference(Connection, request, "mail", pk=body.mail) if body.mail else None
+    email_connection = (
+        rest_api.resolve_reference(Connection, request, "email_connection", pk=body.email_connection)
+        if body.email_connection
+        else None
+    )
     public_page.configure(
         request.organisation,
         by=request.actor,
         open=body.open,
-        intro=body.words,
+        intro=body.introduction,
         names=component_names,
         mail=email_connection,
     )

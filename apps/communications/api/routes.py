@@ -30,7 +30,7 @@ class NewNotificationRule(rest_api.Body):
     audience: Annotated[str, rest_api.OneOf(Visibility)] = Field(description="Audience whose updates are sent")
     connection: str = Field(description="ID of a messaging connection")
     recipients: list[str] = Field([], description="Email addresses (email connections only)")
-    moment: Annotated[str, rest_api.OneOf(RouteTiming)] = Field(
+    timing: Annotated[str, rest_api.OneOf(RouteTiming), rest_api.Formerly("moment")] = Field(
         "at_once", description="When to notify. `assessed` waits until the cause is identified"
     )
     only_visible: bool = False
@@ -63,7 +63,6 @@ def create_notification_rule(request: Request, body: NewNotificationRule) -> Sta
         rest_api.resolve_reference(Service, request, "service", slug__or_former=body.service) if body.service else None
     )
     client = rest_api.resolve_reference(Client, request, "client", name=body.client) if body.client else None
-    fields["timing"] = fields.pop("moment")
     route = routes.create_route(
         request.organisation, by=request.actor, connection=connection, service=service, client=client, **fields
     )

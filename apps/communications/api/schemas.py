@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -11,7 +11,7 @@ from django.utils import timezone
 from pydantic import Field
 
 from apps.accounts.models import Organisation
-from apps.accounts.rest_api import PreciseTimestamp, ResponseSchema
+from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 from apps.communications.chat.accounts import get_transport_label
 from apps.communications.chat.pagerduty_incidents import get_reference
 from apps.communications.models import (
@@ -122,11 +122,15 @@ class SubscriberResponse(ResponseSchema):
     id: UUID
     address: str
     incident: UUID | None
-    parts: list[str] = Field(description="Names of the components that the subscriber selected")
+    components: Annotated[list[str], Formerly("parts")] = Field(
+        description="Names of the components that the subscriber selected"
+    )
     state: str = Field(description="`waiting` (unconfirmed), `heard` (active) or `paused`")
-    asked_at: PreciseTimestamp = Field(description="When the subscription was requested")
+    requested_at: Annotated[PreciseTimestamp, Formerly("asked_at")] = Field(
+        description="When the subscription was requested"
+    )
     confirmed_at: PreciseTimestamp | None
-    paused_because: str
+    pause_reason: Annotated[str, Formerly("paused_because")]
 
     @classmethod
     def from_model(cls, subscription: Subscription) -> Self:
@@ -134,11 +138,11 @@ class SubscriberResponse(ResponseSchema):
             id=subscription.pk,
             address=subscription.email,
             incident=subscription.incident_id,
-            parts=[selection.component.name for selection in subscription.components.all()],
+            components=[selection.component.name for selection in subscription.components.all()],
             state=subscription.state,
-            asked_at=subscription.requested_at,
+            requested_at=subscription.requested_at,
             confirmed_at=subscription.confirmed_at,
-            paused_because=subscription.pause_reason,
+            pause_reason=subscription.pause_reason,
         )
 
 
@@ -170,9 +174,13 @@ class StatusPageResponse(ResponseSchema):
     """The status page configuration."""
 
     open: bool = Field(description="Whether the page is publicly accessible")
-    words: str = Field(description="Introduction shown at the top of the page")
-    parts: dict[str, str] = Field(description="Map of environment ID to public component name, in display order")
-    mail: UUID | None = Field(description="ID of the email connection for subscriber notifications")
+    introduction: Annotated[str, Formerly("words")] = Field(description="Introduction shown at the top of the page")
+    components: Annotated[dict[str, str], Formerly("parts")] = Field(
+        description="Map of environment ID to public component name, in display order"
+    )
+    email_connection: Annotated[UUID | None, Formerly("mail")] = Field(
+        description="ID of the email connection for subscriber notifications"
+    )
     logo_url: str | None
     url: str
 
@@ -182,9 +190,9 @@ class StatusPageResponse(ResponseSchema):
         logo_path = get_logo_path(organisation)
         return cls(
             open=page.open,
-            words=page.intro,
-            parts={str(environment_id): name for environment_id, name in component_names.items()},
-            mail=page.mail_id,
+            introduction=page.intro,
+            components={str(environment_id): name for environment_id, name in component_names.items()},
+            email_connection=page.mail_id,
             logo_url=settings.BASE_URL + logo_path if logo_path else None,
             url=settings.BASE_URL + reverse("communications:public", args=[organisation.slug]),
         )
@@ -199,7 +207,9 @@ class MaintenanceResponse(ResponseSchema):
     state: str = Field(description="`ahead`, `under_way`, `over` or `cancelled`")
     starts_at: PreciseTimestamp
     ends_at: PreciseTimestamp
-    parts: list[str] = Field(description="Names of the affected status page components")
+    components: Annotated[list[str], Formerly("parts")] = Field(
+        description="Names of the affected status page components"
+    )
     window: UUID | None = Field(description="ID of the release window that it was created from")
     cancelled_at: PreciseTimestamp | None
     html_url: str
@@ -214,7 +224,7 @@ class MaintenanceResponse(ResponseSchema):
             state=maintenance.stage(timezone.now()),
             starts_at=maintenance.starts_at,
             ends_at=maintenance.ends_at,
-            parts=[affected.component.name for affected in maintenance.components.all()],
+            components=[affected.component.name for affected in maintenance.components.all()],
             window=maintenance.window_id,
             cancelled_at=maintenance.cancelled_at,
             html_url=f"{page_url}#maintenance-{maintenance.pk}",
@@ -236,7 +246,7 @@ class NotificationRuleResponse(ResponseSchema):
     audience: Visibility
     connection: UUID
     recipients: list[str]
-    moment: str = Field(description="When to notify: `at_once`, `assessed` or `by_hand`")
+    timing: Annotated[str, Formerly("moment")] = Field(description="When to notify: `at_once`, `assessed` or `by_hand`")
     only_visible: bool = Field(description="Whether the rule applies only to incidents that customers can see")
     service: str | None = Field(description="Service slug")
     client: str | None = Field(description="Client name")
@@ -249,7 +259,7 @@ class NotificationRuleResponse(ResponseSchema):
             audience=Visibility(route.audience),
             connection=route.connection_id,
             recipients=route.recipients,
-            moment=route.timing,
+            timing=route.timing,
             only_visible=route.only_visible,
             service=route.service.slug if route.service else None,
             client=route.client.name if route.client else None,
@@ -260,8 +270,8 @@ class NotificationChannelResponse(ResponseSchema):
     """A notification destination, such as a chat channel or a mailing list."""
 
     name: str
-    by: str = Field(description="Name of the connection")
-    carries: list[str] = Field(description="What is sent to the channel")
+    connection_name: Annotated[str, Formerly("by")] = Field(description="Name of the connection")
+    contents: Annotated[list[str], Formerly("carries")] = Field(description="What is sent to the channel")
 
 
 class NotificationResponse(ResponseSchema):
@@ -270,7 +280,7 @@ class NotificationResponse(ResponseSchema):
     id: UUID
     connection: str = Field(description="Name of the connection or device, or `Email` for the portal's own email")
     person: str | None = Field(description="The recipient's email address, for a message to one user")
-    route: str | None = Field(description="Name of the notification rule")
+    notification_rule: Annotated[str | None, Formerly("route")] = Field(description="Name of the notification rule")
     update: UUID | None
     text: str
     state: str = Field(description="`waiting`, `sending`, `delivered` or `given_up`")
@@ -286,7 +296,7 @@ class NotificationResponse(ResponseSchema):
             id=notification.pk,
             connection=get_transport_label(notification),
             person=notification.person.email if notification.person else None,
-            route=notification.route.name if notification.route else None,
+            notification_rule=notification.route.name if notification.route else None,
             update=notification.update_id,
             text=notification.text,
             state=notification.state,
@@ -303,7 +313,9 @@ class ChatAccountResponse(ResponseSchema):
 
     id: UUID
     name: str = Field(description="Display name in the chat")
-    place: str = Field(description="Name of the connection when the account was linked")
+    connection_name: Annotated[str, Formerly("place")] = Field(
+        description="Name of the connection when the account was linked"
+    )
     linked_at: PreciseTimestamp
     expires_at: PreciseTimestamp
     ended_at: PreciseTimestamp | None = Field(description="When the account was unlinked")
@@ -313,7 +325,7 @@ class ChatAccountResponse(ResponseSchema):
         return cls(
             id=account.pk,
             name=account.name,
-            place=account.connection_name,
+            connection_name=account.connection_name,
             linked_at=account.linked_at,
             expires_at=account.expires_at,
             ended_at=account.ended_at,
@@ -323,12 +335,16 @@ class ChatAccountResponse(ResponseSchema):
 class MentionPolicyResponse(ResponseSchema):
     """The severities at which a whole channel is mentioned."""
 
-    everybody: list[str] = Field(description="Severities that trigger an @channel mention (all members)")
-    present: list[str] = Field(description="Severities that trigger an @here mention (active members only)")
+    channel_severities: Annotated[list[str], Formerly("everybody")] = Field(
+        description="Severities that trigger an @channel mention (all members)"
+    )
+    here_severities: Annotated[list[str], Formerly("present")] = Field(
+        description="Severities that trigger an @here mention (active members only)"
+    )
 
     @classmethod
     def from_model(cls, policy: MentionPolicy) -> Self:
-        return cls(everybody=policy.channel_severities, present=policy.here_severities)
+        return cls(channel_severities=policy.channel_severities, here_severities=policy.here_severities)
 
 
 class ChatGroupsResponse(ResponseSchema):

@@ -33,6 +33,7 @@ from apps.communications.status_page.components import (
 )
 from apps.communications.status_page.incident_entries import PublicEntry, get_open_periods, list_entries
 from apps.communications.updates.incident_status import OUTAGE_STATES
+from apps.core.clock import format_timestamp
 from apps.core.exceptions import NotFoundError
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
@@ -43,7 +44,6 @@ from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
-from apps.timeline.entries import format_timestamp
 from apps.timeline.models import Visibility
 
 MAX_PAST_INCIDENTS = 60  # open incidents are never limited

@@ -2,21 +2,30 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Annotated, Generic, TypeVar
 
-from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, WithJsonSchema
+from pydantic import (
+    AliasChoices,
+    BaseModel,
+    ConfigDict,
+    Field,
+    PlainSerializer,
+    WithJsonSchema,
+    model_serializer,
+)
+
+from apps.core.api.deprecated_names import add_deprecated_names, get_deprecated_names
+from apps.core.clock import format_timestamp
 
 ItemT = TypeVar("ItemT")
 
 
-def _format_timestamp(timestamp: datetime) -> str:
-    return timestamp.astimezone(UTC).isoformat().replace("+00:00", "Z")
-
-
 # RFC 3339 in UTC with microseconds. Django's JSON encoder truncates a plain `datetime` field to milliseconds.
 PreciseTimestamp = Annotated[
-    datetime, PlainSerializer(_format_timestamp), WithJsonSchema({"type": "string", "format": "date-time"})
+    datetime,
+    PlainSerializer(format_timestamp, return_type=str),
+    WithJsonSchema({"type": "string", "format": "date-time"}),
 ]
 
 
@@ -24,6 +33,15 @@ class ResponseSchema(BaseModel):
     """A response body, or a part of one. `model_validate(row)` reads the fields from an object's attributes."""
 
     model_config = ConfigDict(from_attributes=True, defer_build=True)
+
+    @classmethod
+    def __pydantic_init_subclass__(cls, **kwargs: object) -> None:
+        """Read a renamed field under either name, because stored JSON keeps the deprecated one."""
+        for standard, deprecated in get_deprecated_names(cls).items():
+            cls.model_fields[standard].validation_alias = AliasChoices(standard, deprecated)
+
+    # A lambda, because a function's return annotation would replace the fields in the OpenAPI document.
+    _serializer = model_serializer(mode="wrap")(lambda self, dump: add_deprecated_names(type(self), dump(self)))
 
 
 class Page(ResponseSchema, Generic[ItemT]):

@@ -84,7 +84,7 @@ class NewEnvironment(rest_api.Body):
     name: str
     kind: EnvironmentKind = ENVIRONMENT_KINDS[0]
     public_url: str = ""
-    serving: VersionEndpoint | None = None
+    version_endpoint: Annotated[VersionEndpoint | None, rest_api.Formerly("serving")] = None
     connections: dict[str, str] = Field(default_factory=dict)
     verification_minutes: VerificationMinutes = DEFAULT_VERIFICATION_MINUTES
     requires_verification_in: str | None = Field(None, description=REQUIREMENT_DESCRIPTION)
@@ -99,7 +99,7 @@ class EnvironmentChange(rest_api.Body):
         None, description="Changing a production environment to another kind requires a second user's approval."
     )
     public_url: str | None = None
-    serving: VersionEndpoint | None = None
+    version_endpoint: Annotated[VersionEndpoint | None, rest_api.Formerly("serving")] = None
     connections: dict[str, str | None] = Field(default_factory=dict)
     verification_minutes: VerificationMinutes | None = None
     requires_verification_in: str | None = Field(None, description=f"{REQUIREMENT_DESCRIPTION} Null removes the rule.")
@@ -199,7 +199,7 @@ def create_environment(request: Request, slug: str, body: NewEnvironment) -> Sta
         verification_minutes=body.verification_minutes,
         requires_verification_in=_resolve_source(request, service, body.requires_verification_in),
         requires_rollback_readiness=body.requires_rollback_readiness,
-        serving=_dump_version_endpoint(body.serving),
+        serving=_dump_version_endpoint(body.version_endpoint),
         connections={
             role: _resolve_connection(request, role, connection_id) for role, connection_id in body.connections.items()
         },
@@ -224,7 +224,7 @@ def change_environment(request: Request, slug: str, name: str, body: Environment
         verification_minutes=body.verification_minutes,
         requires_verification_in=source if "requires_verification_in" in body.model_fields_set else "unchanged",
         requires_rollback_readiness=body.requires_rollback_readiness,
-        serving=_dump_version_endpoint(body.serving),
+        serving=_dump_version_endpoint(body.version_endpoint),
         connections={
             role: _resolve_connection(request, role, connection_id) if connection_id else None
             for role, connection_id in body.connections.items()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from ninja import Query, Router, Status
@@ -38,7 +38,7 @@ class RedeploymentResponse(rest_api.ResponseSchema):
     evidence: str
     state: str = Field(description="The state of the approval request.")
     requester: str = Field(description="The requester's email address.")
-    asked_at: datetime
+    requested_at: Annotated[datetime, rest_api.Formerly("asked_at")]
     expires_at: datetime
 
     @classmethod
@@ -50,7 +50,7 @@ class RedeploymentResponse(rest_api.ResponseSchema):
             evidence=details["evidence"],
             state=approval_request.state,
             requester=approval_request.requester.email,
-            asked_at=approval_request.requested_at,
+            requested_at=approval_request.requested_at,
             expires_at=approval_request.expires_at,
         )
 

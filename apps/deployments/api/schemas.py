@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any, Self
+from typing import Annotated, Any, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -36,7 +36,7 @@ class LiveRelease(rest_api.ResponseSchema):
     reference: str
     version: str
     since: datetime | None
-    witness: str = Field(
+    source: Annotated[str, rest_api.Formerly("witness")] = Field(
         description="Source of this information: the hosting provider, the public URL, the last rollback or a "
         "registration.",
     )
@@ -46,7 +46,9 @@ class LiveRelease(rest_api.ResponseSchema):
         "or a rate-limited provider's poll interval plus 20 seconds.",
     )
     percent: float | None = Field(description="Percentage of traffic, if the release serves only part of it.")
-    doubts: list[str] = Field(description="Conflicting reports, or reasons why the live release cannot be confirmed.")
+    warnings: Annotated[list[str], rest_api.Formerly("doubts")] = Field(
+        description="Conflicting reports, or reasons why the live release cannot be confirmed."
+    )
     problem: str = Field(description="A fault that the hosting provider reports, such as a stopped container.")
 
     @classmethod
@@ -57,11 +59,11 @@ class LiveRelease(rest_api.ResponseSchema):
             reference=live.reference,
             version=live.version,
             since=environment.live_since,
-            witness=status.source,
+            source=status.source,
             seen_at=status.seen_at,
             is_current=status.is_current,
             percent=status.percent,
-            doubts=list(status.warnings),
+            warnings=list(status.warnings),
             problem=status.problem,
         )
 
@@ -101,7 +103,9 @@ class EnvironmentResponse(rest_api.ResponseSchema):
     archived_at: datetime | None
     kind: str
     public_url: str
-    serving: dict[str, str] = Field(description="The version endpoint: `path`, and either `header` or `json`.")
+    version_endpoint: Annotated[dict[str, str], rest_api.Formerly("serving")] = Field(
+        description="The version endpoint: `path`, and either `header` or `json`."
+    )
     verification_minutes: int = Field(description="How long each release is observed after its rollout.")
     requires_verification_in: str | None = Field(
         description="Where a release must be verified to pass the gate. Null if nowhere, or if you may not see it."
@@ -145,7 +149,7 @@ class EnvironmentResponse(rest_api.ResponseSchema):
             archived_at=environment.archived_at,
             kind=environment.kind,
             public_url=environment.public_url,
-            serving=environment.serving if show_internal else {},
+            version_endpoint=environment.serving if show_internal else {},
             verification_minutes=environment.verification_minutes,
             requires_verification_in=environment.source_name if show_source else None,
             requires_rollback_readiness=environment.requires_rollback_readiness,
@@ -198,7 +202,7 @@ class ServiceResponse(rest_api.ResponseSchema):
     description: str
     rto_minutes: int
     audience: str
-    parts: list[str] = Field(description="User-facing component names.")
+    components: Annotated[list[str], rest_api.Formerly("parts")] = Field(description="User-facing component names.")
     dependencies: list[ServiceDependency]
     environments: list[EnvironmentResponse]
     created_at: datetime
@@ -217,7 +221,7 @@ class ServiceResponse(rest_api.ResponseSchema):
             description=service.description,
             rto_minutes=service.rto_minutes,
             audience=service.audience,
-            parts=[component.name for component in service.known_components],
+            components=[component.name for component in service.known_components],
             dependencies=[ServiceDependency.from_model(dependency) for dependency in dependencies],
             environments=[
                 EnvironmentResponse.from_model(environment, service, release_visibility)

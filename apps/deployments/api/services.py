@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
 from ninja import Router
 from pydantic import Field
 
@@ -30,14 +32,16 @@ class NewDependency(rest_api.Body):
 
 
 class ServiceChange(rest_api.Body):
-    """A partial update; omitted fields are unchanged. `parts` and `dependencies` replace the whole ordered lists."""
+    """A partial update; omitted fields are unchanged. `components` and `dependencies` replace the ordered lists."""
 
     slug: str | None = Field(None, description="A new slug. Former slugs keep resolving.")
     name: str | None = None
     description: str | None = None
     rto_minutes: rest_api.Minutes | None = None
     audience: str | None = None
-    parts: list[str] | None = Field(None, description="User-facing component names.")
+    components: Annotated[list[str] | None, rest_api.Formerly("parts")] = Field(
+        None, description="User-facing component names."
+    )
     dependencies: list[NewDependency] | None = None
 
 
@@ -61,9 +65,9 @@ def change_service(request: Request, slug: str, body: ServiceChange) -> ServiceR
         if body.dependencies is None
         else [_build_dependency_spec(request, dependency) for dependency in body.dependencies]
     )
-    fields = body.model_dump(exclude={"parts", "dependencies"})
+    fields = body.model_dump(exclude={"components", "dependencies"})
     service_description.change_service(
-        service, by=rest_api.get_actor(request), components=body.parts, dependencies=dependency_specs, **fields
+        service, by=rest_api.get_actor(request), components=body.components, dependencies=dependency_specs, **fields
     )
     return get_service(request, slug)
 

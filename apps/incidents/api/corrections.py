@@ -23,7 +23,7 @@ class IncidentSeverityChange(rest_api.Body):
 
     severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)]
     reason: str = ""
-    judged_with: list[str] = Field(
+    assessed_with: Annotated[list[str], rest_api.Formerly("judged_with")] = Field(
         default_factory=list, max_length=20, description="IDs of the users who assessed the severity with you"
     )
 
@@ -53,11 +53,14 @@ class IncidentReopening(rest_api.Body):
 @rest_api.idempotent
 def create_severity(request: Request, id: str, body: IncidentSeverityChange) -> VisibleIncident:
     """Also allowed after the incident is resolved; the metrics reflect the change."""
-    incident, fields = _get_incident_for_write(request, id), body.model_dump()
-    fields["judged_with"] = [
-        rest_api.resolve_reference(Person, request, "judged_with", pk=person_id) for person_id in body.judged_with
+    incident = _get_incident_for_write(request, id)
+    assessors = [
+        rest_api.resolve_reference(Person, request, "assessed_with", pk=person_id) for person_id in body.assessed_with
     ]
-    return reload_and_serialize(request, lifecycle.change_severity(incident, by=request.actor, **fields))
+    incident = lifecycle.change_severity(
+        incident, by=request.actor, severity=body.severity, reason=body.reason, judged_with=assessors
+    )
+    return reload_and_serialize(request, incident)
 
 
 @router.post("/incidents/{id}/commander", response=VisibleIncident, summary="Assign the incident commander")

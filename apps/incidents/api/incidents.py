@@ -71,7 +71,7 @@ class NewIncident(rest_api.Body):
     components: list[ComponentImpact] = Field(
         default_factory=list, max_length=200, description="Affected components of any affected service, with impact."
     )
-    parts: list[str] = Field(
+    component_names: Annotated[list[str], rest_api.Formerly("parts")] = Field(
         default_factory=list, max_length=50, description="Names of the primary service's affected components."
     )
     clients: list[str] = Field(
@@ -137,20 +137,22 @@ class TimelineListing(rest_api.Listing):
 class FollowUpResponse(rest_api.ResponseSchema):
     """Something that is due because of an incident, such as a status update or a checklist item."""
 
-    what: str = Field(description="The title.")
+    title: Annotated[str, rest_api.Formerly("what")] = Field(description="The title.")
     owner: str
     due_at: rest_api.PreciseTimestamp | None
-    kept_at: rest_api.PreciseTimestamp | None = Field(description="When it was completed. Null while it is open.")
-    proof: str = Field(description="The evidence of completion.")
+    completed_at: Annotated[rest_api.PreciseTimestamp | None, rest_api.Formerly("kept_at")] = Field(
+        description="When it was completed. Null while it is open."
+    )
+    evidence: Annotated[str, rest_api.Formerly("proof")] = Field(description="The evidence of completion.")
 
     @classmethod
     def from_follow_up(cls, follow_up: FollowUp) -> Self:
         return cls(
-            what=follow_up.title,
+            title=follow_up.title,
             owner=follow_up.owner,
             due_at=follow_up.due_at,
-            kept_at=follow_up.completed_at,
-            proof=follow_up.evidence,
+            completed_at=follow_up.completed_at,
+            evidence=follow_up.evidence,
         )
 
 
@@ -190,12 +192,12 @@ def create_incident(request: Request, body: NewIncident) -> Status[VisibleIncide
     environment = rest_api.resolve_reference(
         service.environments.all(), request, "environment", name__or_former=body.environment
     )
-    fields = body.model_dump(exclude={"service", "environment", "parts", "impact"})
+    fields = body.model_dump(exclude={"service", "environment", "component_names", "impact"})
     fields["environments"] = resolve_impacts(request, body.environments)
     if body.impact:
         fields["environments"].append(ImpactChange(environment, body.impact))
     fields["components"], fields["component_impacts"] = resolve_components(
-        request, service, body.parts, body.components
+        request, service, body.component_names, body.components
     )
     fields["clients"] = resolve_clients(request, body.clients)
     incident = lifecycle.declare(
@@ -258,7 +260,7 @@ def create_privacy_judgement(request: Request, id: str, body: IncidentPrivacyRis
 def list_incident_follow_ups(
     request: Request, id: str, listing: Query[rest_api.Listing]
 ) -> rest_api.Page[FollowUpResponse]:
-    """Open follow-ups first, then by due time. `kept_at` is null while a follow-up is open."""
+    """Open follow-ups first, then by due time. `completed_at` is null while a follow-up is open."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
     return rest_api.paginate_list(request, list_follow_ups(incident), render=FollowUpResponse.from_follow_up)

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from django.conf import settings
 from pydantic import Field
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import PreciseTimestamp, ResponseSchema
+from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 from apps.accounts.visibility import get_visibility
 from apps.incidents import scope
 from apps.incidents.affected import get_affected_names, list_component_marks
@@ -70,8 +70,10 @@ class IncidentRelease(ResponseSchema):
 class IncidentSuspect(IncidentRelease):
     """A suspected deployment, with the reason."""
 
-    why: str
-    named: bool = Field(description="Whether a user identified it as the cause. Otherwise it is suspected by timing.")
+    reason: Annotated[str, Formerly("why")]
+    confirmed: Annotated[bool, Formerly("named")] = Field(
+        description="Whether a user identified it as the cause. Otherwise it is suspected by timing."
+    )
 
 
 class PublicIncidentResponse(ResponseSchema):
@@ -85,7 +87,9 @@ class PublicIncidentResponse(ResponseSchema):
     service: str = Field(description="The slug of the primary service.")
     environment: str = Field(description="The name of the primary environment.")
     environments: list[IncidentEnvironment]
-    parts: list[str] = Field(description="The names of the affected components.")
+    component_names: Annotated[list[str], Formerly("parts")] = Field(
+        description="The names of the affected components."
+    )
     components: list[IncidentComponent]
     started_at: PreciseTimestamp
     declared_at: PreciseTimestamp
@@ -116,7 +120,7 @@ class PublicIncidentResponse(ResponseSchema):
             service=incident.service.slug,
             environment=incident.environment.name,
             environments=[IncidentEnvironment.from_model(row) for row in scope.list_affected(incident)],
-            parts=[component.name for component in components],
+            component_names=[component.name for component in components],
             components=components,
             started_at=incident.started_at,
             declared_at=incident.declared_at,
@@ -174,8 +178,8 @@ class IncidentResponse(IncidentSummaryResponse):
                 id=suspect.deployment.pk,
                 reference=suspect.deployment.reference,
                 version=suspect.deployment.version,
-                why=suspect.reason,
-                named=suspect.deployment.pk == incident.suspect_id,
+                reason=suspect.reason,
+                confirmed=suspect.deployment.pk == incident.suspect_id,
             )
             for suspect in rank_suspects(incident)
         ]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Annotated
 from uuid import UUID
 
 from django.db import transaction
@@ -45,7 +46,9 @@ class IncidentScopeUpdate(rest_api.Body):
         None, max_length=scope.MAX_ENVIRONMENTS, description="The primary one stays affected, and need not be listed."
     )
     components: list[ComponentImpact] | None = Field(None, max_length=200, description="Of any affected service.")
-    parts: list[str] | None = Field(None, max_length=50, description="Names of the primary service's components.")
+    component_names: Annotated[list[str] | None, rest_api.Formerly("parts")] = Field(
+        None, max_length=50, description="Names of the primary service's components."
+    )
     clients: list[str] | None = Field(None, max_length=terms.MAX_CLIENTS)
 
 
@@ -123,12 +126,14 @@ def set_affected(request: Request, id: str, body: IncidentScopeUpdate) -> Visibl
     rest_api.require_scope(request, rest_api.WRITE)
     incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
     clients = None if body.clients is None else resolve_clients(request, body.clients)
-    components, impacts = resolve_components(request, incident.service, body.parts or (), body.components or ())
-    has_components = body.parts is not None or body.components is not None
+    components, impacts = resolve_components(
+        request, incident.service, body.component_names or (), body.components or ()
+    )
+    has_components = body.component_names is not None or body.components is not None
     with transaction.atomic():
         if body.environments is not None:
             set_impacts(incident, resolve_impacts(request, body.environments), by=request.actor, replace=True)
-        if body.components is None:  # `parts` alone replaces only the primary service's components
+        if body.components is None:  # `component_names` alone replaces only the primary service's components
             marks = list_component_marks(rest_api.get_or_404(Incident, request, pk=id))
             components += [mark.component for mark in marks if mark.service != incident.service]
         mark_affected(

@@ -16,6 +16,7 @@ from ninja.responses import NinjaJSONEncoder
 from apps.accounts.models import AccessReview
 from apps.approvals.api.schemas import ApprovalRequestResponse
 from apps.approvals.models import ApprovalRequest
+from apps.core.clock import format_timestamp
 from apps.core.csv_files import as_csv
 from apps.core.exceptions import InvalidInputError
 from apps.metrics.segregation_of_duties import report
@@ -23,7 +24,6 @@ from apps.metrics.segregation_of_duties.schemas import CSV_COLUMNS, AuditedChang
 from apps.metrics.selection import Selection
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit import export
-from apps.timeline.entries import format_timestamp
 
 MAX_PERIOD = timedelta(days=366)
 README_TEMPLATE = """{organisation}: changes from {since} to {until}

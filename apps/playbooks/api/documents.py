@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -143,7 +143,9 @@ class DocumentLine(rest_api.ResponseSchema):
     """How the importer handled a line."""
 
     line: int
-    became: str = Field(description="`understood`, `person` (a manual step), `decision` or `kept` (not in a draft).")
+    outcome: Annotated[str, rest_api.Formerly("became")] = Field(
+        description="`understood`, `person` (a manual step), `decision` or `kept` (not in a draft)."
+    )
     text: str
     draft: str = Field(description="The slug of the draft that uses it. Empty if it applies to all.")
 
@@ -159,7 +161,7 @@ class DocumentResponse(rest_api.ResponseSchema):
     discarded: list[DocumentDiscardedDraft]
     lines: list[DocumentLine]
     left_out: list[str] = Field(description="What the drafts omit, one sentence each.")
-    counts: dict[str, int] = Field(description="The number of lines for each value of `became`.")
+    counts: dict[str, int] = Field(description="The number of lines for each value of `outcome`.")
     created_at: datetime
     html_url: str
 
@@ -196,10 +198,10 @@ def get_document(request: Request, id: str) -> DocumentResponse:
 
 
 class DocumentCorrection(rest_api.Body):
-    """Reassigns the block that starts at `line`. `wish` is step, part, background, person, an offer's key …"""
+    """Reassigns the block that starts at `line`. `treat_as` is step, part, background, person, an offer's key …"""
 
     line: int
-    wish: str
+    treat_as: Annotated[str, rest_api.Formerly("wish")]
 
 
 @router.post("/playbooks/documents/{id}/corrections", response=DocumentResponse, summary="Correct an imported document")
@@ -207,7 +209,7 @@ class DocumentCorrection(rest_api.Body):
 def create_document_correction(request: Request, id: str, body: DocumentCorrection) -> DocumentResponse:
     """Reassigns a block of lines and rebuilds the drafts. A draft that was edited since is never overwritten."""
     document, person = _get_editable_document(request, id)
-    corrected = document_import.correct(document, by=person, line=body.line, correction=body.wish)
+    corrected = document_import.correct(document, by=person, line=body.line, correction=body.treat_as)
     return DocumentResponse.from_model(corrected, person)
 
 

@@ -27,7 +27,7 @@ MAX_FIX_MINUTES = 365 * 24 * 60
 class TriageAnswers(rest_api.Body):
     """Triage answers about an incident."""
 
-    wrong: Symptom | None = None
+    symptom: Annotated[Symptom | None, rest_api.Formerly("wrong")] = None
     affected_users_percent: float | None = Field(None, ge=0, le=100)
     fix_minutes: Annotated[int, Field(ge=0, le=MAX_FIX_MINUTES), rest_api.AS_MINUTES] | None = Field(
         None, description="Estimated minutes until a fix is live. Omit if no fix is expected."
@@ -40,7 +40,7 @@ class TriageAnswers(rest_api.Body):
     def merge_into(self, defaults: Symptoms) -> Symptoms:
         """Return `defaults` overridden by the answers that were given."""
         return Symptoms(
-            wrong=defaults.wrong if self.wrong is None else self.wrong,
+            wrong=defaults.wrong if self.symptom is None else self.symptom,
             percent=defaults.percent if self.affected_users_percent is None else self.affected_users_percent,
             fix_minutes=defaults.fix_minutes if self.fix_minutes is None else self.fix_minutes,
             workaround=defaults.workaround if self.workaround is None else self.workaround,
@@ -66,20 +66,26 @@ class DecisionRuleResponse(rest_api.ResponseSchema):
 
     severity: str | None
     issue: str
-    wrong: list[Symptom] = Field(description="The symptoms that it matches. Empty matches any.")
+    symptoms: Annotated[list[Symptom], rest_api.Formerly("wrong")] = Field(
+        description="The symptoms that it matches. Empty matches any."
+    )
     above_percent: int | float | None = Field(description="Exclusive lower bound for the share of affected users.")
     up_to_percent: int | float | None = Field(description="Inclusive upper bound for the share of affected users.")
     error_rate_above_percent: int | float | None
     error_rate_up_to_percent: int | float | None
     fix_above_minutes: int | None = Field(description="Matches if a fix would take longer.")
     no_workaround: bool
-    choose: Recommendation
+    recommendation: Annotated[Recommendation, rest_api.Formerly("choose")]
     respond_minutes: int | None
-    who_agrees: str = Field(description="Who must approve. Empty unless the row recommends its playbook.")
+    approvers: Annotated[str, rest_api.Formerly("who_agrees")] = Field(
+        description="Who must approve. Empty unless the row recommends its playbook."
+    )
     playbook: str
     services: list[str]
     line: int | None = Field(description="Its line in the playbook's source.")
-    clashes_with: list[DecisionRuleLocation] = Field(description="Milder or stricter rows that can match as well.")
+    conflicts: Annotated[list[DecisionRuleLocation], rest_api.Formerly("clashes_with")] = Field(
+        description="Milder or stricter rows that can match as well."
+    )
     html_url: str
 
     @classmethod
@@ -88,20 +94,20 @@ class DecisionRuleResponse(rest_api.ResponseSchema):
         return cls(
             severity=rule.severity or None,
             issue=rule.issue,
-            wrong=list(rule.wrong),
+            symptoms=list(rule.wrong),
             above_percent=rule.above_percent,
             up_to_percent=rule.up_to_percent,
             error_rate_above_percent=rule.error_rate_above_percent,
             error_rate_up_to_percent=rule.error_rate_up_to_percent,
             fix_above_minutes=rule.fix_above_minutes,
             no_workaround=rule.no_workaround,
-            choose=rule.choose,
+            recommendation=rule.choose,
             respond_minutes=rule.respond_minutes,
-            who_agrees=line.approvers,
+            approvers=line.approvers,
             playbook=line.row.slug,
             services=list(line.row.services),
             line=rule.line,
-            clashes_with=[DecisionRuleLocation(playbook=row.slug, line=row.rule.line) for row in line.conflicts],
+            conflicts=[DecisionRuleLocation(playbook=row.slug, line=row.rule.line) for row in line.conflicts],
             html_url=f"{settings.BASE_URL}{reverse('playbooks:matrix')}?at={line.pk}#{line.pk}",
         )
 

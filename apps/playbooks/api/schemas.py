@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -136,7 +136,7 @@ class PlaybookResponse(rest_api.ResponseSchema):
     review_due_at: datetime | None
     stale: list[str] = Field(description="Why the published revision may be out of date.")
     retired_at: datetime | None
-    retired_because: str
+    retirement_reason: Annotated[str, rest_api.Formerly("retired_because")]
     source: PlaybookSource | None = Field(description="Null unless it is managed in Git.")
     html_url: str
 
@@ -168,7 +168,7 @@ class PlaybookResponse(rest_api.ResponseSchema):
             review_due_at=playbook.review_due_at,
             stale=list(upkeep.list_current_stale_reasons(playbook).values()),
             retired_at=playbook.retired_at,
-            retired_because=playbook.retirement_reason,
+            retirement_reason=playbook.retirement_reason,
             source=PlaybookSource.from_model(source, draft or playbook.published) if source else None,
             html_url=settings.BASE_URL + reverse("playbooks:playbook", args=[playbook.slug]),
         )

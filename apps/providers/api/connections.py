@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import date, datetime
-from typing import Any, Self
+from typing import Annotated, Any, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -95,16 +95,16 @@ class NewCheckRun(rest_api.Body):
 
 
 class CheckRunReading(rest_api.ResponseSchema):
-    """One line of a check's output. `mark` is done, failed or unknown."""
+    """One line of a check's output. `state` is done, failed or unknown."""
 
-    mark: str
+    state: Annotated[str, rest_api.Formerly("mark")]
     text: str
 
 
 class CheckRunResponse(rest_api.ResponseSchema):
-    """The result of a provider check. `holds` is null if the provider could not be read."""
+    """The result of a provider check. `passed` is null if the provider could not be read."""
 
-    holds: bool | None
+    passed: Annotated[bool | None, rest_api.Formerly("holds")]
     message: str
     readings: list[CheckRunReading]
     value: float | None = Field(
@@ -118,9 +118,9 @@ class CheckRunResponse(rest_api.ResponseSchema):
     @classmethod
     def from_result(cls, result: CheckResult, unit: str) -> Self:
         return cls(
-            holds=result.passed,
+            passed=result.passed,
             message=result.message,
-            readings=[CheckRunReading(mark=mark, text=text) for mark, text in result.readings],
+            readings=[CheckRunReading(state=mark, text=text) for mark, text in result.readings],
             value=result.value,
             unit=unit,
             window_seconds=result.window_seconds,

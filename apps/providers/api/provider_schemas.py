@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Self
+from typing import Annotated, Self
 
 from pydantic import Field
 
@@ -45,7 +45,7 @@ class ProviderAction(rest_api.ResponseSchema):
     reversibility: str = Field(description="One of `automatic`, `by_hand` or `never`. See `undo` for details.")
     undo: str
     interruptible: bool
-    usual_seconds: float
+    expected_seconds: Annotated[float, rest_api.Formerly("usual_seconds")]
     params: dict[str, ProviderParameter]
 
     @classmethod
@@ -58,7 +58,7 @@ class ProviderAction(rest_api.ResponseSchema):
             reversibility=str(action.reversibility),
             undo=action.undo,
             interruptible=action.interruptible,
-            usual_seconds=action.usual_seconds,
+            expected_seconds=action.usual_seconds,
             params=_index_parameters(action.parameters),
         )
 

@@ -30,7 +30,7 @@ class AdviceQuery(TriageAnswers, SelectedEnvironment):
 class NewDecision(AdviceQuery):
     """The chosen option, with the same triage answers that were used to request the advice."""
 
-    way: Annotated[str, rest_api.OneOf(RecoveryStrategy)]
+    strategy: Annotated[str, rest_api.OneOf(RecoveryStrategy), rest_api.Formerly("way")]
     playbook: str = Field("", description="Playbook slug. Required for a rollback.")
     reason: str = Field(
         "", max_length=decision_record.MAX_REASON_LENGTH, description="Required when overriding the recommendation."
@@ -54,7 +54,7 @@ def create_decision(request: Request, id: str, body: NewDecision) -> Status[Even
     person = rest_api.require_person(request)
     assessment = _assess(request, id, body)
     event = decision_record.record_choice(
-        assessment, by=person, strategy=body.way, playbook=body.playbook, reason=body.reason
+        assessment, by=person, strategy=body.strategy, playbook=body.playbook, reason=body.reason
     )
     return Status(201, EventResponse.from_model(event))
 

@@ -110,8 +110,8 @@ class RestorableBackup(rest_api.ResponseSchema):
     """A backup that the provider can restore."""
 
     reference: str = Field(description="The value for the playbook's input.")
-    made_at: rest_api.PreciseTimestamp
-    holds: str = Field(description="Its contents, if known.")
+    created_at: Annotated[rest_api.PreciseTimestamp, rest_api.Formerly("made_at")]
+    contents: Annotated[str, rest_api.Formerly("holds")] = Field(description="Its contents, if known.")
 
 
 class BackupsResponse(rest_api.ResponseSchema):

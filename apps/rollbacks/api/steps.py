@@ -43,15 +43,15 @@ class StepAction(rest_api.Body):
     "/rollbacks/{id}/steps/{position}", response=StepDiagnosisResponse, summary="Get a step's diagnosis and options"
 )
 def get_step(request: Request, id: str, position: str) -> StepDiagnosisResponse:
-    """`choices` lists the token owner's options; `why_not` explains why one is disabled. Makes no provider calls."""
+    """`choices` lists the token owner's options, including unavailable ones. Makes no provider calls."""
     rollback, step = _find_rollback_and_step(request, id, position)
     choices = [] if request.person is None else list_options(rollback, step, request.person)
     jobs = load_step_jobs(load_plan(rollback), [step]).get(step.position)
     return StepDiagnosisResponse(
         position=step.position,
         state=StepState(step.state),
-        waits=needs_decision(rollback, step),
-        known=[StepFinding.model_validate(finding) for finding in diagnosis.list_findings(rollback, step)],
+        needs_operator=needs_decision(rollback, step),
+        findings=[StepFinding.model_validate(finding) for finding in diagnosis.list_findings(rollback, step)],
         readings=[StepReading.model_validate(reading) for reading in diagnosis.list_stored_readings(rollback, step)],
         choices=[StepOperatorOption.model_validate(choice) for choice in choices],
         runner_jobs=[StepRunnerJob.from_summary(summary) for summary in jobs.summaries] if jobs else [],

@@ -21,8 +21,8 @@ from urllib.parse import urlsplit
 from django.conf import settings
 from django.utils import timezone
 
+from apps.core.clock import format_timestamp
 from apps.core.task_isolation import process_each
-from apps.timeline.entries import format_timestamp
 
 logger = logging.getLogger(__name__)
 
@@ -95,7 +95,7 @@ def _deliver(url: str, state: DeliveryState, post: PostFunction) -> int:
             return delivered
         state.offset += len(line) + 1
         state.digest = hashlib.sha256(line).hexdigest()
-        state.taken_at, state.trouble, state.since = format_timestamp(timezone.now()) or "", "", ""
+        state.taken_at, state.trouble, state.since = format_timestamp(timezone.now()), "", ""
         _save_state(url, state)
         delivered += 1
     return delivered
@@ -104,7 +104,7 @@ def _deliver(url: str, state: DeliveryState, post: PostFunction) -> int:
 def _record_failure(url: str, state: DeliveryState, message: str) -> None:
     if state.trouble != message:
         logger.warning("Anchor webhook delivery failed and will be retried. %s", message)
-    state.trouble, state.since = message, state.since or format_timestamp(timezone.now()) or ""
+    state.trouble, state.since = message, state.since or format_timestamp(timezone.now())
     _save_state(url, state)
 
 

@@ -18,12 +18,11 @@ from pathlib import Path
 
 from django.conf import settings
 
-from apps.core.clock import database_now
+from apps.core.clock import database_now, format_timestamp
 from apps.core.task_isolation import process_each, run_phases
 from apps.timeline.anchors import lines
 from apps.timeline.anchors.lines import Anchor
 from apps.timeline.anchors.signatures import SigningKey, get_active_key
-from apps.timeline.entries import format_timestamp
 from apps.timeline.models import ChainHead, Event
 
 logger = logging.getLogger(__name__)

@@ -17,11 +17,10 @@ from django.conf import settings
 from django.db.models import Model
 from django.utils import timezone
 
-from apps.core.clock import is_recent
+from apps.core.clock import format_timestamp, is_recent
 from apps.core.task_isolation import process_each
 from apps.timeline.anchors import lines, signatures
 from apps.timeline.audit.verifier import ChainFault, count_erasures, summarize_erasures, verify_chain
-from apps.timeline.entries import format_timestamp
 from apps.timeline.models import ChainHead
 
 logger = logging.getLogger(__name__)
@@ -54,7 +53,7 @@ def verify_all() -> VerificationReport:
     """
     started_at = time.monotonic()
     anchors = lines.read_anchors(settings.ANCHOR_FILE, signatures.load_keys())
-    report = VerificationReport(anchors=anchors.line_count, at=format_timestamp(timezone.now()) or "")
+    report = VerificationReport(anchors=anchors.line_count, at=format_timestamp(timezone.now()))
     organisation_ids = list(OrganisationModel.objects.order_by("pk").values_list("pk", flat=True))
 
     def verify_organisation(organisation_id: UUID) -> UUID:
@@ -108,7 +107,7 @@ def _verify_and_save() -> VerificationReport:
     try:
         report = verify_all()
     except signatures.SigningKeyError as error:
-        report = VerificationReport(at=format_timestamp(timezone.now()) or "", faults=[str(error)])
+        report = VerificationReport(at=format_timestamp(timezone.now()), faults=[str(error)])
     for message in report.faults:
         logger.error("Daily audit log verification failed: %s", message)
     temp_path = _get_report_path().with_suffix(".part")

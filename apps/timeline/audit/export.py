@@ -10,10 +10,9 @@ from uuid import UUID
 
 from django.db.models import Max
 
-from apps.core.clock import database_now
+from apps.core.clock import database_now, format_timestamp
 from apps.core.exceptions import ApplicationError
 from apps.timeline.audit.verifier import ChainEntry, compute_genesis_hash, count_erasures, iter_entries
-from apps.timeline.entries import format_timestamp
 from apps.timeline.models import ChainHead, Event
 
 FORMAT = "rollback-portal-record"

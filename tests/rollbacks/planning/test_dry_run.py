@@ -56,14 +56,11 @@ def test_dry_run_builds_plan_and_sends_nothing(scenario: Any) -> None:
     assert "Current state: " in page
     steps = {step["name"]: step for step in response.json()["steps"]}
     # The real run has already restored the target, so the hosting step has nothing to change.
-    assert steps["Put the previous version back"]["would"].startswith("No request would be sent")
-    assert steps["The portal answers"] == {
-        "position": 4,
-        "name": "The portal answers",
-        "would": "This check would pass now.",
-        "now": [{"state": "passed", "text": steps["The portal answers"]["now"][0]["text"]}],
-    }
-    assert steps["Tell the team"]["would"] == "The message above would be sent to Slack."
+    assert steps["Put the previous version back"]["expected_action"].startswith("No request would be sent")
+    check_step = steps["The portal answers"]
+    assert (check_step["position"], check_step["expected_action"]) == (4, "This check would pass now.")
+    assert [observation["state"] for observation in check_step["observations"]] == ["passed"]
+    assert steps["Tell the team"]["expected_action"] == "The message above would be sent to Slack."
     assert initial_counts == (Plan.objects.count(), ApprovalRequest.objects.count(), Attempt.objects.count())
 
 
@@ -109,7 +106,10 @@ def test_environment_dry_run_needs_no_incident_and_agrees_with_the_playbook_page
         assert planned[row["name"]] == (row["usual"], row["limit"])
     assert (Incident.objects.count(), Plan.objects.count(), Attempt.objects.count()) == (incident_count, 0, 0)
     before, after = (
-        [(step["would"], [observation["state"] for observation in step["now"]]) for step in dry_run.json()["steps"]]
+        [
+            (step["expected_action"], [observation["state"] for observation in step["now"]])
+            for step in dry_run.json()["steps"]
+        ]
         for dry_run in (response, fetch_dry_run(author, draft))
     )
     assert after == before  # the providers are unchanged

@@ -2,29 +2,31 @@
 
 from __future__ import annotations
 
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.accounts.rest_api import PreciseTimestamp, ResponseSchema
+from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 from apps.playbooks.matrix.matrix import MatrixRow
 from apps.rollbacks.advice.advisor import IncidentAdvice
 from apps.rollbacks.advice.decision_record import option_as_json, serialize_answers
 from apps.rollbacks.advice.ranking import RecoveryStrategy
-from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
+from apps.rollbacks.api.schemas.base import Verbatim
 
 
 class AdviceAnswers(ResponseSchema):
     """The triage answers that the advice is based on."""
 
-    wrong: str = Field(description="The symptom, or empty if it is unknown.")
-    percent: Verbatim[float] | None = Field(description="The percentage of affected users.")
-    fix: int | None = Field(description="Estimated minutes until a fix is live.")
+    symptom: Annotated[str, Formerly("wrong")] = Field(description="The symptom, or empty if it is unknown.")
+    affected_users_percent: Annotated[Verbatim[float] | None, Formerly("percent")] = Field(
+        description="The percentage of affected users."
+    )
+    fix_minutes: Annotated[int | None, Formerly("fix")] = Field(description="Estimated minutes until a fix is live.")
     workaround: bool
-    error_rate: Verbatim[float] | None = Field(
+    error_rate_percent: Annotated[Verbatim[float] | None, Formerly("error_rate")] = Field(
         default=None, exclude_if=lambda rate: rate is None, description="In percent. Absent if it is unknown."
     )
 
@@ -45,23 +47,27 @@ class AdviceMatrixRow(ResponseSchema):
 class AdviceSeverity(ResponseSchema):
     """The incident's severity, and the one that the decision matrix gives."""
 
-    now: str
-    by_the_matrix: str | None
+    current: Annotated[str, Formerly("now")]
+    recommended: Annotated[str | None, Formerly("by_the_matrix")]
     rule: AdviceMatrixRow | None = Field(description="The deciding row.")
     respond_minutes: int | None
-    clashes: list[AdviceMatrixRow] = Field(description="Matching rows that conflict with it by being milder.")
-    exception_to: list[AdviceMatrixRow] = Field(description="Matching rows that it overrules.")
+    conflicts: Annotated[list[AdviceMatrixRow], Formerly("clashes")] = Field(
+        description="Matching rows that conflict with it by being milder."
+    )
+    overruled: Annotated[list[AdviceMatrixRow], Formerly("exception_to")] = Field(
+        description="Matching rows that it overrules."
+    )
 
     @classmethod
     def from_advice(cls, advice: IncidentAdvice) -> Self:
         judgement = advice.judgement
         return cls(
-            now=advice.incident.severity,
-            by_the_matrix=judgement.severity or None,
+            current=advice.incident.severity,
+            recommended=judgement.severity or None,
             rule=AdviceMatrixRow.from_row(judgement.deciding_row) if judgement.deciding_row else None,
             respond_minutes=judgement.respond_minutes,
-            clashes=[AdviceMatrixRow.from_row(conflict.milder) for conflict in judgement.conflicts],
-            exception_to=[AdviceMatrixRow.from_row(row) for row in judgement.overruled],
+            conflicts=[AdviceMatrixRow.from_row(conflict.milder) for conflict in judgement.conflicts],
+            overruled=[AdviceMatrixRow.from_row(row) for row in judgement.overruled],
         )
 
 
@@ -72,32 +78,34 @@ class AdviceTarget(ResponseSchema):
     version: str
 
 
-class AdviceOption(AliasedSchema):
+class AdviceOption(ResponseSchema):
     """A recovery option as it would run if started now."""
 
-    strategy: RecoveryStrategy = Field(alias="way")
+    strategy: Annotated[RecoveryStrategy, Formerly("way")]
     playbook: str | None
     name: str
-    agree_minutes: int = Field(description="The time allowed for approval.")
+    approval_minutes: Annotated[int, Formerly("agree_minutes")] = Field(description="The time allowed for approval.")
     run_minutes: int | None = Field(description="The estimated time from approval to recovery.")
     finish_at: str | None = Field(description="In RFC 3339 format.")
     in_time: bool | None = Field(description="Whether it would finish by `recover_by`.")
-    by_the_matrix: bool = Field(description="Whether the decision matrix selects it.")
-    reach: str = Field(description="How much is rolled back.")
+    selected_by_matrix: Annotated[bool, Formerly("by_the_matrix")] = Field(
+        description="Whether the decision matrix selects it."
+    )
+    scope: Annotated[str, Formerly("reach")] = Field(description="How much is rolled back.")
     data_loss: str
-    lost: str = Field(description="A description of the data loss.")
+    data_loss_description: Annotated[str, Formerly("lost")] = Field(description="A description of the data loss.")
     migrations_unknown: bool
-    who_agrees: str = Field(description="The required approvers.")
+    approvers: Annotated[str, Formerly("who_agrees")] = Field(description="The required approvers.")
     impact: str
     best_for: str
 
 
-class AdviceResponse(AliasedSchema):
+class AdviceResponse(ResponseSchema):
     """An incident's assessment and ranked recovery options."""
 
     answers: AdviceAnswers
     severity: AdviceSeverity
-    reason: str = Field(serialization_alias="because", description="Why the first option is recommended.")
+    reason: Annotated[str, Formerly("because")] = Field(description="Why the first option is recommended.")
     recover_by: PreciseTimestamp
     target: AdviceTarget | None
     options: list[AdviceOption]

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from pydantic import Field
 
-from apps.accounts.rest_api import ResponseSchema
+from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.rollbacks.advice.dry_run import DryRun
 from apps.rollbacks.advice.dry_run_issues import IssueLevel
 from apps.rollbacks.advice.step_predictions import StepPrediction
@@ -38,13 +38,13 @@ class DryRunStep(ResponseSchema):
 
     position: int
     name: str
-    now: list[DryRunObservation]
-    would: str = Field(description="What the step would do.")
+    observations: Annotated[list[DryRunObservation], Formerly("now")]
+    expected_action: Annotated[str, Formerly("would")] = Field(description="What the step would do.")
 
     @classmethod
     def from_prediction(cls, position: int, name: str, prediction: StepPrediction) -> Self:
         observations = [DryRunObservation(state=state, text=text) for state, text in prediction.observations]
-        return cls(position=position, name=name, now=observations, would=prediction.expected_action)
+        return cls(position=position, name=name, observations=observations, expected_action=prediction.expected_action)
 
 
 class DryRunActualRollback(ResponseSchema):
@@ -66,28 +66,28 @@ class DryRunActualRollback(ResponseSchema):
 class DryRunResponse(ResponseSchema):
     """What a playbook revision would do."""
 
-    refusal: str = Field(description="Why no complete plan could be built, or empty.")
+    error: Annotated[str, Formerly("refusal")] = Field(description="Why no complete plan could be built, or empty.")
     previous: str | None = Field(description="The version that would be replaced.")
     target: str | None = Field(description="The version that would be restored.")
     plan: Verbatim[PlanDocument] | None
-    who_must_agree: str = Field(description="The required approvers.")
-    usual_seconds: float = Field(description="The estimated duration.")
+    approvers: Annotated[str, Formerly("who_must_agree")] = Field(description="The required approvers.")
+    expected_seconds: Annotated[float, Formerly("usual_seconds")] = Field(description="The estimated duration.")
     findings: list[PlanFinding]
     issues: list[DryRunIssue]
     steps: list[DryRunStep]
-    really: DryRunActualRollback | None
+    actual_rollback: Annotated[DryRunActualRollback | None, Formerly("really")]
 
     @classmethod
     def from_dry_run(cls, dry_run: DryRun) -> Self:
         return cls(
-            refusal=dry_run.error,
+            error=dry_run.error,
             previous=dry_run.previous.version if dry_run.previous else None,
             target=dry_run.target.version if dry_run.target else None,
             plan=dry_run.plan,
-            who_must_agree=dry_run.approvers,
-            usual_seconds=dry_run.estimated_duration.total_seconds(),
+            approvers=dry_run.approvers,
+            expected_seconds=dry_run.estimated_duration.total_seconds(),
             findings=[PlanFinding.model_validate(finding) for finding in dry_run.findings],
             issues=[DryRunIssue.model_validate(issue) for issue in dry_run.issues],
             steps=[DryRunStep.from_prediction(row["position"], row["name"], row["foreseen"]) for row in dry_run.rows],
-            really=DryRunActualRollback.find_for(dry_run),
+            actual_rollback=DryRunActualRollback.find_for(dry_run),
         )

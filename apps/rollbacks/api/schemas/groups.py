@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from django.conf import settings
 from pydantic import Field
 
 from apps.accounts.actors import Principal
-from apps.accounts.rest_api import ResponseSchema
+from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.joint_votes import is_satisfied
@@ -36,11 +36,11 @@ MEMBER_PREFETCHES = ("approval_request__slots", "approval_request__votes__person
 class RollbackGroupLiveRelease(RollbackDeployment):
     """The release that a member's environment serves now."""
 
-    witness: str = Field(description="The source that last reported it.")
+    source: Annotated[str, Formerly("witness")] = Field(description="The source that last reported it.")
     seen_at: datetime | None
     is_current: bool = Field(description="Whether that report is recent.")
     percent: Verbatim[float] | None = Field(description="Its share of traffic during a partial rollout.")
-    doubts: list[str] = Field(description="Warnings about conflicting evidence.")
+    warnings: Annotated[list[str], Formerly("doubts")] = Field(description="Warnings about conflicting evidence.")
     problem: str = Field(description="A fault that the hosting provider reports in it, or empty.")
 
     @classmethod
@@ -50,11 +50,11 @@ class RollbackGroupLiveRelease(RollbackDeployment):
             return None
         return cls(
             **dict(RollbackDeployment.model_validate(status.release)),
-            witness=status.source,
+            source=status.source,
             seen_at=status.seen_at,
             is_current=status.is_current,
             percent=status.percent,
-            doubts=list(status.warnings),
+            warnings=list(status.warnings),
             problem=status.problem,
         )
 

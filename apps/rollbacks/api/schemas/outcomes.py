@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Self
+from typing import Annotated, Self
 
 from django.conf import settings
 from pydantic import Field, JsonValue
 
-from apps.accounts.rest_api import ResponseSchema
+from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.rollbacks.advice.fallback_playbook import Fallback
 from apps.rollbacks.advice.reproposal import Reproposal
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
@@ -45,8 +45,8 @@ class RollbackStepsByOutcome(AliasedSchema):
     unclear: list[int] = Field(description="The outcome is unknown.")
     in_flight: list[RollbackInFlightRequest]
     skipped: list[int]
-    undo_unverified: list[int] = Field(serialization_alias="undo_unseen", description="The undo is not yet verified.")
-    undone: list[int] = Field(serialization_alias="put_back", description="The undo is verified.")
+    undo_unverified: Annotated[list[int], Formerly("undo_unseen")] = Field(description="The undo is not yet verified.")
+    undone: Annotated[list[int], Formerly("put_back")] = Field(description="The undo is verified.")
     not_applied: list[int]
 
 
@@ -54,7 +54,9 @@ class RollbackActiveToggle(ResponseSchema):
     """A toggle that the run has turned on, such as a maintenance page."""
 
     name: str
-    sure: bool = Field(description="False while its step is in progress or its outcome is unknown.")
+    confirmed: Annotated[bool, Formerly("sure")] = Field(
+        description="False while its step is in progress or its outcome is unknown."
+    )
     since: datetime | None
     position: int = Field(description="The step that turned it on.")
     off_position: int = Field(description="The step that turns it off, however the run ends.")
@@ -158,12 +160,12 @@ class RollbackReproposal(ResponseSchema):
         return cls(body=ReproposalBody.model_validate(reproposal), html_url=settings.BASE_URL + reproposal.url)
 
 
-class RollbackFallback(AliasedSchema):
+class RollbackFallback(ResponseSchema):
     """The playbook that the plan names for this failure."""
 
     playbook: str
     name: str
-    reason: str = Field(serialization_alias="because")
+    reason: Annotated[str, Formerly("because")]
     recommended: bool = Field(description="Whether it is a better next step than repeating this run.")
     html_url: str
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -14,7 +14,7 @@ from pydantic import Field
 from apps.accounts.actors import Principal
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.accounts.rest_api import ResponseSchema
+from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.approvals.api.schemas import ApprovalStatus
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
@@ -75,14 +75,16 @@ class RollbackAhead(ResponseSchema):
 
     reference: str
     ends_at: datetime | None = Field(description="An estimate, or null if there is none.")
-    gives_way: bool = Field(description="Whether it is only monitoring, so that this run supersedes it.")
+    can_be_superseded: Annotated[bool, Formerly("gives_way")] = Field(
+        description="Whether it is only monitoring, so that this run supersedes it."
+    )
 
     @classmethod
     def find_for(cls, rollback: Rollback) -> Self | None:
         ahead = find_run_ahead(rollback, timezone.now())
         if ahead is None:
             return None
-        return cls(reference=ahead.rollback.reference, ends_at=ahead.ends_at, gives_way=ahead.can_be_superseded)
+        return cls(reference=ahead.rollback.reference, ends_at=ahead.ends_at, can_be_superseded=ahead.can_be_superseded)
 
 
 class RollbackUnavailableRunner(ResponseSchema):
@@ -162,7 +164,7 @@ class RollbackResponse(RollbackBase):
     previous: RollbackDeployment | None = Field(description="The deployment that was live when it was planned.")
     configuration_only: bool = Field(description="Whether `target` and `previous` run the same code.")
     requester: str = Field(description="The requester's email address.")
-    question: UUID = Field(description="The plan's approval request.")
+    approval_request: Annotated[UUID, Formerly("question")] = Field(description="The plan's approval request.")
     pause_requested: bool
     losses: list[str] = Field(description="The data loss that an approver must accept.")
     risks: list[str] = Field(description="The risks that an approver must accept.")
@@ -172,17 +174,21 @@ class RollbackResponse(RollbackBase):
     dependent_services: list[RollbackDependentService]
     schema_verdict: Verbatim[SchemaVerdictSpec] | None = Field(serialization_alias="schema")
     schema_read_at: str | None = Field(description="When the database schema was read, in RFC 3339 format.")
-    airlocks: list[PlanDestructivePreview] = Field(description="Previews of the destructive steps.")
+    destructive_previews: Annotated[list[PlanDestructivePreview], Formerly("airlocks")] = Field(
+        description="Previews of the destructive steps."
+    )
     steps: list[RollbackStep]
     unavailable_runners: list[RollbackUnavailableRunner]
     left_out: Verbatim[list[OmittedStepSpec]]
     verification: list[RollbackFollowUpStage]
-    on_now: list[RollbackActiveToggle]
-    waits_for: str = Field(description="A sentence about the step that cannot be interrupted now, or empty.")
+    active_toggles: Annotated[list[RollbackActiveToggle], Formerly("on_now")]
+    uninterruptible_notice: Annotated[str, Formerly("waits_for")] = Field(
+        description="A sentence about the step that cannot be interrupted now, or empty."
+    )
     ahead: RollbackAhead | None
     propose_again: RollbackReproposal | None
-    go_on_with: RollbackFallback | None
-    steps_by_outcome: RollbackStepsByOutcome = Field(serialization_alias="standing")
+    fallback: Annotated[RollbackFallback | None, Formerly("go_on_with")]
+    steps_by_outcome: Annotated[RollbackStepsByOutcome, Formerly("standing")]
     changes: list[RollbackChange]
     compensated: list[int] = Field(description="The positions of the steps that were undone.")
     approvals: ApprovalStatus
@@ -215,7 +221,7 @@ class RollbackResponse(RollbackBase):
             previous=RollbackDeployment.model_validate(rollback.previous) if rollback.previous else None,
             configuration_only=plan.get("configuration_only", False),
             requester=rollback.requester.email,
-            question=rollback.approval_request_id,
+            approval_request=rollback.approval_request_id,
             pause_requested=rollback.pause_requested,
             losses=rollback.approval_request.losses,
             risks=rollback.approval_request.risks,
@@ -225,16 +231,16 @@ class RollbackResponse(RollbackBase):
             dependent_services=[RollbackDependentService.from_dependent(dependent) for dependent in dependents],
             schema_verdict=get_plan_verdict(plan),
             schema_read_at=find_read_time(rollback.plan.findings),
-            airlocks=PlanDestructivePreview.list_for(plan),
+            destructive_previews=PlanDestructivePreview.list_for(plan),
             steps=[RollbackStep.from_model(step, jobs.get(step.position)) for step in steps],
             unavailable_runners=[RollbackUnavailableRunner.from_runner(runner) for runner in awaited_runners],
             left_out=plan.get("left_out", []),
             verification=[RollbackFollowUpStage.from_model(stage) for stage in rollback.stages.all()],
-            on_now=[RollbackActiveToggle.model_validate(toggle) for toggle in toggles],
-            waits_for=get_uninterruptible_notice(steps, plan),
+            active_toggles=[RollbackActiveToggle.model_validate(toggle) for toggle in toggles],
+            uninterruptible_notice=get_uninterruptible_notice(steps, plan),
             ahead=RollbackAhead.find_for(rollback),
             propose_again=RollbackReproposal.from_reproposal(reproposal) if reproposal else None,
-            go_on_with=RollbackFallback.from_fallback(fallback) if fallback else None,
+            fallback=RollbackFallback.from_fallback(fallback) if fallback else None,
             steps_by_outcome=RollbackStepsByOutcome.model_validate(summarise_effects(steps)),
             changes=[RollbackChange.model_validate(change) for change in get_changes(steps, plan)],
             compensated=[step.position for step in steps if step.compensated],

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import NotRequired, Self, cast
+from typing import Annotated, NotRequired, Self, cast
 from uuid import UUID
 
 from pydantic import Field
 from typing_extensions import TypedDict
 
-from apps.accounts.rest_api import ResponseSchema
+from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.providers.api.runners import RunnerJobResponse
 from apps.providers.runners.summaries import JobSummary
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
@@ -59,7 +59,7 @@ class StepRowCount(TypedDict):
     within_limits: bool
 
 
-class RollbackStep(AliasedSchema):
+class RollbackStep(ResponseSchema):
     """The execution state of one step of the plan."""
 
     position: int = Field(description="Starts at 1.")
@@ -73,11 +73,13 @@ class RollbackStep(AliasedSchema):
     support: str = Field(description="The provider's support contact if the step failed or its outcome is unknown.")
     started_at: datetime | None
     finished_at: datetime | None
-    indicators: Verbatim[dict[str, StepIndicator]] = Field(
-        serialization_alias="lamps", description="An action's progress, by phase: `requested`, `accepted`, `serving`."
+    indicators: Annotated[Verbatim[dict[str, StepIndicator]], Formerly("lamps")] = Field(
+        description="An action's progress, by phase: `requested`, `accepted`, `serving`."
     )
     counts: Verbatim[list[StepRowCount]]
-    agreement: str = Field(description="The state of the step's own approval, or empty if it needs none.")
+    approval_state: Annotated[str, Formerly("agreement")] = Field(
+        description="The state of the step's own approval, or empty if it needs none."
+    )
     approval: UUID | None = Field(description="The step's latest approval request.")
     attempts: list[StepAttempt]
     runner_job: RunnerJobResponse | None = Field(description="The latest job, if the step runs on a runner.")
@@ -99,7 +101,7 @@ class RollbackStep(AliasedSchema):
             finished_at=step.finished_at,
             indicators=step.indicators,
             counts=cast(list[StepRowCount], counts),
-            agreement=step.agreement,
+            approval_state=step.agreement,
             approval=step.approval_request_id,
             attempts=[StepAttempt.model_validate(attempt) for attempt in step.attempts.all()],
             runner_job=RunnerJobResponse.from_summary(jobs.latest) if jobs and jobs.latest else None,
@@ -109,17 +111,17 @@ class RollbackStep(AliasedSchema):
 class StepFinding(ResponseSchema):
     """A fact about a step."""
 
-    mark: str = Field(description="`passed`, `failed`, `unknown`, `running` or `none`.")
+    state: Annotated[str, Formerly("mark")] = Field(description="`passed`, `failed`, `unknown`, `running` or `none`.")
     text: str
     at: datetime | None
 
 
-class StepReading(AliasedSchema):
+class StepReading(ResponseSchema):
     """The provider's state at one point in time."""
 
     at: datetime
     text: str
-    meaning: str = Field(serialization_alias="means", description="`as expected`, `mismatch` or `unknown`.")
+    meaning: Annotated[str, Formerly("means")] = Field(description="`as expected`, `mismatch` or `unknown`.")
 
 
 class StepReadingsResponse(ResponseSchema):
@@ -134,8 +136,8 @@ class StepOperatorOption(ResponseSchema):
     name: str
     title: str
     text: str
-    who: str = Field(description="Who must approve it.")
-    why_not: str = Field(description="Why it is unavailable, or empty.")
+    approvers: Annotated[str, Formerly("who")] = Field(description="Who must approve it.")
+    unavailable_reason: Annotated[str, Formerly("why_not")] = Field(description="Why it is unavailable, or empty.")
 
 
 class StepRunnerJob(RunnerJobResponse):
@@ -153,8 +155,10 @@ class StepDiagnosisResponse(ResponseSchema):
 
     position: int
     state: StepState
-    waits: bool = Field(description="Whether it is waiting for an operator's decision.")
-    known: list[StepFinding]
+    needs_operator: Annotated[bool, Formerly("waits")] = Field(
+        description="Whether it is waiting for an operator's decision."
+    )
+    findings: Annotated[list[StepFinding], Formerly("known")]
     readings: list[StepReading] = Field(description="The latest readings that the run took, oldest first.")
     choices: list[StepOperatorOption]
     runner_jobs: list[StepRunnerJob]
@@ -164,7 +168,7 @@ class FollowUpCheck(ResponseSchema):
     """A follow-up check with its latest result. `at` is null if it has not run yet."""
 
     name: str
-    mark: str = Field(description="`passed`, `failed`, `unknown` or `running`.")
+    state: Annotated[str, Formerly("mark")] = Field(description="`passed`, `failed`, `unknown` or `running`.")
     text: str
     at: datetime | None
 
