@@ -88,6 +88,9 @@ def find_run_cause(rollback: Rollback, steps: Iterable[Step]) -> Cause | None:
     """Return the provider error that stopped the run, or None if it is not stopped or had another reason."""
     if rollback.state not in {RollbackState.NEEDS_OPERATOR, RollbackState.FAILED}:
         return None
-    causes = [(step.is_done, step.cause) for step in steps if step.cause and (step.is_done or not step.is_finished)]
+    steps_with_cause = [step for step in steps if step.cause]
     # A completed step has a cause only if its undo is stuck, which is then the more recent problem.
-    return next((cause for is_done, cause in causes if is_done), causes[-1][1] if causes else None)
+    if stuck_undos := [step for step in steps_with_cause if step.is_done]:
+        return stuck_undos[0].cause
+    unfinished_steps = [step for step in steps_with_cause if not step.is_finished]
+    return unfinished_steps[-1].cause if unfinished_steps else None

@@ -106,7 +106,7 @@ def has_run(step: Step) -> bool:
 
 def is_marked_done(step: Step) -> bool:
     """Return whether an action succeeded only because operators marked it as done, without verification."""
-    is_verified = step.indicators.get("serving", {}).get("state") == "done"
+    is_verified = "serving" in step.indicators and step.indicators["serving"]["state"] == "done"
     return step.kind == "action" and step.state == StepState.SUCCEEDED and not is_verified
 
 
@@ -124,9 +124,11 @@ def get_step_change(step: Step, planned: StepSpec) -> Change:
         effect = Effect.UNKNOWN if ambiguous else Effect.UNDONE
     elif undo_sent:
         effect = Effect.UNKNOWN
+    elif is_marked_done(step):
+        effect = Effect.MANUAL
     elif step.state == StepState.SUCCEEDED:
         nothing_to_do = not attempts and set(planned["parts"]) <= set(step.baseline.get("already", []))
-        effect = Effect.MANUAL if is_marked_done(step) else Effect.UNCHANGED if nothing_to_do else Effect.CHANGED
+        effect = Effect.UNCHANGED if nothing_to_do else Effect.CHANGED
     elif ambiguous or (applied and step.applied_at):  # every request was accepted, but verification did not pass
         effect = Effect.UNKNOWN
     else:

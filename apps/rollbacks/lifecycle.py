@@ -194,10 +194,7 @@ def resume(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
 
 def resume_after_approval(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Resume on the requester's behalf once the extra approval for a long pause is granted."""
-    step = Step.objects.select_related("rollback").get(
-        pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
-    )
-    rollback = lock(step.rollback)
+    rollback = lock_requested_step(approval_request).rollback
     _require_allowed(permissions.can_resume(rollback), rollback)
     paused_runs.renew_approval(rollback)
     clear_pause(rollback, by=approval_request.requester, reason=approval_request.rule_reason)
@@ -282,18 +279,26 @@ def lock_with_approval_request(rollback: Rollback) -> Rollback:
     return rollback
 
 
-def lock_step(rollback: Rollback, position: int, *, by: Person, reason: str) -> tuple[Rollback, Step]:
-    """Lock the rollback for an operator decision and return it with the step at `position`.
+def lock_step(rollback: Rollback, position: int, *, by: Person, reason: str) -> Step:
+    """Lock the rollback for an operator decision and return the step at `position`. Its `rollback` is the locked run.
 
     Raises `ForbiddenError`, `InvalidInputError` if the reason is empty, or `NotFoundError` for an unknown step.
     """
     rollback = lock(rollback)
     permissions.may_operate(by, rollback).raise_if_denied()
     clean_reason(reason)  # only validates
-    step = Step.objects.filter(rollback=rollback, position=position).first()
+    step = rollback.steps.filter(position=position).first()
     if step is None:
         raise NotFoundError("Step not found.")
-    return rollback, step
+    return step
+
+
+def lock_requested_step(approval_request: ApprovalRequest) -> Step:
+    """Lock the run of the step that the request is about, and return that step. Its `rollback` is the locked run."""
+    step = Step.objects.select_related("rollback").get(
+        pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
+    )
+    return lock(step.rollback).steps.get(pk=step.pk)
 
 
 def begin_or_enqueue(rollback: Rollback, by: Person | System) -> None:

@@ -7,7 +7,7 @@ Their invariants (step order, fencing, votes, freezes, final states) are enforce
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
@@ -20,6 +20,7 @@ from apps.core.ids import new_id
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.states import (
     ACTIVE_STATES,
+    DONE_STEP_STATES,
     EXCLUSIVE_STATES,
     FINAL_STATES,
     AttemptState,
@@ -29,11 +30,15 @@ from apps.rollbacks.states import (
     StepApprovalState,
     StepState,
 )
+from apps.rollbacks.stored_types import Finding, Indicator, StepBaseline, StoredCheckStatus, StoredHold, StoredReading
 from apps.timeline.isolation.foreign_keys import CachedColumnForeignKey, FrequentRow, OrganisationRow, TenantForeignKey
 
 if TYPE_CHECKING:
     from apps.accounts.actors import Principal
     from apps.deployments.models import Environment
+
+    T = TypeVar("T")
+    JSONOf = models.JSONField[T, T]
 
 
 class Plan(OrganisationRow):
@@ -51,7 +56,7 @@ class Plan(OrganisationRow):
         output_field=models.CharField(max_length=64),
         db_persist=True,
     )
-    findings = models.JSONField(default=list)
+    findings: JSONOf[list[Finding]] = models.JSONField(default=list)
     planned_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:
@@ -211,10 +216,10 @@ class Step(OrganisationRow):
     finished_at = models.DateTimeField(null=True)
     message = models.TextField(blank=True)
     cause = models.JSONField(null=True)  # the provider error that stopped it or its undo; see causes.py
-    indicators = models.JSONField(default=dict, db_column="lamps")  # requested, accepted, serving: {state, text, at}
-    proof = models.JSONField(default=list)  # [{mark, text}]
-    baseline = models.JSONField(default=dict)
-    hold_progress = models.JSONField(null=True, db_column="holding")  # progress of a check with a hold time
+    indicators: JSONOf[dict[str, Indicator]] = models.JSONField(default=dict, db_column="lamps")
+    proof: JSONOf[list[StoredReading]] = models.JSONField(default=list)
+    baseline: JSONOf[StepBaseline] = models.JSONField(default=dict)
+    hold_progress: JSONOf[StoredHold | None] = models.JSONField(null=True, db_column="holding")
     compensated = models.BooleanField(default=False)  # the undo is verified, not just requested
     undo_until = models.DateTimeField(null=True)  # deadline for verifying an accepted undo
     max_attempts = models.PositiveSmallIntegerField(default=5)
@@ -239,7 +244,7 @@ class Step(OrganisationRow):
     @property
     def is_done(self) -> bool:
         """Whether the step succeeded or was skipped."""
-        return self.state in {StepState.SUCCEEDED, StepState.SKIPPED}
+        return self.state in DONE_STEP_STATES
 
     @property
     def is_finished(self) -> bool:
@@ -262,7 +267,7 @@ class FollowUpStage(OrganisationRow):
     begins_at = models.DateTimeField()
     ends_at = models.DateTimeField()
     state = models.CharField(max_length=12, choices=StageState, default=StageState.WAITING)
-    results = models.JSONField(default=dict, db_column="seen")  # latest result of each check
+    results: JSONOf[dict[str, StoredCheckStatus]] = models.JSONField(default=dict, db_column="seen")  # by check name
     message = models.TextField(blank=True)
     wake_at = models.DateTimeField(null=True)
     finished_at = models.DateTimeField(null=True)
@@ -410,7 +415,7 @@ class Worker(models.Model):
     started_at = models.DateTimeField()
     heartbeat_at = models.DateTimeField(db_column="beat_at")
     schema_epoch = models.PositiveIntegerField(default=1)
-    details: Any = models.JSONField(default=dict)
+    details = models.JSONField(default=dict)
     fence = models.BigIntegerField(db_default=0)
     lease_owner = models.CharField(max_length=200, blank=True, db_default="")
     lease_expires_at = models.DateTimeField(null=True)

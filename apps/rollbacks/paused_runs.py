@@ -20,13 +20,14 @@ from django.urls import reverse
 from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.handlers import Fact
 from apps.approvals.rules.evaluation import SubjectPolicy
 from apps.core.clock import database_now
 from apps.rollbacks import step_requests
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.planning.approval_rules import DUE_MINUTES, lock_and_evaluate
+from apps.rollbacks.planning.approval_rules import DUE_MINUTES, DefaultRule, evaluate_for_run
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.title import format_step_request_title
 from apps.rollbacks.states import RollbackState
@@ -93,12 +94,12 @@ def request_resume_approval(rollback: Rollback, *, by: Person, reason: str) -> A
     step = _get_next_step(rollback)
     if existing_request := get_open_resume_requests(rollback).first():
         return existing_request
-    default_rule = SubjectPolicy(
+    policy = SubjectPolicy(
         RESUME_RULE_NAME, {"any_of": _get_approver_roles(rollback), "needed": 1}, DUE_MINUTES, floor=True
     )
-    policy_decision = lock_and_evaluate(
-        rollback, RESUME_KIND, default_rule=default_rule, permission_code=rollback.approval_request.required_permission
-    )
+    lock_rules_shared(rollback.organisation_id)
+    default_rule = DefaultRule(policy, rollback.approval_request.required_permission)
+    policy_decision = evaluate_for_run(rollback, RESUME_KIND, default_rule)
     return lifecycle.request_approval(
         organisation=rollback.organisation,
         kind=RESUME_KIND,

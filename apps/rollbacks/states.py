@@ -98,16 +98,9 @@ ROLLBACK_TRANSITIONS: dict[str, frozenset[str]] = {
     S.SUPERSEDED: frozenset(),
 }
 
-
 ACTIVE_STATES = frozenset({S.QUEUED, S.RUNNING, S.PAUSED, S.CANCELLING, S.NEEDS_OPERATOR})
-
-
 PROGRESSING_STATES = frozenset({S.QUEUED, S.RUNNING, S.CANCELLING})  # active, and not waiting for a person
-
-
 EXCLUSIVE_STATES = ACTIVE_STATES - {S.QUEUED}  # blocks other runs in the environment
-
-
 FINAL_STATES = frozenset(state for state, next_states in ROLLBACK_TRANSITIONS.items() if not next_states)
 
 
@@ -152,17 +145,11 @@ ATTEMPT_TRANSITIONS: dict[str, frozenset[str]] = {
     A.CONFLICT: frozenset(),
 }
 
-
 APPLIED_STATES = frozenset({A.SUCCEEDED, A.RECONCILED_APPLIED})
-
-
 OPEN_ATTEMPT_STATES = frozenset({A.IN_FLIGHT, A.AMBIGUOUS})
-
-
 POSSIBLY_APPLIED_STATES = APPLIED_STATES | OPEN_ATTEMPT_STATES | {A.CONFLICT}
-
-
 NO_EFFECT_STATES = frozenset({A.REJECTED, A.NOT_SENT})  # rejected by the provider, or never sent
 
-
-STEP_IN_PROGRESS_STATES = frozenset({"running", "verifying"})
+STEP_IN_PROGRESS_STATES = frozenset({T.RUNNING, T.VERIFYING})
+DONE_STEP_STATES = frozenset({T.SUCCEEDED, T.SKIPPED})
+STUCK_STEP_STATES = frozenset({T.FAILED, T.UNKNOWN})

@@ -16,6 +16,7 @@ from apps.rollbacks.states import (
     STAGE_TRANSITIONS,
     STEP_TRANSITIONS,
     RollbackState,
+    StepState,
 )
 from apps.timeline.audit.batch import update
 
@@ -69,11 +70,11 @@ def transition_step(step: Step, state: str, *, message: str = "", cause: Cause |
     step.state = state
     step.message = message
     step.cause = cause
-    if state == "running" and step.started_at is None:
+    if state == StepState.RUNNING and step.started_at is None:
         step.started_at = now
-    if state == "verifying":
+    if state == StepState.VERIFYING:
         step.applied_at = now
-    step.finished_at = now if state in {"succeeded", "failed", "skipped"} else None
+    step.finished_at = now if state in {StepState.SUCCEEDED, StepState.FAILED, StepState.SKIPPED} else None
     update(step, STEP_TRANSITION_FIELDS)
 
 

@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from queue import Empty, Queue
-from typing import Any
 from uuid import UUID
 
 from celery import current_app
@@ -103,7 +102,7 @@ def send_hint(rollback_id: UUID) -> bool:
 WAKEABLE_STATES = (RollbackState.RUNNING, RollbackState.CANCELLING)
 
 
-def on_webhook_received(sender: Any, *, connection: Connection, **_: Any) -> None:
+def on_webhook_received(sender: object, *, connection: Connection, **_: object) -> None:
     """Wake the runs whose plan uses this connection. Runs in the webhook delivery's transaction.
 
     A run whose row is locked is already being advanced and will poll anyway, so it only gets the hint.

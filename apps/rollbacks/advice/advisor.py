@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from math import ceil
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.utils import timezone
 
@@ -42,7 +42,7 @@ from apps.rollbacks.planning.applicable_steps import (
     filter_steps,
     get_reverted_changes,
 )
-from apps.rollbacks.planning.approval_rules import DUE_MINUTES, predict_start_policies
+from apps.rollbacks.planning.approval_rules import DUE_MINUTES, StartCandidate, predict_start_policies
 from apps.rollbacks.planning.loss_order import sort_playbook_losses
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target, predict_database_steps
 from apps.rollbacks.progress.forecast import PastDuration, estimate_playbook_duration, get_past_durations
@@ -80,7 +80,8 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
 
     The incident should be loaded with its related objects, as for the incident page.
     """
-    now, deadline = now or timezone.now(), get_recovery_deadline(incident)
+    now = now or timezone.now()
+    deadline = get_recovery_deadline(incident)
     published = list_published(incident.organisation_id)
     definitions = [playbook.definition for playbook in published]
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
@@ -166,7 +167,7 @@ def _build_rollback_offers(
     rollback_playbooks = [playbook for playbook in playbooks if playbook.definition.kind == PlaybookKind.ROLLBACK]
     reverted = get_reverted_changes(source, target)
     candidates = [
-        (playbook.definition, playbook.number, _get_default_inputs(playbook.definition))
+        StartCandidate(playbook.definition, playbook.number, _get_default_inputs(playbook.definition))
         for playbook in rollback_playbooks
     ]
     policy_decisions = predict_start_policies(incident, candidates, reverted)
@@ -178,7 +179,7 @@ def _build_rollback_offers(
     ]
 
 
-def _get_default_inputs(definition: Definition) -> dict[str, Any]:
+def _get_default_inputs(definition: Definition) -> dict[str, object]:
     return {input_spec.name: input_spec.default for input_spec in definition.inputs}
 
 
@@ -192,13 +193,11 @@ def _build_rollback_offer(
     reverted: RevertedChanges,
 ) -> RecoveryOffer:
     """Build the recovery option for a rollback playbook: its duration, data loss and required approvals."""
-    live = incident.environment.live
-    migrations = [vars(migration) for migration in schema_verdict.migrations]
-    definition = filter_steps(
-        definition, build_condition_facts(incident, live, _get_default_inputs(definition), migrations, reverted)
-    )
+    inputs = _get_default_inputs(definition)
+    facts = build_condition_facts(incident, incident.environment.live, inputs, schema_verdict.migrations, reverted)
+    definition = filter_steps(definition, facts)
     recovery = definition.recovery
-    minutes, basis = _estimate_minutes(definition, past_durations)
+    estimate = _estimate_duration(definition, past_durations)
     data_loss = recovery.data_loss if recovery else _infer_data_loss(definition)
     schema_loss = replace(schema_verdict, steps=predict_database_steps(definition)).loss
     declared_losses = [*(loss.text for loss in definition.all_losses), *reverted.losses]
@@ -208,7 +207,7 @@ def _build_rollback_offer(
         name=definition.name,
         playbook=definition.slug,
         agree_minutes=0 if policy_decision.needs_no_approval else policy_decision.due_minutes or DUE_MINUTES,
-        run_minutes=minutes,
+        run_minutes=estimate.minutes,
         reach=recovery.reach if recovery else _infer_reach(definition),
         data_loss=data_loss,
         lost=_summarise_losses(losses) or DATA_LOSS_MESSAGES[data_loss],
@@ -216,20 +215,25 @@ def _build_rollback_offer(
         impact=recovery.impact if recovery else definition.summary,
         best_for=recovery.best_for if recovery else "",
         downtime_minutes=recovery.downtime_minutes if recovery else None,
-        estimate_source=basis,
+        estimate_source=estimate.source,
         has_unknown_migrations=bool(schema_verdict.unknown_reason) and not definition.keeps_release,
     )
 
 
-def _estimate_minutes(definition: Definition, past_durations: Mapping[str, PastDuration]) -> tuple[int, str]:
+class DurationEstimate(NamedTuple):
+    minutes: int
+    source: str
+
+
+def _estimate_duration(definition: Definition, past_durations: Mapping[str, PastDuration]) -> DurationEstimate:
     """Return the estimated run time and its source: past runs, else the playbook's estimate, else its steps."""
     if definition.slug in past_durations:
         typical_duration, run_count = past_durations[definition.slug]
         basis = f"based on the last {run_count} runs" if run_count > 1 else "based on the last run"
-        return _ceil_minutes(typical_duration), basis
+        return DurationEstimate(_ceil_minutes(typical_duration), basis)
     if definition.recovery and definition.recovery.usual_minutes is not None:
-        return definition.recovery.usual_minutes, "based on the playbook's estimate"
-    return _ceil_minutes(estimate_playbook_duration(definition)), "based on typical step durations"
+        return DurationEstimate(definition.recovery.usual_minutes, "based on the playbook's estimate")
+    return DurationEstimate(_ceil_minutes(estimate_playbook_duration(definition)), "based on typical step durations")
 
 
 def _ceil_minutes(duration: timedelta) -> int:
@@ -244,11 +248,8 @@ def _summarise_losses(losses: list[str]) -> str:
 
 def _infer_data_loss(definition: Definition) -> DataLoss:
     """Infer the data loss risk from the steps, for a playbook that does not declare it."""
-    return (
-        DataLoss.POSSIBLE
-        if DATA_LOSS in get_playbook_impacts(definition, get_installed_catalogue())
-        else DataLoss.NEVER
-    )
+    impacts = get_playbook_impacts(definition, get_installed_catalogue())
+    return DataLoss.POSSIBLE if DATA_LOSS in impacts else DataLoss.NEVER
 
 
 def _infer_reach(definition: Definition) -> RollbackScope:

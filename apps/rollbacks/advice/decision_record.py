@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.db import transaction
 
 from apps.accounts.models import Person
@@ -65,7 +63,7 @@ def record_choice(
     )
 
 
-def serialize_answers(answers: Symptoms) -> dict[str, Any]:
+def serialize_answers(answers: Symptoms) -> dict[str, object]:
     """Serialize triage answers for the audit log. `advisor.parse_answers` is the inverse."""
     return {
         "wrong": answers.wrong or "",
@@ -76,7 +74,7 @@ def serialize_answers(answers: Symptoms) -> dict[str, Any]:
     }
 
 
-def option_as_json(option: RankedOption) -> dict[str, Any]:
+def option_as_json(option: RankedOption) -> dict[str, object]:
     """Serialize a recovery option for the API and the audit log."""
     offer = option.offer
     return {

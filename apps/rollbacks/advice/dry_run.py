@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Any
+from operator import itemgetter
+from typing import Any, NamedTuple
 
 from django.db.models import Case, F, When
 from django.utils import timezone
@@ -37,10 +38,11 @@ from apps.rollbacks.advice.partial_plan import UnresolvedStep, build_partial_pla
 from apps.rollbacks.advice.step_predictions import StepPrediction, predict_steps
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.applicable_steps import serialize_omitted
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan, group_observations
+from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
 from apps.rollbacks.planning.formatting import build_plan_row
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, PlanDocument, StepSpec, parse_plan
-from rollback_portal.sdk.contract import Observation
+from apps.rollbacks.planning.provider_state import StepObservations, group_observations
+from apps.rollbacks.stored_types import Finding
 
 MAX_INCIDENTS = 20
 MAX_SUGGESTED_ENVIRONMENTS = 8
@@ -62,7 +64,7 @@ class DryRun:
     error: str = ""
     plan: PlanDocument | None = None
     rows: list[dict[str, Any]] = field(default_factory=list)
-    findings: list[Mapping[str, str]] = field(default_factory=list)
+    findings: list[Finding] = field(default_factory=list)
     approvers: str = ""
     approval_reason: str = ""
     estimated_duration: timedelta = timedelta()
@@ -89,11 +91,8 @@ class DryRun:
     @property
     def time_to_approval(self) -> timedelta | None:
         """The time that the actual rollback waited for approval."""
-        return (
-            self.actual_run.approved_at - self.actual_run.proposed_at
-            if self.actual_run and self.actual_run.approved_at
-            else None
-        )
+        run = self.actual_run
+        return run.approved_at - run.proposed_at if run and run.approved_at else None
 
 
 def list_recent_incidents(person: Person) -> list[Incident]:
@@ -126,7 +125,7 @@ def simulate_in(
     by: Person,
     severity: str = DEFAULT_SEVERITY,
     target: str = "",
-    inputs: Mapping[str, Any] | None = None,
+    inputs: Mapping[str, object] | None = None,
     runs_custom_reads: bool = False,
 ) -> DryRun:
     """Like `simulate`, for an incident that starts now in the environment. The incident is not saved."""
@@ -158,7 +157,7 @@ def simulate(
     by: Person,
     environment: Environment | None = None,
     target: str = "",
-    inputs: Mapping[str, Any] | None = None,
+    inputs: Mapping[str, object] | None = None,
     runs_custom_reads: bool = False,
 ) -> DryRun:
     """Plan as if proposed during the incident, using current provider state. Call outside a transaction.
@@ -175,9 +174,9 @@ def simulate(
     incident, definition = scope.focus_on(incident, environment), get_definition(revision)
     actual_run = _find_actual_run(incident, str(definition.kind))
     previous = actual_run.previous if actual_run else _get_live_deployment(incident)
-    values, issues = _resolve_inputs(
-        definition, _build_sample_inputs(definition, incident) if inputs is None else inputs
-    )
+    if inputs is None:
+        inputs = _build_sample_inputs(definition, incident)
+    values, issues = _resolve_inputs(definition, inputs)
     try:
         deployment = (
             actual_run.target if actual_run and not target else _get_target(definition, incident, previous, target)
@@ -215,51 +214,51 @@ def _plan(simulation: DryRun, proposal_input: ProposalInput) -> DryRun:
 
 
 def _add_plan(simulation: DryRun, proposal_input: ProposalInput, draft: PlanDraft) -> DryRun:
-    rows, issues = _predict(proposal_input, draft.steps, draft.observations)
-    plan, role_labels = parse_plan(draft.canonical), get_role_names(proposal_input.environment.organisation_id)
+    simulation = _add_predictions(simulation, proposal_input, draft.steps, draft.observations)
+    plan = parse_plan(draft.canonical)
+    role_labels = get_role_names(proposal_input.environment.organisation_id)
     return replace(
         simulation,
         plan=plan,
-        rows=rows,
         findings=list(draft.findings),
         approvers=describe_requirement(draft.policy_decision.required_approvers, role_labels),
         approval_reason=draft.policy_decision.explanation,
         estimated_duration=timedelta(seconds=sum(spec["usual_seconds"] for spec in draft.steps)),
-        issues=[*issues, *dry_run_issues.iter_plan_issues(proposal_input, draft)],
+        issues=[*simulation.issues, *dry_run_issues.iter_plan_issues(proposal_input, draft)],
         omitted_steps=plan.get("left_out", ()),
     )
 
 
 def _add_partial_plan(simulation: DryRun, proposal_input: ProposalInput, planning_error: str = "") -> DryRun:
     partial_plan = build_partial_plan(proposal_input, has_target=simulation.target is not None)
-    rows, step_issues = _predict(proposal_input, partial_plan.steps, group_observations(partial_plan.readings))
-    rows += map(_build_unresolved_row, partial_plan.unresolved)
     issues = [*simulation.issues, *partial_plan.issues] or [Issue(IssueLevel.BLOCKER, "plan_rejected", planning_error)]
-    return replace(
+    simulation = replace(
         simulation,
         error=planning_error or issues[0].message,
-        rows=sorted(rows, key=lambda row: row["position"]),
-        issues=[*issues, *step_issues],
+        rows=[_build_unresolved_row(step) for step in partial_plan.unresolved],
+        issues=issues,
         omitted_steps=serialize_omitted(partial_plan.omitted),
     )
+    return _add_predictions(simulation, proposal_input, partial_plan.steps, group_observations(partial_plan.readings))
 
 
-def _predict(
-    proposal_input: ProposalInput,
-    steps: Sequence[StepSpec],
-    observations: Mapping[int, Sequence[tuple[str, Observation]]],
-) -> tuple[list[dict[str, Any]], list[Issue]]:
-    """Return the rows of the planned steps, and the issues that reading their current state reveals."""
-    environment, role_labels = proposal_input.environment, get_role_names(proposal_input.environment.organisation_id)
+def _add_predictions(
+    simulation: DryRun, proposal_input: ProposalInput, steps: Sequence[StepSpec], observations: StepObservations
+) -> DryRun:
+    """Add the rows of the planned steps, and the issues that reading their current state reveals."""
+    environment = proposal_input.environment
+    role_labels = get_role_names(environment.organisation_id)
     predictions = predict_steps(environment, steps, observations, read_policy=proposal_input.read_policy)
     rows = [{**build_plan_row(spec, role_labels), "foreseen": predictions[spec["position"]]} for spec in steps]
-    return rows, [
+    issues = [
+        *simulation.issues,
         *dry_run_issues.iter_step_issues(steps, predictions),
         *dry_run_issues.iter_message_issues(environment, steps, by=proposal_input.requester),
     ]
+    return replace(simulation, rows=sorted([*simulation.rows, *rows], key=itemgetter("position")), issues=issues)
 
 
-def _build_unresolved_row(step: UnresolvedStep) -> dict[str, Any]:
+def _build_unresolved_row(step: UnresolvedStep) -> dict[str, object]:
     mark, expected_action = (
         ("failed", "This step cannot run.") if step.is_blocked else ("unknown", "What this step would do is unknown.")
     )
@@ -268,9 +267,14 @@ def _build_unresolved_row(step: UnresolvedStep) -> dict[str, Any]:
     return {**empty_cells, "position": step.position, "name": step.name, "is_unresolved": True, "foreseen": prediction}
 
 
-def _resolve_inputs(definition: Definition, submitted: Mapping[str, Any]) -> tuple[dict[str, Any], list[Issue]]:
+class ResolvedInputs(NamedTuple):
+    values: dict[str, object]
+    issues: list[Issue]
+
+
+def _resolve_inputs(definition: Definition, submitted: Mapping[str, object]) -> ResolvedInputs:
     """Return the valid inputs with their defaults, and a blocker for each one that is missing or invalid."""
-    values: dict[str, Any] = {}
+    values: dict[str, object] = {}
     issues = []
     for spec in definition.inputs:
         value = submitted.get(spec.name)
@@ -282,7 +286,7 @@ def _resolve_inputs(definition: Definition, submitted: Mapping[str, Any]) -> tup
             else:
                 message = f"The input “{spec.title}” is required. Enter a value to complete the dry run."
                 issues.append(Issue(IssueLevel.BLOCKER, "input_required", message))
-    return values, issues
+    return ResolvedInputs(values, issues)
 
 
 def _find_actual_run(incident: Incident, kind: str) -> Rollback | None:
@@ -318,7 +322,7 @@ def _get_target(definition: Definition, incident: Incident, previous: Deployment
     return target
 
 
-def _build_sample_inputs(definition: Definition, incident: Incident) -> dict[str, Any]:
+def _build_sample_inputs(definition: Definition, incident: Incident) -> dict[str, object]:
     """Return sample values for the inputs that have no default."""
     return {
         input_spec.name: get_sample_value(input_spec, incident)
@@ -327,7 +331,7 @@ def _build_sample_inputs(definition: Definition, incident: Incident) -> dict[str
     }
 
 
-def get_sample_value(input_spec: Input, incident: Incident) -> Any:
+def get_sample_value(input_spec: Input, incident: Incident) -> str | list[str]:
     """Return a value of the input's type."""
     if input_spec.kind is InputKind.LIST:
         return [input_spec.title]

@@ -22,6 +22,7 @@ from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.preconditions import list_preconditions
 from apps.rollbacks.planning.remarks import is_about_releases
+from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.results import ErrorCategory
 
 CODE_BY_ERROR_CATEGORY = {
@@ -91,7 +92,7 @@ def iter_plan_issues(proposal_input: ProposalInput, draft: PlanDraft) -> Iterato
     yield from iter_finding_issues(draft.findings)
 
 
-def iter_finding_issues(findings: Sequence[Mapping[str, str]]) -> Iterator[Issue]:
+def iter_finding_issues(findings: Sequence[Finding]) -> Iterator[Issue]:
     """Convert the planner's warnings. Without its runner, a step cannot start.
 
     Unknown migrations and the target's status are no issue, since they do not depend on the playbook.

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import asdict, dataclass, field, replace
-from typing import Any
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
@@ -15,7 +14,7 @@ from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, Step
 from apps.rollbacks.advice.dry_run_issues import Issue, IssueLevel, iter_finding_issues
 from apps.rollbacks.planning import applicable_steps
-from apps.rollbacks.planning.applicable_steps import OmittedStep
+from apps.rollbacks.planning.applicable_steps import OmittedStep, StepSelection
 from apps.rollbacks.planning.builder import ProposalInput, build_placeholder_values
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.provider_state import PartReading, observe_all
@@ -99,14 +98,14 @@ def _get_unknown_names(proposal_input: ProposalInput, *, has_target: bool) -> se
     return unknown_names
 
 
-def select_possible_steps(proposal_input: ProposalInput, *, has_target: bool) -> tuple[Definition, list[OmittedStep]]:
+def select_possible_steps(proposal_input: ProposalInput, *, has_target: bool) -> StepSelection:
     """Return the playbook with the steps that may apply. A condition on an unknown input omits no step."""
     unknown_names = _get_unknown_names(proposal_input, has_target=has_target)
     definition, previous = proposal_input.definition, proposal_input.previous
     target = proposal_input.target if has_target else None
     migrations = None
     if target and definition.kind == "rollback":
-        migrations = [vars(migration) for migration in assess_target(target, previous).migrations]
+        migrations = assess_target(target, previous).migrations
     reverted = applicable_steps.get_reverted_changes(previous, target)
     facts = applicable_steps.build_condition_facts(
         proposal_input.incident, previous, proposal_input.inputs, migrations, reverted
@@ -123,7 +122,7 @@ def _add_step(
     environment: Environment,
     step: Step,
     position: int,
-    values: Mapping[str, Any],
+    values: Mapping[str, object],
     unknown_names: Collection[str],
 ) -> None:
     if role := _get_missing_role(step, environment):
@@ -146,7 +145,9 @@ def _add_step(
 
 def _get_missing_role(step: Step, environment: Environment) -> str:
     """Return the connection role that the step needs and the environment lacks, or ""."""
-    role = step.role if isinstance(step, ActionStep) else step.check.role if isinstance(step, CheckStep) else ""
+    if not isinstance(step, ActionStep | CheckStep):
+        return ""
+    role = step.role if isinstance(step, ActionStep) else step.check.role
     return "" if role in environment.connected_roles else role
 
 

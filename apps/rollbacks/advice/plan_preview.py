@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from typing import Any
 
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import ApplicationError
@@ -22,12 +21,16 @@ from apps.rollbacks.advice.dry_run import get_sample_value
 from apps.rollbacks.advice.partial_plan import build_partial_plan, select_possible_steps
 from apps.rollbacks.planning import backup_choices
 from apps.rollbacks.planning.backup_choices import BackupListing
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan, group_observations
+from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
 from apps.rollbacks.planning.plan_types import StepSpec
-from apps.rollbacks.planning.provider_state import is_access_failure
+from apps.rollbacks.planning.provider_state import (
+    StepObservations,
+    group_observations,
+    is_access_failure,
+)
 from apps.rollbacks.planning.read_policy import ENUMERATED_INPUT_KINDS
 from apps.timeline.audit_log import SYSTEM
-from rollback_portal.sdk.contract import Observation, ObservedState
+from rollback_portal.sdk.contract import ObservedState
 from rollback_portal.sdk.results import ErrorCause
 
 MISSING_BACKUP_REFERENCE = "0"  # well-formed for every provider, so that the provider reports what is wrong
@@ -51,7 +54,7 @@ class PlanPreview:
     """
 
     definition: Definition
-    inputs: Mapping[str, Any] = field(default_factory=dict)
+    inputs: Mapping[str, object] = field(default_factory=dict)
     refusal: ApplicationError | None = None
     draft: PlanDraft | None = None
     steps: Sequence[StepSpec] = ()
@@ -76,7 +79,7 @@ def preview_plan(
         return PlanPreview(get_definition(revision), refusal=error)
     definition = proposal_input.definition
     proposal_input = replace(proposal_input, inputs=_get_default_inputs(definition, incident))
-    possible_steps, _ = select_possible_steps(proposal_input, has_target=True)
+    possible_steps = select_possible_steps(proposal_input, has_target=True).definition
     backup_parameters = backup_choices.list_backup_parameters(possible_steps)
     backups = backup_choices.fetch_listings(incident.environment, backup_parameters)
     known_inputs = _get_default_inputs(possible_steps, incident)  # a skipped step needs no real value
@@ -106,7 +109,7 @@ def _add_partial_plan(preview: PlanPreview, proposal_input: ProposalInput, *, ha
     )
 
 
-def _get_default_inputs(definition: Definition, incident: Incident) -> dict[str, Any]:
+def _get_default_inputs(definition: Definition, incident: Incident) -> dict[str, object]:
     """Return the defaults, and a sample for each required input whose value cannot make a provider refuse the plan."""
     decisive_names = _list_decisive_placeholders(definition)
     known_specs = tuple(spec for spec in definition.inputs if not _needs_real_value(spec, decisive_names))
@@ -141,9 +144,7 @@ def _select_backups(listings: Sequence[BackupListing]) -> dict[str, str]:
     }
 
 
-def _list_failed_reads(
-    steps: Sequence[StepSpec], observations: Mapping[int, Sequence[tuple[str, Observation]]]
-) -> list[FailedRead]:
+def _list_failed_reads(steps: Sequence[StepSpec], observations: StepObservations) -> list[FailedRead]:
     """Return the failed reads that would stop a step.
 
     An unreadable observation without a cause is no failure, because the effect of some actions cannot be observed.

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 from urllib.parse import urlencode
 
 from django.urls import reverse
@@ -25,7 +24,7 @@ class Reproposal:
 
     playbook: str
     target: str
-    inputs: Mapping[str, Any]
+    inputs: Mapping[str, object]
     reason: str
     url: str
 
@@ -61,6 +60,6 @@ def _has_reached_target(rollback: Rollback) -> bool:
     return source == rollback.target
 
 
-def format_input(value: Any) -> str:
+def format_input(value: object) -> str:
     """Return a stored input as it is typed in the proposal form."""
     return ", ".join(map(str, value)) if isinstance(value, list) else str(value)

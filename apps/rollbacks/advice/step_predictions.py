@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from functools import partial
@@ -15,10 +15,11 @@ from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import get_executor_name
 from apps.rollbacks.planning.plan_types import CheckSpec, StepSpec
 from apps.rollbacks.planning.preconditions import prepare_provider_check
+from apps.rollbacks.planning.provider_state import PartObservation, StepObservations
 from apps.rollbacks.planning.read_policy import ReadPolicy
 from apps.rollbacks.progress.steps import replace_references
 from apps.rollbacks.verification.provider_checks import is_provider_check
-from rollback_portal.sdk.contract import Observation, ObservedState
+from rollback_portal.sdk.contract import ObservedState
 from rollback_portal.sdk.results import ErrorCause
 
 MAX_CONCURRENT_CHECKS = 6
@@ -54,7 +55,7 @@ class StepPrediction:
 def predict_steps(
     environment: Environment,
     steps: Sequence[StepSpec],
-    observations: Mapping[int, Sequence[tuple[str, Observation]]],
+    observations: StepObservations,
     *,
     read_policy: ReadPolicy,
 ) -> dict[int, StepPrediction]:
@@ -127,7 +128,7 @@ def _run_in_thread(check: Callable[[], StepPrediction]) -> StepPrediction:
         connections.close_all()
 
 
-def _predict_action(spec: StepSpec, observations: Sequence[tuple[str, Observation]]) -> StepPrediction:
+def _predict_action(spec: StepSpec, observations: Sequence[PartObservation]) -> StepPrediction:
     if spec["kind"] == "human":
         return StepPrediction((), "The run would wait for this manual step to be completed.")
     if spec["kind"] == "gate":

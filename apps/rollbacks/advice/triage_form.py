@@ -115,7 +115,7 @@ class TriageForm(forms.Form):
         return " · ".join([phrases[0], *(phrase[:1].lower() + phrase[1:] for phrase in phrases[1:])])
 
 
-def get_declaration_context(person: Person, params: Mapping[str, Any]) -> dict[str, Any]:
+def get_declaration_context(person: Person, params: Mapping[str, Any]) -> dict[str, object]:
     """Return the context of `_suggested_severity.html` for a new incident: the form and the assessed severity.
 
     Rules that are limited to some services count once an environment of one of them is selected.

@@ -11,7 +11,6 @@ import time
 from collections.abc import Sequence
 from dataclasses import asdict, replace
 from datetime import timedelta
-from typing import Any
 from uuid import UUID
 
 from django.conf import settings
@@ -51,19 +50,6 @@ from rollback_portal.sdk.contract import (
     Risk,
 )
 from rollback_portal.sdk.outcomes import get_cause
-
-
-def get_destructive_blocker(leased_run: LeasedRun, position: int, part: str, journal: Journal) -> str:
-    """Return the reason why an approved destructive part must no longer be sent, or ""."""
-    planned_step = leased_run.planned_steps[position]
-    if planned_step.spec.get("risk") != Risk.DESTRUCTIVE:
-        return ""
-    leased_run.heartbeat.start_phase(settings.ENGINE_CALL_SECONDS + 10)
-    access = leased_run.get_access(planned_step)
-    with journal.capture():
-        blockers = review_destructive_call(planned_step.provider, access, planned_step.build_call(part)).blockers
-    return " ".join([*blockers, "No request was sent."]) if blockers else ""
-
 
 logger = logging.getLogger(__name__)
 
@@ -115,46 +101,62 @@ def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
     preconditions no longer hold, and `BaselineDeniedError` if access to the state is denied. Also propagates
     errors from `send_attempt`.
     """
-    planned_step, journal = leased_run.planned_steps[position], Journal()
+    journal = Journal()
+    planned_step = leased_run.planned_steps[position]
     observation = observe(leased_run, planned_step, part, "apply", journal)
     failpoint("observed")
     if observation.state is ObservedState.DESIRED:
         _record_already_satisfied(leased_run, position, part, observation.summary, journal)
         return
-    cause = leased_run.build_cause(position, observation.cause, "baseline")
+    try:
+        _require_expected_state(leased_run, planned_step, part, observation)
+        _require_destructive_call_allowed(leased_run, planned_step, part, journal)
+    except (BaselineDeniedError, DriftError):
+        with leased_run.fenced_if_unchanged():
+            leased_run.write_log_lines(journal, position)
+        raise
+    send_attempt(leased_run, position, part, "apply", observation, journal)
+
+
+def _require_expected_state(
+    leased_run: LeasedRun, planned_step: PlannedStep, part: str, observation: Observation
+) -> None:
+    """Raise `BaselineDeniedError` or `DriftError` unless the observation shows that the part is safe to send."""
+    cause = leased_run.build_cause(planned_step.position, observation.cause, "baseline")
     expected_identity = planned_step.get_expected_identity(part)
     is_required = planned_step.spec["on_failure"] != "continue"
     may_duplicate = is_required and _has_unresolved_findable_attempt(leased_run, planned_step, part)
     # Some credentials may write but not read, so a state that was unreadable during planning is not required now.
     needs_baseline = may_duplicate or (is_required and expected_identity is not None)
     if cause and causes.is_fixable(cause) and needs_baseline:
-        with leased_run.fenced_if_unchanged():
-            leased_run.write_log_lines(journal, position)
         raise BaselineDeniedError(cause)
     if may_duplicate and (observation.state is ObservedState.UNREADABLE or observation.in_progress):
-        stop_reason = (
+        raise DriftError(
             f"Could not determine whether the earlier request took effect: {observation.summary} It was not sent "
             "again. Retry later."
         )
-    elif (
-        expected_identity is not None
-        and observation.identity
-        and dict(observation.identity) != dict(expected_identity)
-        and not observation.in_progress
-        and not (observation.is_partial and leased_run.get_attempts(position, "apply", part))
-    ):
-        prefix = "The current state does not match the plan"
-        stop_reason = (
-            f"{prefix}: {observation.summary} No request was sent. Review the step, or cancel and propose a "
-            "new rollback."
+    if expected_identity is None or not observation.identity or observation.in_progress:
+        return
+    is_own_partial_change = observation.is_partial and leased_run.get_attempts(planned_step.position, "apply", part)
+    if dict(observation.identity) != dict(expected_identity) and not is_own_partial_change:
+        raise DriftError(
+            f"The current state does not match the plan: {observation.summary} No request was sent. Review the step, "
+            "or cancel and propose a new rollback."
         )
-    else:
-        stop_reason = get_destructive_blocker(leased_run, position, part, journal)
-    if stop_reason:
-        with leased_run.fenced_if_unchanged():
-            leased_run.write_log_lines(journal, position)
-        raise DriftError(stop_reason)
-    send_attempt(leased_run, position, part, "apply", observation, journal)
+
+
+def _require_destructive_call_allowed(
+    leased_run: LeasedRun, planned_step: PlannedStep, part: str, journal: Journal
+) -> None:
+    """Raise `DriftError` if the provider reports that an approved destructive part must no longer be sent."""
+    if planned_step.spec.get("risk") != Risk.DESTRUCTIVE:
+        return
+    leased_run.heartbeat.start_phase(settings.ENGINE_CALL_SECONDS + 10)
+    access = leased_run.get_access(planned_step)
+    with journal.capture():
+        blockers = review_destructive_call(planned_step.provider, access, planned_step.build_call(part)).blockers
+    if blockers:
+        raise DriftError(" ".join([*blockers, "No request was sent."]))
 
 
 def _has_unresolved_findable_attempt(leased_run: LeasedRun, planned_step: PlannedStep, part: str) -> bool:
@@ -200,20 +202,13 @@ def send_attempt(
     journal = Journal()
     failpoint("before_send")
     with supervise_call(leased_run, position, call_seconds) as progress, journal.capture():
-        attempt_context = build_attempt_context(
-            leased_run.rollback,
-            planned_step,
-            part,
-            kind,
-            attempt.pk,
-            earlier_attempts=leased_run.get_attempts(position, kind, part),
-            deadline_seconds=call_seconds,
-            permit=permit,
-            progress=progress,
+        attempts = leased_run.get_attempts(position, kind, part)
+        context = build_attempt_context(
+            leased_run.rollback, planned_step, part, kind, attempt.pk, earlier_attempts=attempts
         )
-        outcome = reclassify_rejection(
-            planned_step.provider.apply(access, call, attempt_context), leased_run.get_attempts(position, kind, part)
-        )
+        context = replace(context, deadline_seconds=call_seconds, permit=permit, progress=progress)
+        outcome = planned_step.provider.apply(access, call, context)
+        outcome = reclassify_rejection(outcome, leased_run.get_attempts(position, kind, part))
     failpoint("answered")
     _record_outcome(leased_run, attempt, outcome, journal)
     failpoint("outcome_committed")
@@ -222,9 +217,8 @@ def send_attempt(
 def reclassify_rejection(outcome: Outcome, earlier_attempts: Sequence[Attempt]) -> Outcome:
     """Treat a rejection as ambiguous if an earlier attempt may have succeeded and so caused the rejection."""
     rejected = outcome.kind is OutcomeKind.REJECTED and not outcome.retryable
-    if not rejected or not any(
-        attempt.state in {AttemptState.RECONCILED_NOT_APPLIED, AttemptState.CONFLICT} for attempt in earlier_attempts
-    ):
+    reconciled_states = {AttemptState.RECONCILED_NOT_APPLIED, AttemptState.CONFLICT}
+    if not rejected or not any(attempt.state in reconciled_states for attempt in earlier_attempts):
         return outcome
     status = f" ({outcome.status})" if outcome.status else ""
     message = f"The request was rejected{status}, but an earlier attempt may have succeeded."
@@ -260,7 +254,9 @@ def _commit_intent(
     observation_journal: Journal,
 ) -> Attempt:
     """Commit the attempt as an intent. A trigger (migration 0002) decides whether it may be sent."""
-    step, earlier_attempts = leased_run.steps[position], leased_run.get_attempts(position, kind, part)
+    step = leased_run.steps[position]
+    planned_step = leased_run.planned_steps[position]
+    earlier_attempts = leased_run.get_attempts(position, kind, part)
     attempt = Attempt(
         organisation_id=leased_run.rollback.organisation_id,
         rollback=leased_run.rollback,
@@ -273,18 +269,16 @@ def _commit_intent(
         owner=leased_run.lease.owner,
         idempotency_key=build_idempotency_key(leased_run.rollback, position, part, kind),
         request_digest=hash_request(call),
-        baseline=dict(observation.identity) if observation else {},
-        evidence={"before": dict(observation.readings)}
-        if observation and leased_run.planned_steps[position].action.keeps_copy
-        else {},
     )
+    if observation:
+        attempt.baseline = dict(observation.identity)
+    if observation and planned_step.action.keeps_copy:
+        attempt.evidence = {"before": dict(observation.readings)}
 
     def write_intent(run: Rollback) -> None:
         attempt.intended_at = database_now()
         send_window_seconds = (
-            settings.ENGINE_SEND_WITHIN_SECONDS
-            + leased_run.planned_steps[position].get_call_timeout(kind)
-            + MAX_WRITE_DELAY_SECONDS
+            settings.ENGINE_SEND_WITHIN_SECONDS + planned_step.get_call_timeout(kind) + MAX_WRITE_DELAY_SECONDS
         )
         attempt.send_before = attempt.intended_at + timedelta(seconds=send_window_seconds)
         leased_run.write_log_lines(observation_journal, position)
@@ -296,7 +290,7 @@ def _commit_intent(
             incident=run.incident_id,
             position=position,
             name=f"{step.name}, {part}" if part else step.name,
-            provider=leased_run.planned_steps[position].provider.name,
+            provider=planned_step.provider.name,
             number=attempt.number,
         )
         failpoint("before_intent_commit")
@@ -315,8 +309,10 @@ def _commit_intent(
 def _raise_for_sqlstate(error: DatabaseError) -> None:
     """Translate an error raised by the intent trigger into the engine's exception. Always raises."""
     sqlstate = getattr(error.__cause__, "sqlstate", "") or ""
-    if sqlstate in {"RG001", "RG002"}:  # frozen, or the lease was lost
-        raise (FrozenError if sqlstate == "RG001" else LeaseLostError) from error
+    if sqlstate == "RG001":
+        raise FrozenError from error
+    if sqlstate == "RG002":
+        raise LeaseLostError from error
     if sqlstate in {"RG003", "RG004"}:
         raise RunStateChangedError from error
     if sqlstate == "RG019":
@@ -341,7 +337,7 @@ def _require_committed(attempt_id: UUID, connection_error: Exception) -> None:
 def _record_outcome(leased_run: LeasedRun, attempt: Attempt, outcome: Outcome, journal: Journal) -> None:
     """Record the call's outcome and update the step."""
     failpoint("before_outcome_commit")
-    spool_payload = {"outcome": outcome.kind, "message": outcome.message, "status": outcome.status}
+    spool_payload: dict[str, object] = {"outcome": outcome.kind, "message": outcome.message, "status": outcome.status}
     cause = leased_run.build_cause(attempt.position, get_cause(outcome), "request")
 
     def write_outcome(run: Rollback) -> None:
@@ -366,7 +362,7 @@ def close_attempt(run: Rollback, step: Step, attempt: Attempt, outcome: Outcome)
     attempt.retryable = outcome.retryable or outcome.kind in {OutcomeKind.RETRY_LATER, OutcomeKind.NOT_SENT}
     attempt.needs_operator = outcome.needs_operator
     prior_readings = {name: entry for name, entry in attempt.evidence.items() if name == "before"}
-    attempt.evidence = {**_select_evidence_fields(asdict(outcome)), **prior_readings}
+    attempt.evidence = {**_serialize_outcome(outcome), **prior_readings}
     attempt.sent_at = None if outcome.kind is OutcomeKind.NOT_SENT else attempt.intended_at
     retry_delay = (
         timedelta(seconds=outcome.retry_after_seconds) if outcome.retry_after_seconds else get_backoff(attempt.number)
@@ -416,12 +412,12 @@ def _update_indicators(step: Step, attempt: Attempt, outcome: Outcome) -> None:
     }
 
 
-def _select_evidence_fields(outcome_fields: dict[str, Any]) -> dict[str, Any]:
-    return {
-        key: field_value
-        for key, field_value in outcome_fields.items()
-        if key in {"message", "status", "external_url", "evidence"} or (key == "partial" and field_value)
-    }
+def _serialize_outcome(outcome: Outcome) -> dict[str, object]:
+    fields = asdict(outcome)
+    evidence = {name: fields[name] for name in ("message", "status", "external_url", "evidence")}
+    if outcome.partial:
+        evidence["partial"] = outcome.partial
+    return evidence
 
 
 def observe(leased_run: LeasedRun, planned_step: PlannedStep, part: str, kind: str, journal: Journal) -> Observation:

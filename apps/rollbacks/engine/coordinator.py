@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any
 from uuid import UUID
 
 from django.db import IntegrityError, transaction
@@ -30,7 +29,7 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.rollbacks.transitions import transition_group, transition_run
-from apps.timeline.audit_log import SYSTEM, System, record_event
+from apps.timeline.audit_log import SYSTEM, DetailValue, System, record_event
 from apps.timeline.event_kinds import EventKind
 
 EVENT_BY_STATE: dict[str, EventKind] = {
@@ -93,7 +92,9 @@ def lock_group(group_id: UUID) -> GroupStatus:
     return load_status(group_id)
 
 
-def record_group_event(event_kind: EventKind, group: RollbackGroup, *, by: Person | System, **details: Any) -> None:
+def record_group_event(
+    event_kind: EventKind, group: RollbackGroup, *, by: Person | System, **details: DetailValue
+) -> None:
     """Record an event about the group on its incident's timeline."""
     record_event(event_kind, group, by=by, incident=group.incident_id, title=group.title, **details)
 

@@ -66,19 +66,20 @@ def evaluate_observations(
         return ReconcileVerdict(
             AttemptState.RECONCILED_APPLIED, f"Confirmed that the request succeeded: {latest.summary}"
         )
-    settles_in = (quiet_since + timedelta(seconds=action.settle_seconds) - latest_at).total_seconds()
+    settled_at = quiet_since + timedelta(seconds=action.settle_seconds)
+    settles_in = (settled_at - latest_at).total_seconds()
+    is_unreadable = latest.state is ObservedState.UNREADABLE
+    is_unrepeatable = action.idempotency_class is IdempotencyClass.UNREPEATABLE
     if action.call_seconds and settles_in > 0:
         return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))  # it may still be finishing
-    if rejection and (
-        action.idempotency_class is IdempotencyClass.UNREPEATABLE or latest.state is ObservedState.UNREADABLE
-    ):
+    if rejection and (is_unrepeatable or is_unreadable):
         return ReconcileVerdict(AttemptState.CONFLICT, "Could not determine whether the earlier request succeeded.")
     is_switching = action.serves_traffic and latest.in_progress  # its end may reveal the outcome
-    if action.idempotency_class is IdempotencyClass.UNREPEATABLE and not is_switching:
+    if is_unrepeatable and not is_switching:
         return ReconcileVerdict(
             AttemptState.CONFLICT, "Could not determine whether the request succeeded, and it is not safe to retry."
         )
-    if action.idempotency_class is IdempotencyClass.KEYED and latest.state is ObservedState.UNREADABLE:
+    if action.idempotency_class is IdempotencyClass.KEYED and is_unreadable:
         # No failure was observed and the request may have worked, so it is not marked as not applied.
         return ReconcileVerdict(
             AttemptState.CONFLICT,
@@ -88,7 +89,7 @@ def evaluate_observations(
     if latest.cause and latest.cause.is_fixable and settles_in <= 0:  # after settling, so that a retry sees any effect
         message = f"Could not determine whether the request succeeded. {latest.summary}"
         return ReconcileVerdict(AttemptState.CONFLICT, message, cause=latest.cause)
-    if latest.state is ObservedState.UNREADABLE or latest.in_progress:
+    if is_unreadable or latest.in_progress:
         if latest_at - quiet_since > unreadable_timeout:
             return ReconcileVerdict(
                 AttemptState.CONFLICT,
@@ -101,32 +102,20 @@ def evaluate_observations(
         return ReconcileVerdict(AttemptState.CONFLICT, f"{failure} The request was not sent again.")
     if attempt_baseline and dict(latest.identity) != attempt_baseline:
         return _evaluate_changed_state(latest, settles_in, may_retry=not rejection)
-    return _evaluate_unchanged_state(action, observations, quiet_since, settles_in, rejection)
+    return _evaluate_unchanged_state(observations, settled_at, settles_in, rejection)
 
 
 def _evaluate_unchanged_state(
-    action: Action,
-    observations: list[tuple[datetime, Observation]],
-    quiet_since: datetime,
-    settles_in: float,
-    rejection: str,
+    observations: list[tuple[datetime, Observation]], settled_at: datetime, settles_in: float, rejection: str
 ) -> ReconcileVerdict:
     """Conclude that the request had no effect once two observations after the settle time show the baseline."""
     _, latest = observations[-1]
-    settled_times = [
-        observed_at
-        for observed_at, observation in observations
-        if observed_at >= quiet_since + timedelta(seconds=action.settle_seconds)
-    ]
-    if len(settled_times) >= 2 and rejection:
+    if sum(observed_at >= settled_at for observed_at, _ in observations) < 2:
+        return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))
+    if rejection:
         return ReconcileVerdict(AttemptState.RECONCILED_NOT_APPLIED, "The earlier request also had no effect.")
-    if len(settled_times) >= 2:
-        return ReconcileVerdict(
-            AttemptState.RECONCILED_NOT_APPLIED,
-            f"The request had no effect: {latest.summary}",
-            retryable=True,
-        )
-    return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))
+    message = f"The request had no effect: {latest.summary}"
+    return ReconcileVerdict(AttemptState.RECONCILED_NOT_APPLIED, message, retryable=True)
 
 
 def _evaluate_changed_state(latest: Observation, settles_in: float, *, may_retry: bool) -> ReconcileVerdict:
@@ -236,12 +225,9 @@ def _get_latest_send_time(attempt: Attempt, call_seconds: float) -> datetime:
     now = database_now()
     if is_confirmed_dead(attempt.owner):
         return now
-    default_call_seconds = settings.ENGINE_CALL_SECONDS
-    return (
-        max(now, attempt.send_before)
-        if call_seconds <= default_call_seconds
-        else now + timedelta(seconds=default_call_seconds)
-    )
+    if call_seconds <= settings.ENGINE_CALL_SECONDS:
+        return max(now, attempt.send_before)
+    return now + timedelta(seconds=settings.ENGINE_CALL_SECONDS)
 
 
 def _get_quiet_since(attempt: Attempt) -> datetime:

@@ -10,7 +10,6 @@ import hashlib
 import logging
 import threading
 from contextvars import Context
-from typing import Any
 from weakref import WeakSet
 
 from django.db import DEFAULT_DB_ALIAS, connection, transaction
@@ -51,11 +50,11 @@ class ConnectionGuard:
     """
 
     def __init__(self) -> None:
-        self._verified_connections: WeakSet[Any] = WeakSet()
-        self._verified_identity: tuple[Any, ...] | None = None
+        self._verified_connections: WeakSet[object] = WeakSet()
+        self._verified_identity: tuple[object, ...] | None = None
         self._lock = threading.RLock()
 
-    def verify(self, connection: BaseDatabaseWrapper, **_: Any) -> None:
+    def verify(self, connection: BaseDatabaseWrapper, **_: object) -> None:
         """Receive `connection_created`, which Django sends for direct connections and for each checkout from the pool.
 
         Returns only after any necessary freeze has been committed. On an error, closes the connection and re-raises.
@@ -98,7 +97,8 @@ def halt_if_restored() -> bool:
     try:
         anchor_gap, anchors_checked = _hash_missing_anchors(), True
     except OSError:  # reported by the anchor task's log and by doctor
-        anchor_gap, anchors_checked = known_gap if cluster == previous_cluster else "", False
+        anchor_gap = known_gap if cluster == previous_cluster else ""
+        anchors_checked = False
     identity = cluster + (ANCHOR_GAP_SEPARATOR + anchor_gap if anchor_gap else "")
     if identity != stored.fingerprint:
         if anchor_gap or cluster != previous_cluster:

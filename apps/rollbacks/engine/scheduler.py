@@ -28,6 +28,7 @@ from apps.rollbacks.engine.decisions import (
 from apps.rollbacks.lease.snapshot import AttemptSnapshot, RunSnapshot, StepSnapshot
 from apps.rollbacks.states import (
     APPLIED_STATES,
+    DONE_STEP_STATES,
     FINAL_STATES,
     NO_EFFECT_STATES,
     OPEN_ATTEMPT_STATES,
@@ -43,7 +44,6 @@ if TYPE_CHECKING:
 
 
 BACKOFF_SECONDS = (1.0, 2.0, 4.0, 8.0, 16.0)
-DONE_STEP_STATES = frozenset({StepState.SUCCEEDED, StepState.SKIPPED})
 STARTED_MANUAL_STATES = frozenset({StepState.RUNNING, StepState.UNKNOWN, StepState.FAILED})  # may be partly done
 
 

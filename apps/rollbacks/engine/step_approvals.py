@@ -21,7 +21,7 @@ from apps.rollbacks import events, paused_runs, wake
 from apps.rollbacks.effects import format_ranges, summarise_effects
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.lifecycle import lock
+from apps.rollbacks.lifecycle import lock_requested_step
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approval_rules import get_approval_kind
 from apps.rollbacks.planning.approved_plan import load_planned_steps
@@ -65,7 +65,8 @@ def request_approval(leased_run: LeasedRun, position: int) -> None:
 
 def grant(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Allow the step to start now that it is approved. Raises `ApplicationError` if the run has moved on."""
-    rollback, step = _lock_run_and_get_step(approval_request)
+    step = lock_requested_step(approval_request)
+    rollback = step.rollback
     if (
         rollback.state in ENDING_RUN_STATES
         or step.state != StepState.PENDING
@@ -128,23 +129,19 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
     step = Step.objects.select_related("rollback__plan").get(pk=approval_request.subject_id)
     steps = list(step.rollback.steps.prefetch_related("attempts"))
     spec = load_planned_steps(step.rollback)[step.position].spec
-    applied_range = format_ranges(summarise_effects(steps).applied)
-    action_facts = [] if step.kind == "gate" else [Fact("Action", f"{get_executor_name(spec)}: {describe_step(spec)}")]
+    facts = []
+    if step.kind != "gate":
+        facts.append(Fact("Action", f"{get_executor_name(spec)}: {describe_step(spec)}"))
     if undo := spec.get("undo"):
-        action_facts.append(Fact("Undo", undo))
-    completed_actions = [
-        candidate for candidate in steps if candidate.kind == "action" and candidate.state == StepState.SUCCEEDED
-    ]
-    last_action = max(
-        completed_actions, key=lambda candidate: candidate.position, default=None
-    )  # such as the build that would go live
+        facts.append(Fact("Undo", undo))
+    applied_range = format_ranges(summarise_effects(steps).applied)
+    noun = "Step" if applied_range.isdigit() else "Steps"
+    facts.append(Fact("Completed steps", f"{noun} {applied_range}" if applied_range else "None"))
+    completed_actions = [other for other in steps if other.kind == "action" and other.state == StepState.SUCCEEDED]
+    if completed_actions and completed_actions[-1].message:  # such as the build that would go live
+        facts.append(Fact("Last result", completed_actions[-1].message))
     return [
-        *action_facts,
-        Fact(
-            "Completed steps",
-            f"Step{'' if applied_range.isdigit() else 's'} {applied_range}" if applied_range else "None",
-        ),
-        *([Fact("Last result", last_action.message)] if last_action and last_action.message else []),
+        *facts,
         Fact("If you approve", "The run continues immediately."),
         Fact("If you reject", "This step does not run, and an operator decides how to proceed."),
     ]
@@ -181,17 +178,10 @@ def _get_request_content(run: Rollback, position: int) -> bytes:
         return str(cursor.fetchone()[0]).encode()
 
 
-def _lock_run_and_get_step(approval_request: ApprovalRequest) -> tuple[Rollback, Step]:
-    step = Step.objects.select_related("rollback").get(
-        pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
-    )
-    rollback = lock(step.rollback)
-    return rollback, Step.objects.get(pk=step.pk)
-
-
 def _mark_not_approved(approval_request: ApprovalRequest, by: Person | System, explanation: str) -> None:
     """Record that the step was not approved and escalate to an operator. Ignores outdated approval requests."""
-    rollback, step = _lock_run_and_get_step(approval_request)
+    step = lock_requested_step(approval_request)
+    rollback = step.rollback
     is_current_request = step.agreement == StepApprovalState.ASKED and step.approval_request_id == approval_request.pk
     if not is_current_request or step.state != StepState.PENDING or rollback.state in ENDING_RUN_STATES:
         return

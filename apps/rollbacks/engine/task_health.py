@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass
-from typing import Any
 
 from apps.core.periodic_tasks import PERIODIC_TASKS
 from apps.rollbacks.models import Worker
@@ -21,7 +20,7 @@ class FailingTask:
     since: str
 
 
-def build_report() -> list[dict[str, Any]]:
+def build_report() -> list[dict[str, object]]:
     """Return this process's failing tasks as JSON."""
     report = []
     for task in PERIODIC_TASKS:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
-from typing import Any
 
 from apps.checks.served_version import check_serving
 from apps.core.clock import database_now
@@ -19,10 +18,11 @@ from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context
 from apps.rollbacks.states import StepState
+from apps.rollbacks.stored_types import Indicator
 from apps.rollbacks.transitions import transition_step
 from apps.rollbacks.verification import error_baseline, hold_time, measured_window, provider_checks, row_counts
 from apps.timeline.audit.batch import update
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
 from apps.timeline.event_kinds import EventKind
 from rollback_portal.sdk.contract import Verification, VerificationStatus
 from rollback_portal.sdk.durations import format_duration
@@ -33,6 +33,11 @@ PASSING_BY_STATUS = {
     VerificationStatus.NOT_YET: None,
     VerificationStatus.VIOLATED: False,
 }
+MARK_BY_STATUS = {
+    VerificationStatus.SATISFIED: "done",
+    VerificationStatus.NOT_YET: "running",
+    VerificationStatus.VIOLATED: "failed",
+}
 PROVIDER_CHECK_SECONDS = 120  # one metric may take several provider requests
 
 
@@ -42,11 +47,10 @@ def verify(leased_run: LeasedRun, position: int) -> float:
     if step.kind == "action" and step.state == StepState.RUNNING:
         _mark_verifying(leased_run, position)
     journal = Journal()
-    verification = (
-        _run_check_step(leased_run, planned_step, journal)
-        if step.kind == "check"
-        else _verify_action(leased_run, planned_step, journal)
-    )
+    if step.kind == "check":
+        verification = _run_check_step(leased_run, planned_step, journal)
+    else:
+        verification = _verify_action(leased_run, planned_step, journal)
     if verification.status is VerificationStatus.SATISFIED and planned_step.spec.get("serves_traffic"):
         with leased_run.fenced() as run:
             served_release.record_target_live(run)
@@ -168,8 +172,7 @@ def verify_at_public_url(rollback: Rollback, deployment: Deployment, journal: Jo
         serving_result = check_serving(rollback.environment, deployment)
     journal.add_line(serving_result.text)
     status = VerificationStatus.SATISFIED if serving_result.proof == "satisfied" else VerificationStatus.NOT_YET
-    mark = "done" if status is VerificationStatus.SATISFIED else "running"
-    return Verification(status, serving_result.text, ((mark, serving_result.text),))
+    return Verification(status, serving_result.text, ((MARK_BY_STATUS[status], serving_result.text),))
 
 
 def _verify_part(leased_run: LeasedRun, planned_step: PlannedStep, part: str, journal: Journal) -> Verification:
@@ -189,26 +192,15 @@ def merge_verifications(verifications: Sequence[Verification]) -> Verification:
         return Verification(VerificationStatus.SATISFIED, "No changes were needed.")
     worst_first = [VerificationStatus.VIOLATED, VerificationStatus.NOT_YET, VerificationStatus.SATISFIED]
     worst = min(verifications, key=lambda verification: worst_first.index(verification.status))
-    readings = tuple(
-        reading
-        for verification in verifications
-        for reading in (verification.readings or (_get_default_reading(verification),))
-    )
+    readings: list[tuple[str, str]] = []
+    for verification in verifications:
+        readings += verification.readings or [(MARK_BY_STATUS[verification.status], verification.message)]
     messages = dict.fromkeys(
         verification.message for verification in verifications if verification.status is worst.status
     )
     error_causes = [verification.cause for verification in verifications if verification.cause]
     cause = max(error_causes, key=lambda error_cause: error_cause.is_fixable, default=None)
-    return Verification(worst.status, " ".join(messages), readings, cause=cause)
-
-
-def _get_default_reading(verification: Verification) -> tuple[str, str]:
-    marks = {
-        VerificationStatus.SATISFIED: "done",
-        VerificationStatus.NOT_YET: "running",
-        VerificationStatus.VIOLATED: "failed",
-    }
-    return marks[verification.status], verification.message
+    return Verification(worst.status, " ".join(messages), tuple(readings), cause=cause)
 
 
 def _run_check_step(leased_run: LeasedRun, planned_step: PlannedStep, journal: Journal) -> Verification:
@@ -232,27 +224,20 @@ def _run_check_step(leased_run: LeasedRun, planned_step: PlannedStep, journal: J
 
 def _apply_readings(step: Step, verification: Verification, planned_step: PlannedStep) -> bool:
     """Copy the readings onto the step without saving. Return True if more of them pass than before."""
-    readings: list[dict[str, Any]] = [{"mark": mark, "text": text} for mark, text in verification.readings]
-    indicator_states = {
-        VerificationStatus.SATISFIED: "done",
-        VerificationStatus.NOT_YET: "running",
-        VerificationStatus.VIOLATED: "failed",
-    }
-    passed_before = [line["text"] for line in step.proof if line["mark"] == "done"]
-    passed_now = [line["text"] for line in readings if line["mark"] == "done"]
-    step.proof = readings
+    passed_before = sum(reading["mark"] == "done" for reading in step.proof)
+    step.proof = [{"mark": mark, "text": text} for mark, text in verification.readings]
     if verification.counts:
         step.baseline = row_counts.add_comparison(
             step.baseline, verification.counts, planned_step.spec["check"]["parameters"]
         )
     if step.kind == "action":
-        indicator = {
-            "state": indicator_states[verification.status],
+        indicator: Indicator = {
+            "state": MARK_BY_STATUS[verification.status],
             "text": verification.message,
             "at": database_now().isoformat(),
         }
         step.indicators = {**step.indicators, "serving": indicator}
-    return len(passed_now) > len(passed_before)
+    return sum(reading["mark"] == "done" for reading in step.proof) > passed_before
 
 
 def _get_timeout_start(leased_run: LeasedRun, position: int) -> datetime | None:
@@ -295,18 +280,13 @@ def _mark_failed(run: Rollback, step: Step, message: str, cause: Cause | None = 
 
 
 def _record_step_result(event_kind: EventKind, run: Rollback, step: Step) -> None:
-    compared_counts = step.baseline.get("compared")
-    _record_step_event(
-        event_kind,
-        run,
-        step,
-        message=step.message,
-        state=step.state,
-        **({"counts": compared_counts} if compared_counts else {}),
-    )
+    details: dict[str, DetailValue] = {"message": step.message, "state": step.state}
+    if compared_counts := step.baseline.get("compared"):
+        details["counts"] = compared_counts
+    _record_step_event(event_kind, run, step, **details)
 
 
-def _record_step_event(event_kind: EventKind, run: Rollback, step: Step, **details: Any) -> None:
+def _record_step_event(event_kind: EventKind, run: Rollback, step: Step, **details: DetailValue) -> None:
     record_event(
         event_kind, run, by=SYSTEM, incident=run.incident_id, position=step.position, name=step.name, **details
     )

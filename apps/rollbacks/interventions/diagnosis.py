@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from concurrent.futures import TimeoutError as FutureTimeoutError
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from itertools import groupby
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from django.core.exceptions import ObjectDoesNotExist
 from django.utils import timezone
@@ -28,7 +28,7 @@ from apps.rollbacks.verification import error_baseline
 from apps.rollbacks.verification.measured_window import get_last_change_at
 from apps.rollbacks.verification.provider_checks import is_provider_check, run_provider_check
 from apps.timeline.models import Event
-from rollback_portal.sdk.contract import CheckResult, Observation, ObservedState
+from rollback_portal.sdk.contract import AttemptContext, CheckResult, Observation, ObservedState
 
 T = TypeVar("T")
 READING_TIMEOUT_SECONDS = 5.0
@@ -124,10 +124,8 @@ def fetch_readings(rollback: Rollback, step: Step) -> list[Reading]:
         return [_build_unreadable_reading(str(error))]
     if step.kind == "check":
         since = get_last_change_at(planned_steps, rollback.steps.all())
-        fetch, to_reading = (
-            partial(run_provider_check, planned_step, access, step.baseline, since),
-            partial(_convert_check_result, rollback),
-        )
+        fetch = partial(run_provider_check, planned_step, access, step.baseline, since)
+        to_reading = partial(_convert_check_result, rollback)
         return _fetch_with_timeout([(fetch, to_reading)], get_executor_name(planned_step.spec))
     jobs = [
         (
@@ -172,17 +170,10 @@ def _fetch_with_timeout(
     return readings
 
 
-def _build_read_context(rollback: Rollback, planned_step: PlannedStep, part: str, step: Step) -> Any:
+def _build_read_context(rollback: Rollback, planned_step: PlannedStep, part: str, step: Step) -> AttemptContext:
     attempts = [attempt for attempt in step.attempts.all() if (attempt.kind, attempt.part) == ("apply", part)]
-    return build_attempt_context(
-        rollback,
-        planned_step,
-        part,
-        "apply",
-        "look",
-        earlier_attempts=attempts,
-        deadline_seconds=READING_TIMEOUT_SECONDS,
-    )
+    context = build_attempt_context(rollback, planned_step, part, "apply", "look", earlier_attempts=attempts)
+    return replace(context, deadline_seconds=READING_TIMEOUT_SECONDS)
 
 
 def _read_url_check(rollback: Rollback, planned_step: PlannedStep) -> Reading:
@@ -212,24 +203,26 @@ def _describe_earlier_steps(rollback: Rollback, step: Step) -> list[Finding]:
         kind=events.ADOPTED.name,
     )
     adopted_positions = set(adoptions.values_list("details__position", flat=True))
-    positions: dict[tuple[str, str], list[int]] = {}
+    positions: dict[Finding, list[int]] = {}
     for earlier_step in rollback.steps.filter(position__lt=step.position):
         if outcome := _get_outcome(earlier_step, is_adopted=earlier_step.position in adopted_positions):
             positions.setdefault(outcome, []).append(earlier_step.position)
-    return [Finding(mark, f"{label}: {format_steps(group)}.") for (mark, label), group in positions.items()]
+    return [Finding(outcome.mark, f"{outcome.text}: {format_steps(group)}.") for outcome, group in positions.items()]
 
 
-def _get_outcome(step: Step, *, is_adopted: bool) -> tuple[str, str] | None:
-    """Return the mark and label of a finished step, or None for an unfinished one."""
-    if step.compensated or step.undo_until:
-        return ("none", "Undone") if step.compensated else ("unknown", "Undo requested, not verified")
+def _get_outcome(step: Step, *, is_adopted: bool) -> Finding | None:
+    """Return how a step ended, or None if it is unfinished."""
+    if step.compensated:
+        return Finding("none", "Undone")
+    if step.undo_until:
+        return Finding("unknown", "Undo requested, not verified")
     if step.state == StepState.SKIPPED:
-        return "none", "Skipped"
+        return Finding("none", "Skipped")
     if step.state != StepState.SUCCEEDED:
-        return ("failed", "Failed") if step.state == StepState.FAILED else None
+        return Finding("failed", "Failed") if step.state == StepState.FAILED else None
     if is_adopted or step.kind == "human":
-        return "unknown", "Marked as done, not verified"
-    return "passed", "Approved" if step.kind == "gate" else "Completed and verified"
+        return Finding("unknown", "Marked as done, not verified")
+    return Finding("passed", "Approved" if step.kind == "gate" else "Completed and verified")
 
 
 def _describe_attempts(group: AttemptGroup, rollback: Rollback) -> Finding:

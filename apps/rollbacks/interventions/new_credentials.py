@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Iterable
 
 from apps.accounts.models import Person
+from apps.approvals.models import ApprovalRequest
 from apps.rollbacks import events, step_requests
 from apps.rollbacks.interventions.results import reset_for_retry, resume_run
 from apps.rollbacks.lifecycle import lock
@@ -16,7 +17,9 @@ from apps.timeline.audit_log import record_event
 DEFAULT_REASON = "New credentials confirmed."
 
 
-def accept(rollback: Rollback, position: int, *, by: Person, reason: str, open_requests: Any) -> Step | None:
+def accept(
+    rollback: Rollback, position: int, *, by: Person, reason: str, open_requests: Iterable[ApprovalRequest]
+) -> Step | None:
     """Accept a stopped step's replaced credentials, if they are not yet accepted. Raises `ForbiddenError`.
 
     They stay valid for the rest of the run, until they are replaced again. If they were the step's only blocker, it
@@ -53,7 +56,7 @@ def is_only_blocker(rollback: Rollback, position: int) -> bool:
     return find_replacement(rollback, position) is not None and not _has_unreviewed_attempts(step)
 
 
-def _resume_step(rollback: Rollback, position: int, by: Person, open_requests: Any) -> Step:
+def _resume_step(rollback: Rollback, position: int, by: Person, open_requests: Iterable[ApprovalRequest]) -> Step:
     step = Step.objects.get(rollback=rollback, position=position)
     reset_for_retry(step)
     step_requests.withdraw(open_requests, by=by, reason=f"step {position} resumed with the new credentials")

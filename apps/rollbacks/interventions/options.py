@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from apps.accounts.models import Person, RoleAssignment
-from apps.accounts.permission_codes import OPERATE
 from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.rules.slots import describe_requirement, format_approvers
 from apps.core.exceptions import ALLOWED
@@ -15,15 +14,12 @@ from apps.providers import registry
 from apps.rollbacks import permissions
 from apps.rollbacks.effects import EffectSummary, format_ranges, summarise_effects
 from apps.rollbacks.interventions.new_credentials import is_only_blocker
-from apps.rollbacks.interventions.requests import retry_may_duplicate
+from apps.rollbacks.interventions.requests import evaluate_policy, retry_may_duplicate
 from apps.rollbacks.interventions.results import is_approval_denied, list_undoable_positions
 from apps.rollbacks.interventions.resume_point import awaits_resume, is_next_to_undo
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approval_rules import (
     TWO_OPERATORS_RULE_NAME,
-    evaluate_for_run,
-    get_second_operator_rule,
-    get_start_rule,
     list_operator_roles,
 )
 from apps.rollbacks.planning.approved_plan import load_planned_steps
@@ -35,10 +31,10 @@ from apps.rollbacks.progress.pending_cleanup import (
     is_abandoned,
     list_active_toggles,
 )
-from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES
+from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES, STUCK_STEP_STATES
 from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
+from rollback_portal.sdk.contract import IdempotencyClass
 
-STUCK_STATES = {"unknown", "failed"}
 OPTION_LABELS = {
     "retry": "Retry",
     "skip": "Skip",
@@ -88,7 +84,7 @@ def list_options(rollback: Rollback, step: Step, person: Person | None) -> list[
         choices = _list_manual_step_options(rollback, step, denial_reason)
     else:
         choices = _list_automated_step_options(rollback, step, denial_reason)
-    if replacement := find_replacement(rollback, step.position) if rollback.state == "needs_operator" else None:
+    if rollback.state == "needs_operator" and (replacement := find_replacement(rollback, step.position)):
         choices = [
             _build_credentials_option(rollback, step, person, replacement),
             *(choice for choice in choices if choice.name != "retry"),
@@ -122,7 +118,11 @@ def needs_decision(rollback: Rollback, step: Step) -> bool:
         return True
     if rollback.state in FINAL_STATES or rollback.state == "awaiting_approval" or is_abandoned(rollback, step):
         return False
-    return step.state in STUCK_STATES or is_approval_denied(step) or (step.kind == "human" and step.state == "running")
+    return (
+        step.state in STUCK_STEP_STATES
+        or is_approval_denied(step)
+        or (step.kind == "human" and step.state == "running")
+    )
 
 
 def is_in_hold_period(rollback: Rollback, step: Step) -> bool:
@@ -146,7 +146,7 @@ def _list_automated_step_options(rollback: Rollback, step: Step, denial_reason: 
     """Return the options for an action or check step: retry, skip or mark as done."""
     provider_name = registry.get_provider(step.provider).name if step.provider else "the URL"
     operator_count = len(list_operators(rollback))
-    adoption_approvers, adoption_denial = _describe_second_approver(rollback, step, ADOPT_KIND, operator_count)
+    approvers = _describe_second_approver(rollback, step, ADOPT_KIND, operator_count)
     return [
         _build_retry_option(rollback, step, provider_name, operator_count, denial_reason),
         _build_skip_option(rollback, step, denial_reason),
@@ -155,31 +155,27 @@ def _list_automated_step_options(rollback: Rollback, step: Step, denial_reason: 
             f"Mark step {step.position} as done",
             "The run continues with the next step. The audit log records this step as unverified, along with "
             "its current state.",
-            adoption_approvers,
-            denial_reason or adoption_denial,
+            approvers.text,
+            denial_reason or approvers.denial_reason,
             evidence=True,
         ),
     ]
 
 
-def _describe_second_approver(rollback: Rollback, step: Step, kind: str, operator_count: int) -> tuple[str, str]:
-    """Return who must approve in addition to the requester under the current rules, and any denial reason."""
-    default_rule = get_second_operator_rule(rollback)
-    policy_decision = evaluate_for_run(
-        rollback, kind, default_rule=default_rule, permission_code=OPERATE, position=step.position
-    )
-    if policy_decision.name != default_rule.name:
-        return (
-            (
-                f"{describe_requirement(policy_decision.required_approvers, get_role_names(rollback.organisation_id))}"
-                f", as required by “{policy_decision.name}”"
-            ),
-            "",
-        )
-    return (
-        f"You and one other operator ({operator_count} in total)",
-        NO_SECOND_APPROVER_MESSAGE if operator_count < 2 else "",
-    )
+class SecondApprover(NamedTuple):
+    """Who must approve in addition to the requester, and why no one can, if that is the case."""
+
+    text: str
+    denial_reason: str = ""
+
+
+def _describe_second_approver(rollback: Rollback, step: Step, kind: str, operator_count: int) -> SecondApprover:
+    policy_decision = evaluate_policy(rollback, kind, step.position)
+    if policy_decision.name != TWO_OPERATORS_RULE_NAME:
+        approvers = describe_requirement(policy_decision.required_approvers, get_role_names(rollback.organisation_id))
+        return SecondApprover(f"{approvers}, as required by “{policy_decision.name}”")
+    denial_reason = NO_SECOND_APPROVER_MESSAGE if operator_count < 2 else ""
+    return SecondApprover(f"You and one other operator ({operator_count} in total)", denial_reason)
 
 
 def _build_retry_option(
@@ -188,13 +184,13 @@ def _build_retry_option(
     may_duplicate = retry_may_duplicate(rollback, step)
     text = describe_retry(rollback, step, provider_name, may_duplicate=may_duplicate)
     if may_duplicate:
-        approvers_text, approver_denial = _describe_second_approver(rollback, step, RETRY_KIND, operator_count)
+        approvers = _describe_second_approver(rollback, step, RETRY_KIND, operator_count)
         return StepOption(
             "retry",
             f"Resend step {step.position} (may run twice)",
             text,
-            approvers_text,
-            denial_reason or approver_denial,
+            approvers.text,
+            denial_reason or approvers.denial_reason,
             icon="play",
             short_title="Resend",
         )
@@ -226,7 +222,7 @@ def describe_retry(rollback: Rollback, step: Step, provider_name: str, *, may_du
             "or the step times out. If someone reverted the change, cancel and propose a new rollback."
         )
     spec = load_planned_steps(rollback)[step.position].spec
-    if spec.get("idempotency_class") == "D":
+    if spec.get("idempotency_class") == IdempotencyClass.UNREPEATABLE:
         return f"Sends the request. {provider_name} has not processed any earlier request for this step."
     prefix = (
         f"Checks {provider_name} first. If the change is already in place, the run continues without a new request. "
@@ -245,8 +241,7 @@ RETRY_SAFETY_MESSAGES = {
 
 
 def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> StepOption:
-    start_rule, permission_code = get_start_rule(rollback)
-    policy_decision = evaluate_for_run(rollback, SKIP_KIND, default_rule=start_rule, permission_code=permission_code)
+    policy_decision = evaluate_policy(rollback, SKIP_KIND, step.position)
     approvers_text = format_approvers(policy_decision.required_approvers, get_role_names(rollback.organisation_id))
     if toggle_name := get_required_cleanup(rollback, step):
         denial_reason = (
@@ -299,21 +294,16 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
             "retry", title, text, "No approval needed", denial_reason, icon="play", short_title=label, is_suggested=True
         )
     ]
-    return (
-        [*choices, _build_skip_option(rollback, step, denial_reason)]
-        if step.state == "pending" and step.kind != "gate"
-        else choices
-    )
+    if step.state == "pending" and step.kind != "gate":
+        choices.append(_build_skip_option(rollback, step, denial_reason))
+    return choices
 
 
 def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
     """Return the options for a step whose approval was not granted: request it again, undo or skip."""
     undoable_positions = list_undoable_positions(rollback)
-    steps_text = (
-        f"Step {format_ranges(undoable_positions[::-1])} will be"
-        if len(undoable_positions) == 1
-        else f"Steps {format_ranges(undoable_positions[::-1])} will be"
-    )
+    noun = "Step" if len(undoable_positions) == 1 else "Steps"
+    steps_text = f"{noun} {format_ranges(undoable_positions[::-1])} will be"
     choices = [
         StepOption(
             "retry",

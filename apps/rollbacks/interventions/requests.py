@@ -7,24 +7,23 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from http import HTTPStatus
-from typing import Any
 
 from django.db import transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.accounts.permission_codes import OPERATE
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle
 from apps.approvals.rules.evaluation import PolicyDecision
 from apps.approvals.voters.slot_matching import require_other_approver
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.rollbacks import causes, events, paused_runs, step_requests
 from apps.rollbacks.interventions import new_credentials, results, resume_point
-from apps.rollbacks.interventions.results import require_skippable, reset_for_retry, resume_run
+from apps.rollbacks.interventions.results import RequestDetails, require_skippable, reset_for_retry, resume_run
 from apps.rollbacks.lifecycle import lock_step
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.planning.approval_rules import get_second_operator_rule, get_start_rule, lock_and_evaluate
+from apps.rollbacks.planning.approval_rules import evaluate_for_run, get_second_operator_rule, get_start_rule
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.title import format_step_request_title
@@ -32,6 +31,7 @@ from apps.rollbacks.progress.pending_cleanup import is_abandoned
 from apps.rollbacks.states import (
     FINAL_STATES,
     OPEN_ATTEMPT_STATES,
+    STUCK_STEP_STATES,
     AttemptState,
     RollbackState,
     StepApprovalState,
@@ -40,8 +40,19 @@ from apps.rollbacks.states import (
 from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
 from apps.rollbacks.transitions import transition_step
 from apps.timeline.audit_log import record_event
+from rollback_portal.sdk.contract import IdempotencyClass
 
 SECOND_APPROVER_HINT = "assign an operator role to a second user."
+TITLE_BY_KIND = {
+    RETRY_KIND: "Resend step {position}: {name}",
+    SKIP_KIND: "Skip step {position}: {name}",
+    ADOPT_KIND: "Mark step {position} as done: {name}",
+}
+EVENT_BY_KIND = {
+    RETRY_KIND: events.RESEND_REQUESTED,
+    SKIP_KIND: events.SKIP_REQUESTED,
+    ADOPT_KIND: events.ADOPTION_REQUESTED,
+}
 
 
 @transaction.atomic
@@ -61,27 +72,10 @@ def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> Appr
         return results.request_approval_again(rollback, position, by=by, reason=reason)
     if resume_point.awaits_resume_at(rollback, position):
         return resume_point.resume_from(rollback, position, by=by, reason=reason)
-    rollback, step = _lock_stuck_step(rollback, position, by, reason)
+    step = _lock_stuck_step(rollback, position, by, reason)
+    rollback = step.rollback
     if retry_may_duplicate(rollback, step):
-        title = f"Resend step {position}: {step.name}"
-        policy_decision = lock_and_evaluate(
-            rollback,
-            RETRY_KIND,
-            default_rule=get_second_operator_rule(rollback),
-            permission_code=OPERATE,
-            position=position,
-        )
-        approval_request = _request_approval(RETRY_KIND, rollback, step, by, title, policy_decision, reason=reason)
-        record_event(
-            events.RESEND_REQUESTED,
-            rollback,
-            by=by,
-            incident=rollback.incident_id,
-            position=position,
-            reason=reason,
-            question=str(approval_request.pk),
-        )
-        return approval_request
+        return _request_approval(RETRY_KIND, step, {"reason": reason}, by=by)
     reset_for_retry(step)
     record_event(
         events.RETRY_REQUESTED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason
@@ -93,25 +87,10 @@ def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> Appr
 
 @transaction.atomic
 def request_skip(rollback: Rollback, position: int, *, by: Person, reason: str) -> ApprovalRequest:
-    """Request approval to skip a step. This changes the approved plan, so the start's approval rule applies."""
-    rollback, step = _lock_stuck_step(
-        rollback, position, by, reason, extra_states={StepState.PENDING, StepState.RUNNING}
-    )
-    require_skippable(rollback, step)
-    start_rule, permission_code = get_start_rule(rollback)
-    policy_decision = lock_and_evaluate(rollback, SKIP_KIND, default_rule=start_rule, permission_code=permission_code)
-    title = f"Skip step {position}: {step.name}"
-    approval_request = _request_approval(SKIP_KIND, rollback, step, by, title, policy_decision, reason=reason)
-    record_event(
-        events.SKIP_REQUESTED,
-        rollback,
-        by=by,
-        incident=rollback.incident_id,
-        position=position,
-        reason=reason,
-        question=str(approval_request.pk),
-    )
-    return approval_request
+    """Request approval to skip a step."""
+    step = _lock_stuck_step(rollback, position, by, reason, StepState.PENDING, StepState.RUNNING)
+    require_skippable(step.rollback, step)
+    return _request_approval(SKIP_KIND, step, {"reason": reason}, by=by)
 
 
 @transaction.atomic
@@ -122,45 +101,22 @@ def request_adoption(
 
     `observations` is the provider's current state (see `diagnosis.capture_evidence`), stored with the evidence.
     """
-    rollback, step = _lock_stuck_step(rollback, position, by, reason, extra_states={StepState.RUNNING})
+    step = _lock_stuck_step(rollback, position, by, reason, StepState.RUNNING)
     if not evidence.strip():
         raise InvalidInputError(
             "Enter evidence that the step completed, such as a link, a metric or an observation.", field="evidence"
         )
     if step.kind == "human":
-        return _complete_manual_step(rollback, step, by, reason, evidence)
-    title = f"Mark step {position} as done: {step.name}"
-    stored_observations = list(observations)
-    policy_decision = lock_and_evaluate(
-        rollback,
-        ADOPT_KIND,
-        default_rule=get_second_operator_rule(rollback),
-        permission_code=OPERATE,
-        position=position,
-    )
-    approval_request = _request_approval(
-        ADOPT_KIND,
-        rollback,
-        step,
-        by,
-        title,
-        policy_decision,
-        reason=reason,
-        evidence=evidence,
-        seen=stored_observations,
-    )
-    record_event(
-        events.ADOPTION_REQUESTED,
-        rollback,
-        by=by,
-        incident=rollback.incident_id,
-        position=position,
-        reason=reason,
-        evidence=evidence,
-        seen=stored_observations,
-        question=str(approval_request.pk),
-    )
-    return approval_request
+        return _complete_manual_step(step.rollback, step, by, reason, evidence)
+    details: RequestDetails = {"reason": reason, "evidence": evidence, "seen": list(observations)}
+    return _request_approval(ADOPT_KIND, step, details, by=by)
+
+
+def evaluate_policy(rollback: Rollback, kind: str, position: int) -> PolicyDecision:
+    """Return who must approve a request about a step. Skipping changes the plan, so the start's rule applies to it."""
+    if kind == SKIP_KIND:
+        return evaluate_for_run(rollback, kind, get_start_rule(rollback))
+    return evaluate_for_run(rollback, kind, get_second_operator_rule(rollback), position)
 
 
 def retry_may_duplicate(rollback: Rollback, step: Step) -> bool:
@@ -168,13 +124,11 @@ def retry_may_duplicate(rollback: Rollback, step: Step) -> bool:
 
     A request that the provider has accepted is never resent, only verified.
     """
-    if (
-        step.kind != "action"
-        or step.applied_at
-        or load_planned_steps(rollback)[step.position].spec["idempotency_class"] != "D"
-    ):
+    if step.kind != "action" or step.applied_at:
         return False
-    return not all(_was_never_processed(attempt) for attempt in step.attempts.all())
+    spec = load_planned_steps(rollback)[step.position].spec
+    is_unrepeatable = spec["idempotency_class"] == IdempotencyClass.UNREPEATABLE
+    return is_unrepeatable and not all(_was_never_processed(attempt) for attempt in step.attempts.all())
 
 
 def _was_never_processed(attempt: Attempt) -> bool:
@@ -208,17 +162,16 @@ def _complete_manual_step(rollback: Rollback, step: Step, by: Person, reason: st
     return step
 
 
-def _lock_stuck_step(
-    rollback: Rollback, position: int, by: Person, reason: str, extra_states: frozenset[str] | set[str] = frozenset()
-) -> tuple[Rollback, Step]:
-    """Lock the run and return it with the step. Raises `ApplicationError` if the step cannot take a decision now."""
-    rollback, step = lock_step(rollback, position, by=by, reason=reason)
+def _lock_stuck_step(rollback: Rollback, position: int, by: Person, reason: str, *extra_states: StepState) -> Step:
+    """Lock the run and return the step. Raises `ApplicationError` if the step cannot take a decision now."""
+    step = lock_step(rollback, position, by=by, reason=reason)
+    rollback = step.rollback
     if rollback.state in FINAL_STATES | {RollbackState.AWAITING_APPROVAL, RollbackState.CANCELLING}:
         raise ApplicationError(
             f"This action is not available for {rollback.reference} (status: {rollback.get_state_display().lower()}).",
             state=rollback.state,
         )
-    if step.state not in {StepState.UNKNOWN, StepState.FAILED, *extra_states}:
+    if step.state not in {*STUCK_STEP_STATES, *extra_states}:
         raise ApplicationError(
             f"Step {position} does not need a decision (status: {step.get_state_display().lower()}).",
             state=step.state,
@@ -234,13 +187,14 @@ def _lock_stuck_step(
             "The outcome of an earlier request is still being checked. Try again when that check finishes.",
             state=rollback.state,
         )
-    return rollback, step
+    return step
 
 
-def _request_approval(
-    kind: str, rollback: Rollback, step: Step, by: Person, title: str, policy_decision: PolicyDecision, **details: Any
-) -> ApprovalRequest:
+def _request_approval(kind: str, step: Step, details: RequestDetails, *, by: Person) -> ApprovalRequest:
     """Create an approval request for an operator action, unless one of the same kind is already open."""
+    rollback = step.rollback
+    lock_rules_shared(rollback.organisation_id)
+    policy_decision = evaluate_policy(rollback, kind, step.position)
     existing_request = step_requests.get_open_requests([step.pk]).filter(kind=kind).first()
     if existing_request:
         raise ApplicationError(
@@ -253,7 +207,8 @@ def _request_approval(
         rollback.organisation_id, policy_decision.required_approvers, by=by, advice=SECOND_APPROVER_HINT
     )
     base_content = {"kind": kind, "rollback": str(rollback.pk), "plan": rollback.plan_hash, "position": step.position}
-    return lifecycle.request_approval(
+    title = TITLE_BY_KIND[kind].format(position=step.position, name=step.name)
+    approval_request = lifecycle.request_approval(
         organisation=rollback.organisation,
         kind=kind,
         title=format_step_request_title(rollback, title),
@@ -266,3 +221,13 @@ def _request_approval(
         **policy_decision.as_request_kwargs(),
         rule_reason=as_sentence(details["reason"])[:300],
     )
+    record_event(
+        EVENT_BY_KIND[kind],
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=step.position,
+        **details,
+        question=str(approval_request.pk),
+    )
+    return approval_request

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import NotRequired, TypedDict
 
 from django.db import transaction
 
@@ -12,13 +12,20 @@ from apps.approvals.requests.lifecycle import Fact
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.rollbacks import events, paused_runs, wake
-from apps.rollbacks.lifecycle import lock, lock_step, pause_for_expiry
+from apps.rollbacks.lifecycle import lock_requested_step, lock_step, pause_for_expiry
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.progress.pending_cleanup import get_required_cleanup
 from apps.rollbacks.progress.steps import format_with_versions
-from apps.rollbacks.states import APPLIED_STATES, OPEN_ATTEMPT_STATES, RollbackState, StepApprovalState, StepState
+from apps.rollbacks.states import (
+    APPLIED_STATES,
+    OPEN_ATTEMPT_STATES,
+    STUCK_STEP_STATES,
+    RollbackState,
+    StepApprovalState,
+    StepState,
+)
 from apps.rollbacks.step_requests import ENDING_RUN_STATES
 from apps.rollbacks.transitions import transition_run, transition_step
 from apps.timeline.audit_log import System, record_event
@@ -27,14 +34,19 @@ from apps.timeline.models import Event
 REQUEST_EVENT_KINDS = (events.SKIP_REQUESTED.name, events.ADOPTION_REQUESTED.name, events.RESEND_REQUESTED.name)
 
 
-STUCK_STATES = frozenset({StepState.UNKNOWN, StepState.FAILED})
+class RequestDetails(TypedDict):
+    """What an operator submitted with a request. Only a request to mark a step as done has evidence."""
+
+    reason: str
+    evidence: NotRequired[str]
+    seen: NotRequired[list[str]]  # the provider's state at that time
 
 
 def skip(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Skip the step once the request is approved."""
-    rollback, step, details = _lock_request_subject(
-        approval_request, STUCK_STATES | {StepState.PENDING, StepState.RUNNING}
-    )
+    step = _lock_request_subject(approval_request, STUCK_STEP_STATES | {StepState.PENDING, StepState.RUNNING})
+    rollback = step.rollback
+    details = _get_request_details(approval_request)
     require_skippable(rollback, step)
     reason = as_sentence(details["reason"])
     transition_step(step, StepState.SKIPPED, message=reason)
@@ -52,7 +64,9 @@ def skip(approval_request: ApprovalRequest, by: Person | System) -> None:
 
 def adopt(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Mark the step as done. This is recorded as an attestation by two people, not as a verified success."""
-    rollback, step, details = _lock_request_subject(approval_request, STUCK_STATES)
+    step = _lock_request_subject(approval_request, STUCK_STEP_STATES)
+    rollback = step.rollback
+    details = _get_request_details(approval_request)
     attestation = f"{as_sentence(details['reason'])} Evidence: {as_sentence(details['evidence'])}"
     transition_step(step, StepState.SUCCEEDED, message=f"Marked as done without verification: {attestation}")
     record_event(
@@ -70,7 +84,9 @@ def adopt(approval_request: ApprovalRequest, by: Person | System) -> None:
 
 def resend(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Allow a new series of attempts for a step with an unverifiable effect. Two people have accepted the risk."""
-    rollback, step, details = _lock_request_subject(approval_request, STUCK_STATES)
+    step = _lock_request_subject(approval_request, STUCK_STEP_STATES)
+    rollback = step.rollback
+    details = _get_request_details(approval_request)
     reset_for_retry(step)
     record_event(
         events.RESEND_APPROVED,
@@ -152,20 +168,15 @@ def resume_run(rollback: Rollback) -> None:
     wake.wake_on_commit(rollback)
 
 
-def _lock_request_subject(
-    approval_request: ApprovalRequest, allowed_states: frozenset[str]
-) -> tuple[Rollback, Step, dict[str, Any]]:
-    """Return the locked run, its step and the request details. Raises `ApplicationError` if either has moved on."""
-    step = Step.objects.select_related("rollback").get(
-        pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
-    )
-    rollback = lock(step.rollback)
+def _lock_request_subject(approval_request: ApprovalRequest, allowed_states: frozenset[str]) -> Step:
+    """Lock the run and return the request's step. Raises `ApplicationError` if either has moved on."""
+    step = lock_requested_step(approval_request)
+    rollback = step.rollback
     if rollback.state in ENDING_RUN_STATES:
         raise ApplicationError(
             f"This request no longer applies to {rollback.reference} (status: {rollback.get_state_display().lower()}).",
             state=rollback.state,
         )
-    step = Step.objects.get(pk=step.pk)
     has_open_attempt = Attempt.objects.filter(rollback=rollback, state__in=sorted(OPEN_ATTEMPT_STATES)).exists()
     if step.state not in allowed_states or has_open_attempt:
         state_label = "checking outcome" if has_open_attempt else step.get_state_display().lower()
@@ -173,10 +184,10 @@ def _lock_request_subject(
             f"Step {step.position} has changed (status: {state_label}). Nothing was changed. Reload the page.",
             state=step.state,
         )
-    return rollback, step, _get_request_details(approval_request)
+    return step
 
 
-def _get_request_details(approval_request: ApprovalRequest) -> dict[str, Any]:
+def _get_request_details(approval_request: ApprovalRequest) -> RequestDetails:
     """Return the details that were recorded in the audit log when approval was requested."""
     event = Event.objects.filter(
         organisation_id=approval_request.organisation_id,
@@ -184,7 +195,7 @@ def _get_request_details(approval_request: ApprovalRequest) -> dict[str, Any]:
         kind__in=REQUEST_EVENT_KINDS,
         details__question=str(approval_request.pk),
     ).first()
-    return dict(event.details) if event else {"reason": approval_request.rule_reason, "evidence": ""}
+    return event.details if event else {"reason": approval_request.rule_reason, "evidence": ""}
 
 
 def is_approval_denied(step: Step) -> bool:
@@ -195,7 +206,8 @@ def is_approval_denied(step: Step) -> bool:
 @transaction.atomic
 def request_approval_again(rollback: Rollback, position: int, *, by: Person, reason: str) -> Step:
     """Have the engine create a new approval request for the step. Raises `ApplicationError`."""
-    rollback, step = _lock_unapproved_step(rollback, position, by, reason)
+    step = _lock_unapproved_step(rollback, position, by, reason)
+    rollback = step.rollback
     step.agreement, step.message = StepApprovalState.NEEDED, ""
     step.save(update_fields=["agreement", "message"])
     record_event(
@@ -216,7 +228,7 @@ def undo_completed_steps(rollback: Rollback, position: int, *, by: Person, reaso
 
     Raises `ApplicationError` if no completed step can be undone.
     """
-    rollback, _ = _lock_unapproved_step(rollback, position, by, reason)
+    rollback = _lock_unapproved_step(rollback, position, by, reason).rollback
     if not list_undoable_positions(rollback):
         raise ApplicationError(
             "This plan cannot undo any of the completed steps. Cancel the run instead.", state=rollback.state
@@ -245,11 +257,12 @@ def list_undoable_positions(rollback: Rollback) -> list[int]:
     return [position for position in positions if planned_steps[position].spec.get("compensation")]
 
 
-def _lock_unapproved_step(rollback: Rollback, position: int, by: Person, reason: str) -> tuple[Rollback, Step]:
-    rollback, step = lock_step(rollback, position, by=by, reason=reason)
+def _lock_unapproved_step(rollback: Rollback, position: int, by: Person, reason: str) -> Step:
+    step = lock_step(rollback, position, by=by, reason=reason)
+    rollback = step.rollback
     if rollback.state != RollbackState.NEEDS_OPERATOR or not is_approval_denied(step):
         raise ApplicationError(
             f"Step {position} of {rollback.reference} is not waiting for this decision. Nothing was changed.",
             state=rollback.state,
         )
-    return rollback, step
+    return step

@@ -14,7 +14,6 @@ from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.rollbacks import events
 from apps.rollbacks.interventions.results import (
-    STUCK_STATES,
     is_approval_denied,
     list_undoable_positions,
     reset_attempt_budget,
@@ -24,7 +23,7 @@ from apps.rollbacks.lifecycle import lock_step
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import ActiveToggle, list_active_toggles, map_cleanup_steps
-from apps.rollbacks.states import RollbackState
+from apps.rollbacks.states import STUCK_STEP_STATES, RollbackState
 from apps.timeline.audit_log import record_event
 
 
@@ -48,7 +47,7 @@ def find_current_step(rollback: Rollback, steps: Sequence[Step], active_toggles:
 
 def awaits_resume(rollback: Rollback, step: Step) -> bool:
     """Return True if the run only needs an operator to resume it, and the step itself needs no decision."""
-    step_needs_decision = step.state in STUCK_STATES or step.state == "running" or is_approval_denied(step)
+    step_needs_decision = step.state in STUCK_STEP_STATES or step.state == "running" or is_approval_denied(step)
     if rollback.state != RollbackState.NEEDS_OPERATOR or (step_needs_decision and not rollback.compensating):
         return False
     steps = list(rollback.steps.prefetch_related("attempts"))
@@ -70,7 +69,8 @@ def is_next_to_undo(rollback: Rollback, step: Step) -> bool:
 @transaction.atomic
 def resume_from(rollback: Rollback, position: int, *, by: Person, reason: str) -> Step:
     """Resume the run where it stopped. Raises `ApplicationError` if it no longer waits at this step."""
-    rollback, step = lock_step(rollback, position, by=by, reason=reason)
+    step = lock_step(rollback, position, by=by, reason=reason)
+    rollback = step.rollback
     if not awaits_resume(rollback, step):
         raise ApplicationError(
             f"{rollback.reference} is no longer waiting at step {position}. Nothing was changed. Reload the page.",

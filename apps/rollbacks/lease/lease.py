@@ -175,9 +175,8 @@ def acquire(rollback_id: UUID, table: LeaseTable = RUN_TABLE) -> Lease | None:
         return None
     if row is None:
         return None
-    organisation_id, fence, previous_owner = row
-    kill_if_suspended(previous_owner)
-    return Lease(rollback_id, organisation_id, fence, get_owner_id(), table)
+    kill_if_suspended(row.previous_owner)
+    return Lease(rollback_id, row.organisation_id, row.fence, get_owner_id(), table)
 
 
 @cache
@@ -190,8 +189,14 @@ def _log_epoch_mismatch() -> None:
     )
 
 
-def _claim_row(rollback_id: UUID, table: LeaseTable) -> tuple[UUID | None, int, str] | None:
-    """Take the lease in one statement. Return the organisation ID, new fencing token and previous owner, or None."""
+class ClaimedRow(NamedTuple):
+    organisation_id: UUID | None
+    fence: int
+    previous_owner: str
+
+
+def _claim_row(rollback_id: UUID, table: LeaseTable) -> ClaimedRow | None:
+    """Take the lease in one statement. Return None if it is held or the row is not active."""
     with connection.cursor() as cursor:
         cursor.execute(
             # The CTE locks the row and keeps its previous owner; RETURNING old.* would need PostgreSQL 18.
@@ -207,7 +212,8 @@ def _claim_row(rollback_id: UUID, table: LeaseTable) -> tuple[UUID | None, int, 
             RETURNING {table.organisation_sql}, fence, previous.lease_owner""",  # nosec B608 # constants only
             [rollback_id, sorted(ACTIVE_STATES), get_owner_id(), SCHEMA_EPOCH, settings.ENGINE_LEASE_SECONDS],
         )
-        return cursor.fetchone()
+        row = cursor.fetchone()
+    return ClaimedRow(*row) if row else None
 
 
 def renew(lease: Lease) -> bool:
@@ -291,7 +297,7 @@ class Heartbeat:
         ACTIVE_HEARTBEATS.add(self)
         return self
 
-    def __exit__(self, *_: Any) -> None:
+    def __exit__(self, *_: object) -> None:
         ACTIVE_HEARTBEATS.discard(self)
         self.stop_event.set()
         self.thread.join(5)

@@ -38,20 +38,12 @@ from apps.rollbacks.lease.optimistic_writes import (
 from apps.rollbacks.lease.snapshot import RunSnapshot, StepSnapshot, build_snapshot
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
-from apps.rollbacks.states import APPLIED_STATES, StepState
+from apps.rollbacks.states import APPLIED_STATES, DONE_STEP_STATES
 from apps.timeline.audit.batch import Batch, atomic_batch, collect
 from apps.timeline.audit.pipeline import TransactionPipeline
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCause
 
-DONE_STEP_STATES = frozenset({StepState.SUCCEEDED, StepState.SKIPPED})
-RELATED = (
-    "plan",
-    "incident",
-    "service",
-    "target",
-    "environment",
-    "approval_request",
-)  # needed throughout every run
+RELATED = ("plan", "incident", "service", "target", "environment", "approval_request")  # needed throughout every run
 
 
 class LeasedRun:
@@ -66,7 +58,7 @@ class LeasedRun:
         self.planned_steps: dict[int, PlannedStep] = load_planned_steps(self.rollback)
         self.steps: dict[int, Step] = {}
         self.attempts: list[Attempt] = []
-        self._finished_views: dict[int, StepSnapshot] = {}
+        self._finished_snapshots: dict[int, StepSnapshot] = {}
         self._loaded_version: int | None = None  # `decisions` when the rows were loaded
         self._last_write_at: datetime | None = None  # cleared by the next read
         self._line_numbers: Iterator[int] = count(1)  # next log line numbers
@@ -74,7 +66,7 @@ class LeasedRun:
         self._approved_connection_ids: set[str] = set()  # configs with approved credentials
         self._clock = DatabaseClock()
         self._pipeline, self._exit_stack = TransactionPipeline(), ExitStack()
-        self._failed_writes: list[tuple[WriteOperation[Any], LostWriteHandler | None]] = []
+        self._failed_writes: list[tuple[WriteOperation[object], LostWriteHandler | None]] = []
         self._pessimistic, self._collecting = True, False
 
     def __enter__(self) -> LeasedRun:
@@ -144,7 +136,8 @@ class LeasedRun:
             return self._write_locked(operation, on_lost)
         now, expected_row = self._clock.now(), self._get_mutable_values()
         try:
-            return_value, batch = self._collect_batch(operation, now)
+            with self._collect_batch(now) as batch:
+                return_value = operation(self.rollback)
         except UnexpectedQueryError:
             return self._write_locked(operation, on_lost)
         if deferred:
@@ -161,19 +154,22 @@ class LeasedRun:
             return self._write_locked(operation, on_lost)
         return return_value
 
-    def _collect_batch(self, operation: WriteOperation[T], now: datetime) -> tuple[T, Batch]:
-        """Run the operation and collect its writes into a batch instead of executing them."""
+    @contextmanager
+    def _collect_batch(self, now: datetime) -> Iterator[Batch]:
+        """Collect the block's writes into a batch instead of executing them."""
         self._collecting = True
         try:
             with collect() as batch, frozen_at(now):
-                return operation(self.rollback), batch
+                yield batch
         except BaseException:
             self._invalidate_cache()
             raise
         finally:
             self._collecting = False
 
-    def _send_batch(self, now: datetime, expected_row: list[Any], batch: Batch, on_failure: Callable[[], None]) -> None:
+    def _send_batch(
+        self, now: datetime, expected_row: list[object], batch: Batch, on_failure: Callable[[], None]
+    ) -> None:
         """Send the batch, preceded by a precondition that the run's row still equals `expected_row`."""
         if self._pipeline.error:
             self.flush()
@@ -187,7 +183,7 @@ class LeasedRun:
         )
         self._last_write_at = now
 
-    def _get_mutable_values(self) -> list[Any]:
+    def _get_mutable_values(self) -> list[object]:
         return [getattr(self.rollback, name) for name in MUTABLE_FIELDS]
 
     def flush(self) -> None:
@@ -219,7 +215,7 @@ class LeasedRun:
                 abandon_connection(on_lost)
             raise
 
-    def _intercept_query(self, execute: Callable[..., Any], *args: Any) -> Any:
+    def _intercept_query(self, execute: Callable[..., T], *args: object) -> T:
         """Wait for pending batches before any other query. No query is allowed while a batch is being collected."""
         if self._collecting:
             raise UnexpectedQueryError
@@ -245,11 +241,13 @@ class LeasedRun:
     def snapshot(self) -> RunSnapshot:
         """Return an immutable snapshot for the scheduler. Snapshots of finished steps are cached."""
         if self.rollback.compensating:  # a finished step may now be undone
-            self._finished_views = {}
-        steps = [step for position, step in self.steps.items() if position not in self._finished_views]
-        attempts = [attempt for attempt in self.attempts if attempt.position not in self._finished_views]
-        run_snapshot = build_snapshot(self.rollback, self.planned_steps, steps, attempts, self._finished_views)
-        self._finished_views = {step.position: step for step in run_snapshot.steps if step.state in DONE_STEP_STATES}
+            self._finished_snapshots = {}
+        steps = [step for position, step in self.steps.items() if position not in self._finished_snapshots]
+        attempts = [attempt for attempt in self.attempts if attempt.position not in self._finished_snapshots]
+        run_snapshot = build_snapshot(self.rollback, self.planned_steps, steps, attempts, self._finished_snapshots)
+        self._finished_snapshots = {
+            step.position: step for step in run_snapshot.steps if step.state in DONE_STEP_STATES
+        }
         return run_snapshot
 
     def get_access(self, planned_step: PlannedStep) -> ConnectionConfig:
@@ -309,6 +307,6 @@ class LeasedRun:
         if self._loaded_version != self.rollback.decisions:
             self.steps = {step.position: step for step in Step.objects.filter(rollback_id=self.rollback.pk)}
             self.attempts = list(Attempt.objects.filter(rollback_id=self.rollback.pk).order_by("number"))
-            self._finished_views = {}
+            self._finished_snapshots = {}
             self._loaded_version = self.rollback.decisions
         return now

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 from pathlib import Path
-from typing import Any
 from uuid import UUID
 
 from django.conf import settings
@@ -21,7 +20,7 @@ def get_spool_dir() -> Path:
     return path
 
 
-def save_result(attempt_id: UUID, attempt_result: dict[str, Any]) -> Path:
+def save_result(attempt_id: UUID, attempt_result: dict[str, object]) -> Path:
     """Write an attempt's result to disk atomically, with fsync."""
     path = get_spool_dir() / f"{attempt_id}.json"
     temp_path = path.with_suffix(".part")

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import NamedTuple
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment
@@ -13,6 +13,7 @@ from apps.playbooks.definition.conditions import CONNECTED_PREFIX, FACT_DESCRIPT
 from apps.playbooks.definition.playbook import ActionStep, Definition, HumanStep, Step
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, StepSpec
+from apps.rollbacks.planning.schema_compatibility import AppliedMigration
 
 ROLE_BY_CONNECTION_FACT = {
     fact: fact.removeprefix(CONNECTED_PREFIX) for fact in FACT_DESCRIPTIONS if fact.startswith(CONNECTED_PREFIX)
@@ -27,30 +28,37 @@ class OmittedStep:
     reason: str
 
 
+class StepSelection(NamedTuple):
+    """A playbook with only the steps that will run, and the steps that were left out."""
+
+    definition: Definition
+    omitted: list[OmittedStep]
+
+
 def build_condition_facts(
     incident: Incident,
     live: Deployment | None,
-    inputs: Mapping[str, Any],
-    reverted_migrations: Sequence[Mapping[str, Any]] | None = None,
+    inputs: Mapping[str, object],
+    reverted_migrations: Sequence[AppliedMigration] | None = None,
     reverted: RevertedChanges | None = None,
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Return the facts that step conditions can test. "release" is the one that is live before the run.
 
     Once the target is known, `reverted_migrations` covers every release being reverted, and `reverted` holds their
     other changes.
     """
     reverted = reverted or get_reverted_changes(live)
-    migrations: Sequence[Mapping[str, Any]] = (
-        (live.migrations if live else []) if reverted_migrations is None else reverted_migrations
-    )
+    migrations = live.migrations if live else []
+    if reverted_migrations is not None:
+        migrations = [vars(migration) for migration in reverted_migrations]
+    are_reversible = bool(migrations) and all(migration.get("reversible") for migration in migrations)
     connected_roles = incident.environment.connected_roles
     return {
         "release.flags": live.flags if live else [],
         "release.env_changes": reverted.env_changes,
         "release.migrations": migrations,
         "release.destructive_migrations": any(migration.get("kind") == "destructive" for migration in migrations),
-        "release.reversible_migrations": bool(migrations)
-        and all(migration.get("reversible") for migration in migrations),
+        "release.reversible_migrations": are_reversible,
         "incident.externally_visible": incident.externally_visible,
         "incident.severity": incident.severity,
         "releases.by_hand": bool(incident.environment.host_report.get("by_hand")),
@@ -59,28 +67,26 @@ def build_condition_facts(
     }
 
 
-def select_steps(definition: Definition, facts: Mapping[str, Any]) -> tuple[Definition, list[OmittedStep]]:
+def select_steps(definition: Definition, facts: Mapping[str, object]) -> StepSelection:
     """Return the playbook with only its applicable steps, and the omitted steps."""
-    omitted = [
-        OmittedStep(step.name, _get_omission_reason(step, facts) or f"“{step.turns_off}” is not enabled")
-        for step in (definition.steps[index] for index in sorted(_find_omitted_indexes(definition.steps, facts)))
-    ]
-    return filter_steps(definition, facts), omitted
+    omitted = [OmittedStep(step.name, reason) for step, reason in preview_steps(definition, facts) if reason]
+    return StepSelection(filter_steps(definition, facts), omitted)
 
 
-def filter_steps(definition: Definition, facts: Mapping[str, Any]) -> Definition:
+def filter_steps(definition: Definition, facts: Mapping[str, object]) -> Definition:
     """Return the playbook with only its applicable steps."""
     omitted_indexes = _find_omitted_indexes(definition.steps, facts)
     steps = tuple(step for index, step in enumerate(definition.steps) if index not in omitted_indexes)
     return replace(definition, steps=steps) if omitted_indexes else definition
 
 
-def preview_steps(definition: Definition, facts: Mapping[str, Any]) -> list[tuple[Step, str]]:
+def preview_steps(definition: Definition, facts: Mapping[str, object]) -> list[tuple[Step, str]]:
     """Return each step with the reason why it would currently be omitted, or "" if it applies."""
-    filtered, omitted = select_steps(definition, facts)
-    omitted_iter = iter(omitted)
-    included_ids = {id(step) for step in filtered.steps}
-    return [(step, "" if id(step) in included_ids else next(omitted_iter).reason) for step in definition.steps]
+    omitted_indexes = _find_omitted_indexes(definition.steps, facts)
+    return [
+        (step, _get_omission_reason(step, facts) if index in omitted_indexes else "")
+        for index, step in enumerate(definition.steps)
+    ]
 
 
 def require_effective_plan(full_definition: Definition, steps: Iterable[Step], omitted: Sequence[OmittedStep]) -> None:
@@ -119,7 +125,7 @@ def serialize_omitted(omitted: Iterable[OmittedStep]) -> list[OmittedStepSpec]:
     return [{"name": omitted_step.name, "because": omitted_step.reason} for omitted_step in omitted]
 
 
-def _find_omitted_indexes(steps: Sequence[Step], facts: Mapping[str, Any]) -> set[int]:
+def _find_omitted_indexes(steps: Sequence[Step], facts: Mapping[str, object]) -> set[int]:
     """Return the indexes of the steps that do not apply.
 
     A step that turns a toggle off is included exactly when the toggle is turned on.
@@ -139,22 +145,18 @@ def _makes_changes(step: Step) -> bool:
     return isinstance(step, HumanStep) or (isinstance(step, ActionStep) and not step.is_message)
 
 
-def _get_omission_reason(step: Step, facts: Mapping[str, Any]) -> str:
-    return " and ".join(_iter_failed_conditions(step, facts))
-
-
-def _iter_failed_conditions(step: Step, facts: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the negation of each failed condition, as text."""
-    for condition in step.only_if:
-        if not condition.evaluate(facts):
-            yield replace(condition, negated=not condition.negated).describe()
+def _get_omission_reason(step: Step, facts: Mapping[str, object]) -> str:
+    """Describe the negation of each failed condition. A step without one is omitted because of its toggle."""
+    failed = [condition for condition in step.only_if if not condition.evaluate(facts)]
+    negations = [replace(condition, negated=not condition.negated).describe() for condition in failed]
+    return " and ".join(negations) or f"“{step.turns_off}” is not enabled"
 
 
 @dataclass(frozen=True)
 class RevertedChanges:
     """The setting changes and declared losses of the releases being reverted, latest release first."""
 
-    env_changes: tuple[str | Mapping[str, Any], ...] = ()
+    env_changes: tuple[str | Mapping[str, object], ...] = ()
     losses: tuple[str, ...] = ()
 
 

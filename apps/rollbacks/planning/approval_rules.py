@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from django.db.models import QuerySet
 
@@ -12,7 +12,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, OPERATE
 from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.models import ApprovalRequest, Rule
-from apps.approvals.outdated_requests import get_effective_terms, lock_rules_shared
+from apps.approvals.outdated_requests import get_effective_terms
 from apps.approvals.requests import lifecycle, satisfiability
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation, evaluate_situations
 from apps.approvals.rules.matching import Situation, get_environment_scopes
@@ -50,34 +50,32 @@ DUE_MINUTES = 5
 TWO_OPERATORS_RULE_NAME = "Two-operator approval"
 
 
-def lock_and_evaluate(
-    rollback: Rollback,
-    kind: str,
-    *,
-    default_rule: SubjectPolicy | None = None,
-    permission_code: str = APPROVE,
-    position: int | None = None,
-) -> PolicyDecision:
-    """Return who must approve a request of `kind` about the run, or about its step at `position`.
+class DefaultRule(NamedTuple):
+    """The rule that applies unless the organisation has one, and the permission that a voter then needs."""
 
-    A request about a step uses that step's impacts; one about the run uses the whole plan's. `permission_code` is what
-    a voter needs if `default_rule` applies. Locks the rules until the transaction ends.
-    """
-    lock_rules_shared(rollback.organisation_id)
-    return evaluate_for_run(
-        rollback, kind, default_rule=default_rule, permission_code=permission_code, position=position
-    )
+    policy: SubjectPolicy | None = None
+    permission_code: str = APPROVE
+
+
+NO_DEFAULT_RULE = DefaultRule()
+
+
+class StartCandidate(NamedTuple):
+    """A playbook revision that could be proposed with these inputs."""
+
+    definition: Definition
+    revision: int
+    inputs: Mapping[str, object]
 
 
 def evaluate_for_run(
-    rollback: Rollback,
-    kind: str,
-    *,
-    default_rule: SubjectPolicy | None = None,
-    permission_code: str = APPROVE,
-    position: int | None = None,
+    rollback: Rollback, kind: str, default_rule: DefaultRule = NO_DEFAULT_RULE, position: int | None = None
 ) -> PolicyDecision:
-    """Like `lock_and_evaluate`, but without locking the rules. For display only."""
+    """Return who must approve a request of `kind` about the run, or about its step at `position`.
+
+    A request about a step uses that step's impacts; one about the run uses the whole plan's. Call `lock_rules_shared`
+    first if the result will be stored.
+    """
     plan = load_plan(rollback)
     incident = rollback.incident
     situation = Situation(
@@ -86,85 +84,65 @@ def evaluate_for_run(
         procedure=plan["playbook"]["slug"],
         scopes=get_environment_scopes(rollback.environment, reaches_production="production" in plan),
         impacts=incident.impacts | _get_plan_impacts(plan, position),
-        required_permission=permission_code,
+        required_permission=default_rule.permission_code,
     )
-    return evaluate_situation(rollback.organisation_id, situation, default_rule)
+    return evaluate_situation(rollback.organisation_id, situation, default_rule.policy)
 
 
 def predict_start_policy(
     incident: Incident,
     definition: Definition,
     revision: int,
-    inputs: Mapping[str, Any],
+    inputs: Mapping[str, object],
     reverted: RevertedChanges | None = None,
 ) -> PolicyDecision:
     """Predict who must approve the start, before planning and without calling providers.
 
     `reverted` holds the changes being reverted, once the target is known.
     """
-    return predict_start_policies(incident, [(definition, revision, inputs)], reverted)[0]
+    return predict_start_policies(incident, [StartCandidate(definition, revision, inputs)], reverted)[0]
 
 
 def predict_start_policies(
-    incident: Incident,
-    candidates: Sequence[tuple[Definition, int, Mapping[str, Any]]],
-    reverted: RevertedChanges | None = None,
+    incident: Incident, candidates: Sequence[StartCandidate], reverted: RevertedChanges | None = None
 ) -> list[PolicyDecision]:
-    """Predict the start policy for several (definition, revision, inputs) tuples. Two queries in total."""
-    reverted = reverted or get_reverted_changes(incident.environment.rollback_source())
-    production_roles = get_production_roles(incident.environment)
-    return evaluate_situations(
-        incident.organisation_id,
-        [_build_start_situation(incident, reverted, production_roles, *candidate) for candidate in candidates],
-    )
+    """Predict the start policy of each candidate. Two queries in total."""
+    environment = incident.environment
+    reverted = reverted or get_reverted_changes(environment.rollback_source())
+    production_roles = get_production_roles(environment)
+    catalogue = get_installed_catalogue()
+    cases = []
+    for candidate in candidates:
+        facts = build_condition_facts(incident, environment.rollback_source(), candidate.inputs, reverted=reverted)
+        definition = filter_steps(candidate.definition, facts)
+        losses = reverted.losses if definition.kind == "rollback" else ()
+        in_production = would_change(definition, catalogue, production_roles)
+        situation = Situation(
+            kind="rollback.start",
+            severity=incident.severity,
+            procedure=definition.slug,
+            scopes=get_environment_scopes(environment, reaches_production=in_production),
+            impacts=incident.impacts | get_playbook_impacts(definition, catalogue) | get_step_impacts([], losses),
+            changes_production=in_production,
+        )
+        cases.append((situation, build_playbook_rule(definition, candidate.revision, incident.severity)))
+    return evaluate_situations(incident.organisation_id, cases)
 
 
-def _build_start_situation(
-    incident: Incident,
-    reverted: RevertedChanges,
-    production_roles: frozenset[str],
-    definition: Definition,
-    revision: int,
-    inputs: Mapping[str, Any],
-) -> tuple[Situation, SubjectPolicy]:
-    """Return the policy inputs and the playbook's default rule for starting this playbook."""
-    definition = filter_steps(
-        definition, build_condition_facts(incident, incident.environment.rollback_source(), inputs, reverted=reverted)
-    )
-    losses = reverted.losses if definition.kind == "rollback" else ()
-    in_production = would_change(definition, get_installed_catalogue(), production_roles)
-    situation = Situation(
-        kind="rollback.start",
-        severity=incident.severity,
-        procedure=definition.slug,
-        scopes=get_environment_scopes(incident.environment, reaches_production=in_production),
-        impacts=incident.impacts
-        | get_playbook_impacts(definition, get_installed_catalogue())
-        | get_step_impacts([], losses),
-        changes_production=in_production,
-    )
-    return situation, build_playbook_rule(definition, revision, incident.severity)
-
-
-def get_second_operator_rule(rollback: Rollback) -> SubjectPolicy:
+def get_second_operator_rule(rollback: Rollback) -> DefaultRule:
     """Return the minimum rule: one more operator must approve."""
-    return SubjectPolicy(
-        TWO_OPERATORS_RULE_NAME, {"any_of": list_operator_roles(rollback), "needed": 1}, DUE_MINUTES, floor=True
-    )
+    requirement = {"any_of": list_operator_roles(rollback), "needed": 1}
+    return DefaultRule(SubjectPolicy(TWO_OPERATORS_RULE_NAME, requirement, DUE_MINUTES, floor=True), OPERATE)
 
 
-def get_start_rule(rollback: Rollback) -> tuple[SubjectPolicy, str]:
-    """Return the start's approval rule and permission, or the second operator rule if it needed no approver."""
-    approval_request = rollback.approval_request
-    requirement = {
-        name: approval_request.rule.get(name)
-        for name in ("all_of", "any_of", "needed")
-        if approval_request.rule.get(name)
-    }
-    if not (requirement.get("all_of") or requirement.get("any_of")):
-        return get_second_operator_rule(rollback), OPERATE
-    rule_name = approval_request.rule.get("name", "Start approval rule")
-    return SubjectPolicy(rule_name, requirement, DUE_MINUTES), approval_request.required_permission
+def get_start_rule(rollback: Rollback) -> DefaultRule:
+    """Return the start's approval rule, or the second operator rule if it needed no approver."""
+    rule = rollback.approval_request.rule
+    if not (rule.get("all_of") or rule.get("any_of")):
+        return get_second_operator_rule(rollback)
+    requirement = {name: rule[name] for name in ("all_of", "any_of", "needed") if rule.get(name)}
+    policy = SubjectPolicy(rule.get("name", "Start approval rule"), requirement, DUE_MINUTES)
+    return DefaultRule(policy, rollback.approval_request.required_permission)
 
 
 def list_operator_roles(rollback: Rollback) -> list[str]:
@@ -276,7 +254,7 @@ def get_approval_blockers(
 ) -> ApprovalBlockers:
     """Check that enough people could approve the start and each step. Only the first blocked step is reported."""
 
-    def get_blocker(requirement: Mapping[str, Any], permission_code: str) -> str:
+    def get_blocker(requirement: Mapping[str, object], permission_code: str) -> str:
         approval_request = build_unsaved_request(environment, requester, permission_code)
         approver_slots = expand_slots(requirement)
         return satisfiability.get_unsatisfiable_reason(approval_request, approver_slots) if approver_slots else ""
@@ -305,26 +283,22 @@ def get_outdated_reason(rollback: Rollback) -> str:
     """Explain that the incident was reassessed and needs different approvers, or return ""."""
     stored_rule, incident = rollback.approval_request.rule, rollback.incident
     decided_by = stored_rule.get("decided_by")
-    if decided_by is None or not _was_reassessed(decided_by["situation"], incident):
+    if decided_by is None:
+        return ""
+    stored_situation = decided_by["situation"]
+    severity_changed = stored_situation["severity"] != incident.severity
+    impacts_changed = INCIDENT_IMPACTS & set(stored_situation["impacts"]) != incident.impacts
+    if not (severity_changed or impacts_changed):
         return ""
     default_rule = build_playbook_rule(get_definition(rollback.revision), rollback.revision.number, incident.severity)
     plan_impacts = _get_plan_impacts(load_plan(rollback), None)
-    old_situation = Situation.from_json(decided_by["situation"])
+    old_situation = Situation.from_json(stored_situation)
     new_situation = replace(old_situation, severity=incident.severity, impacts=incident.impacts | plan_impacts)
     current_rule = evaluate_situation(rollback.organisation_id, new_situation, default_rule).as_plan()
     if get_effective_terms(current_rule) == get_effective_terms(stored_rule):
         return ""
-    severity_changed = decided_by["situation"]["severity"] != incident.severity
     change_text = f"is now {incident.severity}" if severity_changed else "was reassessed"
     return f"{incident.reference} {change_text}, so the required approvers have changed"
-
-
-def _was_reassessed(old_situation: Mapping[str, Any], incident: Incident) -> bool:
-    """Return True if a rule input has changed: the severity, who is affected, or the risk to personal data."""
-    return (
-        old_situation["severity"] != incident.severity
-        or INCIDENT_IMPACTS & set(old_situation["impacts"]) != incident.impacts
-    )
 
 
 def require_current_policy(rollback: Rollback) -> None:

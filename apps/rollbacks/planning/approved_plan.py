@@ -99,22 +99,16 @@ class PlannedStep:
             return parameters
         resolve_mentions = _mention_resolver.get()
         mentions = resolve_mentions(self.spec["connection"]["id"], text)
-        return (
-            {**parameters, MENTIONS_PARAMETER: [*(parameters.get(MENTIONS_PARAMETER) or []), *mentions]}
-            if mentions
-            else parameters
-        )
+        if not mentions:
+            return parameters
+        return {**parameters, MENTIONS_PARAMETER: [*(parameters.get(MENTIONS_PARAMETER) or []), *mentions]}
 
     def build_undo_call(self, part: str) -> ActionCall | None:
         """Return the approved call that undoes a part, or None."""
         compensation = self.spec.get("compensation", {}).get(part)
-        return (
-            ActionCall(compensation["action"], compensation["parameters"], compensation["part"])
-            if compensation
-            else None
-        )
+        return ActionCall(**compensation) if compensation else None
 
-    def get_expected_identity(self, part: str) -> Mapping[str, Any] | None:
+    def get_expected_identity(self, part: str) -> Mapping[str, object] | None:
         """Return the identity observed during planning, or None if it was unreadable then."""
         return self.spec.get("baseline", {}).get(part)
 
@@ -128,11 +122,9 @@ class PlannedStep:
 
         Raises `CredentialsReplacedError` otherwise, and propagates the same errors as `get_read_access`.
         """
-        connection, connection_spec = self._get_connection(rollback), self.spec["connection"]
-        if connection.version not in (
-            connection_spec["version"],
-            rollback.accepted_versions.get(connection_spec["id"]),
-        ):
+        connection = self._get_connection(rollback)
+        planned = self.spec["connection"]
+        if connection.version not in (planned["version"], rollback.accepted_versions.get(planned["id"])):
             raise CredentialsReplacedError(connection.name)
         return credentials.load_config(connection)
 
@@ -173,7 +165,6 @@ def build_attempt_context(
     attempt_id: UUID | str,
     *,
     earlier_attempts: Iterable[Attempt],
-    **extra_fields: Any,
 ) -> AttemptContext:
     """Build the context that identifies an attempt to the provider. All attempts of a part share one marker.
 
@@ -194,11 +185,10 @@ def build_attempt_context(
         run_started_at=rollback.approved_at,
         baseline_readings=_get_prior_readings(attempts),
         accepted_evidence=attempts[-1].evidence.get("evidence", {}) if attempts else {},
-        **extra_fields,
     )
 
 
-def _get_prior_readings(attempts: Iterable[Attempt]) -> Mapping[str, Any] | None:
+def _get_prior_readings(attempts: Iterable[Attempt]) -> Mapping[str, object] | None:
     """Return the readings from before the first attempt that may have had an effect, or None if there was none."""
     first_effective = next((attempt for attempt in attempts if attempt.state not in NO_EFFECT_STATES), None)
     return None if first_effective is None else first_effective.evidence.get("before", {})

@@ -6,10 +6,8 @@ Read-only, but it calls providers, so it must run outside a transaction.
 from __future__ import annotations
 
 import json
-from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
 from uuid import UUID
 
 from django.conf import settings
@@ -27,7 +25,7 @@ from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.inputs import to_placeholder_values
 from apps.playbooks.models import Revision
 from apps.rollbacks.planning import applicable_steps
-from apps.rollbacks.planning.applicable_steps import OmittedStep, RevertedChanges, get_reverted_changes
+from apps.rollbacks.planning.applicable_steps import RevertedChanges, StepSelection, get_reverted_changes
 from apps.rollbacks.planning.approval_rules import assign_step_approvers
 from apps.rollbacks.planning.error_limit import add_error_rate_checks
 from apps.rollbacks.planning.formatting import list_step_losses
@@ -40,7 +38,7 @@ from apps.rollbacks.planning.production_reach import (
     has_changing_step,
     reject_drill_playbook,
 )
-from apps.rollbacks.planning.provider_state import PartReading, observe_all
+from apps.rollbacks.planning.provider_state import PartReading, StepObservations, group_observations, observe_all
 from apps.rollbacks.planning.public_url import skip_url_checks, skipped_check_warnings
 from apps.rollbacks.planning.read_policy import ReadPolicy, find_steps_with_custom_inputs
 from apps.rollbacks.planning.release_identity import add_identity_parameters
@@ -53,10 +51,11 @@ from apps.rollbacks.planning.schema_compatibility import (
     assess_target,
     find_database_steps,
 )
-from apps.rollbacks.planning.steps import plan_stages, plan_step, render_placeholders
+from apps.rollbacks.planning.steps import plan_stages, plan_step, render_loss
 from apps.rollbacks.planning.target_check import is_configuration_only, list_target_warnings, require_available_target
 from apps.rollbacks.planning.unattended_steps import DrillSteps
-from rollback_portal.sdk.contract import Observation, Risk
+from apps.rollbacks.stored_types import Finding
+from rollback_portal.sdk.contract import Risk
 
 PLAN_FORMAT_VERSION = 1
 
@@ -78,7 +77,7 @@ class ProposalInput:
     previous: Deployment | None
     revision: Revision
     definition: Definition
-    inputs: Mapping[str, Any]
+    inputs: Mapping[str, object]
     requester: Person
     rollback_id: UUID
     automatic: bool = False
@@ -101,8 +100,7 @@ class ProposalInput:
 class PlanDraft:
     """A complete plan that has not been stored yet.
 
-    `findings` are {level, text} notes about it, and `observations` are the provider readings per position and part.
-    Neither is part of the approved content.
+    Neither `findings` nor `observations` is part of the approved content.
     """
 
     canonical: bytes
@@ -110,8 +108,8 @@ class PlanDraft:
     losses: Sequence[str]
     confirm: str
     steps: Sequence[StepSpec]
-    findings: Sequence[Mapping[str, str]]
-    observations: Mapping[int, Sequence[tuple[str, Observation]]] = field(default_factory=dict)
+    findings: Sequence[Finding]
+    observations: StepObservations = field(default_factory=dict)
 
     @property
     def risks(self) -> list[str]:
@@ -126,20 +124,20 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     if is_rollback:
         schema_verdict = assess_target(proposal_input.target, proposal_input.previous)
     reverted = get_reverted_changes(proposal_input.previous, proposal_input.target)
-    proposal_input, omitted = _tailor_definition(proposal_input, schema_verdict.migrations, reverted)
     environment = proposal_input.environment
-    definition, skipped_checks = skip_url_checks(proposal_input.definition, environment)
+    definition, omitted = _select_steps(proposal_input, schema_verdict.migrations, reverted)
+    definition, skipped_checks = skip_url_checks(definition, environment)
     proposal_input = replace(proposal_input, definition=definition)
     values = build_placeholder_values(proposal_input)
     readings: list[PartReading] = []
     steps = [
         plan_step(environment, step, position, values, readings)
-        for position, step in enumerate(proposal_input.definition.steps, start=1)
+        for position, step in enumerate(definition.steps, start=1)
     ]
     add_identity_parameters(readings, (proposal_input.previous, proposal_input.target))
     findings = _check_providers(proposal_input, steps, readings, check_preconditions=check_preconditions)
     moves_traffic = any(step.get("serves_traffic") for step in steps)
-    warnings = list(skipped_check_warnings(environment, skipped_checks, moves_traffic=moves_traffic))
+    warnings = skipped_check_warnings(environment, skipped_checks, moves_traffic=moves_traffic)
     production_roles = get_production_roles(environment)
     in_production = has_changing_step(steps, production_roles)
     if in_production:
@@ -152,9 +150,9 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     )
     applicable_steps.validate_toggles(steps)
     schema_verdict = replace(schema_verdict, steps=find_database_steps(steps))
-    losses = [*_collect_losses(proposal_input, reverted, steps, values), *filter(None, [schema_verdict.loss])]
-    losses = sort_plan_losses(losses, steps, schema_verdict.loss)
-    confirm = environment.service.slug if losses or any(step.get("risk") == Risk.DESTRUCTIVE for step in steps) else ""
+    losses = _collect_losses(definition, reverted, steps, values, schema_verdict.loss)
+    is_destructive = any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
+    confirm = environment.service.slug if losses or is_destructive else ""
     policy_decision = _evaluate_start_policy(proposal_input, steps, losses, in_production)
     document: PlanDocument = {
         **_build_header(proposal_input),
@@ -188,7 +186,7 @@ def _check_providers(
     readings: Sequence[PartReading],
     *,
     check_preconditions: bool,
-) -> list[Mapping[str, str]]:
+) -> list[Finding]:
     """Check the target, fill in `readings` from the providers and return the findings. Raises if a step cannot run."""
     environment, target, kind = proposal_input.environment, proposal_input.target, str(proposal_input.definition.kind)
     if not proposal_input.is_dry_run:
@@ -211,35 +209,24 @@ def _check_providers(
     return [*list_runner_warnings(environment, steps), *target_warnings, *precondition_findings, *observation_findings]
 
 
-def group_observations(readings: Sequence[PartReading]) -> dict[int, list[tuple[str, Observation]]]:
-    """Return the observed parts of each step, by position."""
-    by_position: dict[int, list[tuple[str, Observation]]] = defaultdict(list)
-    for reading in readings:
-        if reading.observation:
-            by_position[reading.spec["position"]].append((reading.call.part, reading.observation))
-    return by_position
-
-
-def _tailor_definition(
+def _select_steps(
     proposal_input: ProposalInput, migrations_since: Sequence[AppliedMigration], reverted: RevertedChanges
-) -> tuple[ProposalInput, list[OmittedStep]]:
-    """Return the proposal with only its applicable steps. Omitted steps are neither observed nor rendered."""
-    migrations = (
-        [vars(migration) for migration in migrations_since] if proposal_input.definition.kind == "rollback" else None
-    )
-    incident = scope.focus_on(proposal_input.incident, proposal_input.environment)
+) -> StepSelection:
+    """Select the applicable steps and add the implicit ones. Omitted steps are neither observed nor rendered."""
+    environment = proposal_input.environment
+    migrations = migrations_since if proposal_input.definition.kind == "rollback" else None
+    incident = scope.focus_on(proposal_input.incident, environment)
     facts = applicable_steps.build_condition_facts(
         incident, proposal_input.previous, proposal_input.inputs, migrations, reverted
     )
     definition, omitted = applicable_steps.select_steps(proposal_input.definition, facts)
     applicable_steps.require_effective_plan(proposal_input.definition, definition.steps, omitted)
-    definition = add_tracking_issue_step(
-        add_error_rate_checks(definition, proposal_input.environment), proposal_input.environment, migrations_since
-    )
+    definition = add_error_rate_checks(definition, environment)
+    definition = add_tracking_issue_step(definition, environment, migrations_since)
     if proposal_input.is_unattended_drill:
-        definition, omitted_in_drill = DrillSteps(proposal_input.environment).select(definition)
+        definition, omitted_in_drill = DrillSteps(environment).select(definition)
         omitted += omitted_in_drill
-    return replace(proposal_input, definition=definition), omitted
+    return StepSelection(definition, omitted)
 
 
 def _require_feasible(readings: Sequence[PartReading]) -> None:
@@ -263,22 +250,20 @@ def _evaluate_start_policy(
         changes_production=in_production and not proposal_input.automatic,  # automatic runs always need approval
     )
     default_rule = build_playbook_rule(definition, proposal_input.revision.number, incident.severity)
-    return (
-        evaluate_automatic_action(proposal_input.environment, situation, default_rule)
-        if proposal_input.automatic
-        else evaluate_situation(proposal_input.requester.organisation_id, situation, default_rule)
-    )
+    if proposal_input.automatic:
+        return evaluate_automatic_action(proposal_input.environment, situation, default_rule)
+    return evaluate_situation(proposal_input.requester.organisation_id, situation, default_rule)
 
 
-def to_canonical_json(document: Mapping[str, Any]) -> bytes:
+def to_canonical_json(document: Mapping[str, object]) -> bytes:
     """Serialize deterministically: sorted keys, no whitespace, UTF-8 (similar to RFC 8785)."""
     return json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()
 
 
-def build_placeholder_values(proposal_input: ProposalInput) -> dict[str, Any]:
+def build_placeholder_values(proposal_input: ProposalInput) -> dict[str, object]:
     """Return all values available to a playbook's placeholders. `release` and `previous` are the live release."""
     live, target, incident = proposal_input.previous, proposal_input.target, proposal_input.incident
-    values: dict[str, Any] = {
+    values: dict[str, object] = {
         "incident.title": incident.title,
         "incident.severity": incident.severity,
         "incident.number": incident.reference,
@@ -298,12 +283,8 @@ def build_placeholder_values(proposal_input: ProposalInput) -> dict[str, Any]:
     for prefix, deployment in (("release", live), ("previous", live), ("target", target)):
         for name in ("reference", "version", "commit", "flags"):
             values[f"{prefix}.{name}"] = getattr(deployment, name) if deployment else None
-    values.update(
-        {
-            f"inputs.{name}": value
-            for name, value in to_placeholder_values(proposal_input.definition, proposal_input.inputs).items()
-        }
-    )
+    for name, value in to_placeholder_values(proposal_input.definition, proposal_input.inputs).items():
+        values[f"inputs.{name}"] = value
     return values
 
 
@@ -341,17 +322,21 @@ def _serialize_deployment(deployment: Deployment) -> DeploymentRef:
 
 
 def _collect_losses(
-    proposal_input: ProposalInput,
+    definition: Definition,
     reverted: RevertedChanges,
     steps: Sequence[StepSpec],
-    values: Mapping[str, Any],
+    values: Mapping[str, object],
+    schema_loss: str,
 ) -> list[str]:
-    """Return the data loss declared by the playbook, its steps and the reverted releases, without duplicates."""
-    losses = [render_placeholders(loss.text, values, 0) for loss in proposal_input.definition.all_losses]
+    """Return the data loss declared by the playbook, its steps, the reverted releases and the schema check."""
+    losses = [render_loss(loss.text, values) for loss in definition.all_losses]
     losses += [loss for step in steps for loss in list_step_losses(step)]
-    if proposal_input.definition.kind == "rollback":
+    if definition.kind == "rollback":
         losses += reverted.losses
-    return list(dict.fromkeys(losses))
+    losses = list(dict.fromkeys(losses))
+    if schema_loss:
+        losses.append(schema_loss)
+    return sort_plan_losses(losses, steps, schema_loss)
 
 
 def _collect_risks(steps: Sequence[StepSpec]) -> list[str]:
@@ -387,5 +372,5 @@ def _describe_kept_migration(migration: AppliedMigration) -> str:
     return f"The database stays on migration {migration.id}, which may be incompatible with older code"
 
 
-def _get_setting_name(change: Any) -> str:
+def _get_setting_name(change: object) -> str:
     return str(change.get("name") or change.get("key") or change) if isinstance(change, Mapping) else str(change)

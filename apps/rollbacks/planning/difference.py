@@ -5,14 +5,13 @@ from __future__ import annotations
 import difflib
 import json
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 from apps.approvals.outdated_requests import get_effective_terms
 from apps.rollbacks.models import Plan
 from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
 
 
-def compare_plans(before: Plan | None, after: Plan) -> dict[str, Any]:
+def compare_plans(before: Plan | None, after: Plan) -> dict[str, object]:
     """Return {sentences, lines} for `parts/_difference.html`. Without `before`, only a notice is returned."""
     if before is None:
         return {
@@ -56,7 +55,7 @@ def _summarise_changes(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterat
         yield {"fact": "Required approvers changed.", "text": ""}
 
 
-def _index_steps(plan: PlanDocument) -> dict[int, dict[str, Any]]:
+def _index_steps(plan: PlanDocument) -> dict[int, dict[str, object]]:
     """Return the steps by position, without the display text of their approval rules."""
     return {
         step["position"]: {**step, "approvals": get_effective_terms(step.get("approvals") or {})}
@@ -65,19 +64,19 @@ def _index_steps(plan: PlanDocument) -> dict[int, dict[str, Any]]:
 
 
 def _describe_step_change(
-    position: int, old_step: dict[str, Any] | None, new_step: dict[str, Any] | None
+    position: int, old_step: dict[str, object] | None, new_step: dict[str, object] | None
 ) -> Iterator[dict[str, str]]:
     if old_step is None and new_step is not None:
-        yield {"fact": f"Step {position} added:", "text": new_step["name"]}
+        yield {"fact": f"Step {position} added:", "text": str(new_step["name"])}
     elif new_step is None and old_step is not None:
-        yield {"fact": f"Step {position} removed:", "text": old_step["name"]}
+        yield {"fact": f"Step {position} removed:", "text": str(old_step["name"])}
     elif old_step != new_step and old_step and new_step:
         changed_keys = [name for name in sorted({*old_step, *new_step}) if old_step.get(name) != new_step.get(name)]
         change_text = "provider state" if changed_keys == ["baseline"] else ", ".join(changed_keys)
         yield {"fact": f"Step {position} changed:", "text": f"{new_step['name']} ({change_text})"}
 
 
-def _iter_diff_lines(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterator[dict[str, Any]]:
+def _iter_diff_lines(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterator[dict[str, object]]:
     """Yield the lines of a unified diff of the plans' JSON, numbered as in the new plan."""
     old_lines, new_lines = (
         json.dumps(plan, indent=1, sort_keys=True, ensure_ascii=False).splitlines() for plan in (old_plan, new_plan)
@@ -90,5 +89,7 @@ def _iter_diff_lines(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterator
             # Hunk header: "@@ -old_start,count +new_start,count @@".
             line_number = int(line.split("+")[1].split(",")[0].split(" ")[0]) - 1
             continue
-        line_number += line[0] != "-"
-        yield {"sign": line[0], "number": line_number if line[0] != "-" else "", "text": line[1:]}
+        is_removed = line.startswith("-")
+        if not is_removed:
+            line_number += 1
+        yield {"sign": line[0], "number": "" if is_removed else line_number, "text": line[1:]}

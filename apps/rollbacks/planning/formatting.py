@@ -19,11 +19,11 @@ from apps.rollbacks.planning.title import DATA_ROLES, overwrites_data
 from rollback_portal.sdk.durations import format_duration
 
 
-def build_version_box(deployment: Deployment | None, label: str, *, is_target: bool = False) -> dict[str, Any]:
+def build_version_box(deployment: Deployment | None, label: str, *, is_target: bool = False) -> dict[str, object]:
     """Return the `parts/_version_box.html` context for one side of from → to."""
     if deployment is None:
         return {"label": label, "version": "unknown", "note": "no live release recorded"}
-    context = {
+    context: dict[str, object] = {
         "label": label,
         "version": deployment.version,
         "commit": deployment.commit[:12],
@@ -37,7 +37,7 @@ def build_version_box(deployment: Deployment | None, label: str, *, is_target: b
     return context
 
 
-def build_impact_cells(plan: PlanDocument, rollback: Rollback) -> list[dict[str, Any]]:
+def build_impact_cells(plan: PlanDocument, rollback: Rollback) -> list[dict[str, object]]:
     """Return the summary cells: who is affected, what data is lost, and the effect on the database."""
     return [
         {
@@ -51,7 +51,7 @@ def build_impact_cells(plan: PlanDocument, rollback: Rollback) -> list[dict[str,
     ]
 
 
-def _build_data_loss_cell(losses: list[str]) -> dict[str, Any]:
+def _build_data_loss_cell(losses: list[str]) -> dict[str, object]:
     if not losses:
         return {"icon": "shield-check", "label": "Data loss", "fact": "None", "text": "no step deletes data"}
     fact, _, remainder = losses[0].partition(". ")
@@ -65,7 +65,7 @@ def _build_data_loss_cell(losses: list[str]) -> dict[str, Any]:
     }
 
 
-def _build_database_cell(plan: PlanDocument) -> dict[str, Any]:
+def _build_database_cell(plan: PlanDocument) -> dict[str, object]:
     """Return the summary cell for the plan's effect on the database, reporting the most serious effect."""
     if any(overwrites_data(step) for step in plan["steps"]):
         return {
@@ -101,7 +101,7 @@ def _can_write_data(spec: StepSpec) -> bool:
     return spec["action"] in UNRESTRICTED_ACTIONS or (spec["role"] in DATA_ROLES and not spec.get("changes_release"))
 
 
-def _build_schema_cell(schema_verdict: SchemaVerdictSpec, writes_data: bool) -> dict[str, Any]:
+def _build_schema_cell(schema_verdict: SchemaVerdictSpec, writes_data: bool) -> dict[str, object]:
     """Summarise whether the older code is compatible with the current database schema."""
     if not schema_verdict["met"]:
         return {
@@ -168,25 +168,26 @@ def get_executor_name(spec: StepSpec) -> str:
 def describe_step(spec: StepSpec) -> str:
     """Describe exactly what a step requests, in one line."""
     if spec["kind"] == "check":
-        description = (
-            _describe_provider_check(spec["check"]) if spec.get("provider") else _describe_url_check(spec["check"])
-        )
-        hold_seconds = spec.get("holds_seconds")
-        return (
-            f"{description}, sustained for {format_duration(timedelta(seconds=hold_seconds))}"
-            if hold_seconds
-            else description
-        )
+        return _describe_check(spec)
     if spec["kind"] == "human":
         return instructions_to_text(spec["instructions"])
     if spec["kind"] == "gate":
         return "The run waits for approval"
     if preview := spec.get("preview"):
-        preview_fields = {name: value for name, value in preview.items() if value}
-        return " · ".join(
-            f"“{value}”" if len(str(value)) > 20 else f"{name} {value}" for name, value in preview_fields.items()
-        )
+        return " · ".join(_format_message_field(name, value) for name, value in preview.items() if value)
     return " · ".join(f"{name} {_format_parameter(value)}" for name, value in spec["parameters"].items())
+
+
+def _format_message_field(name: str, value: object) -> str:
+    return f"“{value}”" if len(str(value)) > 20 else f"{name} {value}"
+
+
+def _describe_check(spec: StepSpec) -> str:
+    describe = _describe_provider_check if spec.get("provider") else _describe_url_check
+    description = describe(spec["check"])
+    if hold_seconds := spec.get("holds_seconds"):
+        return f"{description}, sustained for {format_duration(timedelta(seconds=hold_seconds))}"
+    return description
 
 
 def _describe_url_check(check: CheckSpec) -> str:
@@ -200,21 +201,20 @@ def _describe_url_check(check: CheckSpec) -> str:
 
 def _describe_provider_check(check: CheckSpec) -> str:
     """Describe a provider check: "Error rate over 5 min, below 1%", "Health · part api"."""
-    parameters = dict(check["parameters"])
-    window_text = f" over {parameters.pop('window_minutes')} min" if "window_minutes" in parameters else ""
-    thresholds = [
-        # Every unit except the percent sign is preceded by a space.
-        f"{bound} {parameters.pop(bound)}{'' if check['unit'] == '%' else ' '}{check['unit']}"
-        for bound in ("below", "above")
-        if parameters.get(bound) is not None
+    parameters = check["parameters"]
+    window_text = f" over {parameters['window_minutes']} min" if "window_minutes" in parameters else ""
+    unit = "%" if check["unit"] == "%" else f" {check['unit']}"
+    bounds = [bound for bound in ("below", "above") if parameters.get(bound) is not None]
+    summary = ", ".join([f"{check['title']}{window_text}", *(f"{bound} {parameters[bound]}{unit}" for bound in bounds)])
+    other_parameters = [
+        f"{name.replace('_', ' ')} {_format_parameter(value)}"
+        for name, value in parameters.items()
+        if name not in {"window_minutes", *bounds}
     ]
-    summary = ", ".join([f"{check['title']}{window_text}", *thresholds])
-    return " · ".join(
-        [summary, *(f"{name.replace('_', ' ')} {_format_parameter(value)}" for name, value in parameters.items())]
-    )
+    return " · ".join([summary, *other_parameters])
 
 
-def _format_parameter(value: Any) -> str:
+def _format_parameter(value: object) -> str:
     if isinstance(value, Mapping):
         return ", ".join(
             f"{name.replace('_', ' ')} {_format_parameter(nested_value)}" for name, nested_value in value.items()
@@ -253,7 +253,7 @@ def list_exit_options(plan: PlanDocument) -> list[dict[str, str]]:
     return lines
 
 
-def build_stage_rows(plan: PlanDocument) -> list[dict[str, Any]]:
+def build_stage_rows(plan: PlanDocument) -> list[dict[str, object]]:
     """Return the plan's follow-up stages and their checks. Times are in seconds from the end of the run."""
     return [
         {
@@ -278,7 +278,7 @@ def list_step_losses(spec: StepSpec) -> list[str]:
     return list(dict.fromkeys([*spec.get("losses", []), *previewed, *generic_losses]))
 
 
-def list_destructive_previews(plan: PlanDocument) -> list[dict[str, Any]]:
+def list_destructive_previews(plan: PlanDocument) -> list[dict[str, object]]:
     """Return the display context of each destructive part's preview."""
     return [
         {

@@ -8,7 +8,7 @@ They also describe plans in the OpenAPI document.
 from __future__ import annotations
 
 import json
-from typing import Any, Literal, NotRequired, cast
+from typing import Literal, NotRequired, cast
 
 from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
 
@@ -35,14 +35,14 @@ class CheckSpec(TypedDict, total=False):
     status: int
     contains: str
     header: dict[str, str]
-    json: dict[str, Any]
+    json: dict[str, object]
     failing_percent: float  # maximum error rate
 
     # Provider check
     name: str
     title: str
     unit: str
-    parameters: dict[str, Any]
+    parameters: dict[str, object]
     counts: bool  # compares row counts with a baseline
 
 
@@ -59,7 +59,7 @@ class CompensationSpec(TypedDict):
     """The call that undoes one part of an action."""
 
     action: str
-    parameters: dict[str, Any]
+    parameters: dict[str, object]
     part: str
 
 
@@ -98,7 +98,7 @@ class ActionFields(TypedDict, total=False):
     """The fields of an action. Most are copied from the provider's `Action`."""
 
     action: str
-    parameters: dict[str, Any]
+    parameters: dict[str, object]
     parts: list[str]  # applied one at a time; [""] if the action has no parts
     idempotency_class: str  # an `IdempotencyClass` value
     settle_seconds: float
@@ -110,13 +110,13 @@ class ActionFields(TypedDict, total=False):
     changes_release: bool  # missing in older plans
     interruptible: bool  # missing in older plans
     airlock: dict[str, PreviewSpec]  # destructive previews by part; missing in older plans
-    baseline: dict[str, dict[str, Any]]  # identity observed during planning, by part
+    baseline: dict[str, dict[str, object]]  # identity observed during planning, by part
     compensation: dict[str, CompensationSpec]  # by part
 
     # Messages only
     rendered_when_sent: bool  # `parameters` is a template
-    values: dict[str, Any]  # the template's placeholder values
-    preview: dict[str, Any]  # `parameters` as rendered at planning time
+    values: dict[str, object]  # the template's placeholder values
+    preview: dict[str, object]  # `parameters` as rendered at planning time
 
 
 class ManualFields(TypedDict, total=False):

@@ -23,6 +23,7 @@ from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import as_sentence, get_executor_name
 from apps.rollbacks.planning.plan_types import CheckSpec, StepSpec
 from apps.rollbacks.planning.read_policy import ReadPolicy
+from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import CheckResult
 from rollback_portal.sdk.outcomes import NON_DEFINITIVE_STATUSES
@@ -34,14 +35,14 @@ Check = Callable[[], CheckResult]
 
 
 @contextmanager
-def evaluate_preconditions(steps: Sequence[StepSpec], policy: ReadPolicy) -> Iterator[list[dict[str, str]]]:
+def evaluate_preconditions(steps: Sequence[StepSpec], policy: ReadPolicy) -> Iterator[list[Finding]]:
     """Evaluate the preconditions in the background while the block runs. Call outside a transaction.
 
     The yielded list receives their findings when the block ends. Raises `InvalidInputError` for one that would end the
     run. A check that has no result in time is abandoned and reported as unknown.
     """
     specs, deadline = list_preconditions(steps), time.monotonic() + TIMEOUT_SECONDS
-    findings: list[dict[str, str]] = []
+    findings: list[Finding] = []
     pool = ThreadPoolExecutor(MAX_CONCURRENT_CHECKS, thread_name_prefix="preconditions")
     try:
         futures = [pool.submit(_run_in_thread, _prepare_check(spec, policy)) for spec in specs]
@@ -110,7 +111,7 @@ def _get_result(future: Future[CheckResult]) -> CheckResult:
     return future.result() if future.done() else unknown_result(f"No response within {TIMEOUT_SECONDS:g}s.")
 
 
-def _build_finding(spec: StepSpec, check_result: CheckResult) -> dict[str, str]:
+def _build_finding(spec: StepSpec, check_result: CheckResult) -> Finding:
     """Return the finding for the approvers, or raise `InvalidInputError` if the failure would end the run."""
     step_label, message = f"Step {spec['position']} ({spec['name']})", as_sentence(check_result.message)
     if check_result.passed:

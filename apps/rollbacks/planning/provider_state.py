@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 from django.db import connections
 
 from apps.rollbacks.planning.errors import StepRejectedError
 from apps.rollbacks.planning.plan_types import PreviewSpec, StepSpec
+from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.contract import (
     Action,
     ActionCall,
@@ -29,6 +32,16 @@ from rollback_portal.sdk.results import ErrorCategory, ErrorCause
 MAX_CONCURRENT_READS = 6
 
 
+class PartObservation(NamedTuple):
+    """The state of one part of a step during planning."""
+
+    part: str
+    observation: Observation
+
+
+StepObservations = Mapping[int, Sequence[PartObservation]]  # by position
+
+
 @dataclass
 class PartReading:
     """One part of one step to observe during planning, and the results."""
@@ -37,7 +50,7 @@ class PartReading:
     provider: Provider
     access: ConnectionConfig
     call: ActionCall
-    findings: list[dict[str, str]] = field(default_factory=list)
+    findings: list[Finding] = field(default_factory=list)
     blockers: Sequence[str] = ()
     observation: Observation | None = None
     skip_reason: str = ""  # why it is not read now
@@ -61,7 +74,7 @@ def is_access_failure(cause: ErrorCause | None) -> bool:
     return cause is not None and cause.category is not ErrorCategory.REJECTED
 
 
-def observe_all(readings: Sequence[PartReading]) -> list[dict[str, str]]:
+def observe_all(readings: Sequence[PartReading]) -> list[Finding]:
     """Observe all parts concurrently and return the findings.
 
     An unreadable part yields a warning, and is read again when its step starts.
@@ -71,15 +84,25 @@ def observe_all(readings: Sequence[PartReading]) -> list[dict[str, str]]:
     return [finding for reading in readings for finding in reading.findings]
 
 
+def group_observations(readings: Sequence[PartReading]) -> StepObservations:
+    """Return the observed parts of each step."""
+    by_position = defaultdict(list)
+    for reading in readings:
+        if reading.observation:
+            by_position[reading.spec["position"]].append(PartObservation(reading.call.part, reading.observation))
+    return by_position
+
+
 def _read_part(reading: PartReading) -> None:
     """Observe one part in a pool thread and store the results on `reading`."""
     action = reading.provider.action(reading.call.action)
     try:
         if action.risk is Risk.DESTRUCTIVE and not reading.skips_preview:
             _add_destructive_preview(reading)
-        reading.observation = observation = _resolve_parameters(reading) or _observe(reading)
+        observation = _resolve_parameters(reading) or _observe(reading)
     finally:
         connections.close_all()
+    reading.observation = observation
     _store_observation(reading, action, observation)
 
 

@@ -8,16 +8,16 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
 from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import CheckStep, Definition, Step
-from apps.rollbacks.planning.applicable_steps import OmittedStep
+from apps.rollbacks.planning.applicable_steps import OmittedStep, StepSelection
 
 
-def skip_url_checks(definition: Definition, environment: Environment) -> tuple[Definition, list[OmittedStep]]:
+def skip_url_checks(definition: Definition, environment: Environment) -> StepSelection:
     """Return the playbook without the checks and follow-up checks that cannot run, and the skipped checks.
 
     Raises `InvalidInputError` if that would drop an approval or leave no step.
     """
     if environment.public_url:
-        return definition, []
+        return StepSelection(definition, [])
     reason = f"{environment} has no public URL"
     follow_up_checks = [check for stage in definition.verification for check in stage.checks]
     skipped = [step for step in (*definition.steps, *follow_up_checks) if _needs_public_url(step)]
@@ -35,7 +35,8 @@ def skip_url_checks(definition: Definition, environment: Environment) -> tuple[D
         replace(stage, checks=tuple(check for check in stage.checks if not _needs_public_url(check)))
         for stage in definition.verification
     )
-    return replace(definition, steps=steps, verification=stages), [OmittedStep(check.name, reason) for check in skipped]
+    omitted = [OmittedStep(check.name, reason) for check in skipped]
+    return StepSelection(replace(definition, steps=steps, verification=stages), omitted)
 
 
 def skipped_check_warnings(environment: Environment, skipped: list[OmittedStep], *, moves_traffic: bool) -> list[str]:

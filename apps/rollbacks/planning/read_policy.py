@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
-from typing import Any
 
 from apps.accounts.models import Person
 from apps.deployments.models import Environment
@@ -97,7 +96,7 @@ class ReadPolicy:
         return Connection.objects.get(pk=spec["connection"]["id"], organisation_id=self.environment.organisation_id)
 
 
-def find_steps_with_custom_inputs(definition: Definition, inputs: Mapping[str, Any]) -> frozenset[str]:
+def find_steps_with_custom_inputs(definition: Definition, inputs: Mapping[str, object]) -> frozenset[str]:
     """Return the names of the steps that use an input whose value the playbook does not define."""
     placeholders = {f"inputs.{spec.name}" for spec in definition.inputs if _is_custom(spec, inputs.get(spec.name))}
     return frozenset(
@@ -105,7 +104,7 @@ def find_steps_with_custom_inputs(definition: Definition, inputs: Mapping[str, A
     )
 
 
-def _is_custom(spec: Input, value: Any) -> bool:
+def _is_custom(spec: Input, value: object) -> bool:
     default = list(spec.default) if isinstance(spec.default, tuple) else spec.default
     return bool(value) and value != default and spec.kind not in ENUMERATED_INPUT_KINDS
 

@@ -9,6 +9,7 @@ from apps.deployments.models import Environment
 from apps.providers.models import Runner, RunnerState
 from apps.providers.runners.environments import get_denial
 from apps.rollbacks.planning.plan_types import StepSpec
+from apps.rollbacks.stored_types import Finding
 
 FINDING_CODE = "runner_unavailable"
 
@@ -39,7 +40,7 @@ def list_unavailable_runners(steps: Sequence[StepSpec]) -> list[UnavailableRunne
     ]
 
 
-def list_runner_warnings(environment: Environment, steps: Sequence[StepSpec]) -> list[dict[str, str]]:
+def list_runner_warnings(environment: Environment, steps: Sequence[StepSpec]) -> list[Finding]:
     """Return findings about unavailable runners and those that the environment may not use. They are stored."""
     warnings = [
         f"{entry.steps_label}: runner “{entry.runner}” was {entry.state_label} when this plan was created."

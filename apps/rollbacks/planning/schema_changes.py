@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import UTC
 
 from apps.approvals.rules.slots import join_names
 from apps.databases.evidence import AssessedChange, CatalogueEvidence
 from apps.rollbacks.planning.plan_types import SchemaChangeSpec
+from apps.rollbacks.stored_types import Finding
 
 READ_FINDING_CODE = "schema_read"
 MAX_LISTED_NAMES = 3
@@ -50,7 +51,7 @@ def serialize_change(assessed: AssessedChange) -> SchemaChangeSpec:
     }
 
 
-def list_read_findings(evidence: CatalogueEvidence) -> list[dict[str, str]]:
+def list_read_findings(evidence: CatalogueEvidence) -> list[Finding]:
     """Report when the schema was read. It is a finding so that the time stays out of the plan's hash."""
     if evidence.read_at is None:
         return []
@@ -61,6 +62,6 @@ def list_read_findings(evidence: CatalogueEvidence) -> list[dict[str, str]]:
     return [{"level": level, "code": READ_FINDING_CODE, "text": text, "read_at": read_at.isoformat()}]
 
 
-def find_read_time(findings: Iterable[Mapping[str, str]]) -> str | None:
+def find_read_time(findings: Iterable[Finding]) -> str | None:
     """Return when the schema that a plan was assessed against had been read, in RFC 3339 format."""
     return next((finding["read_at"] for finding in findings if finding.get("code") == READ_FINDING_CODE), None)

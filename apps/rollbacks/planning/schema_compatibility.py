@@ -28,6 +28,7 @@ from apps.playbooks.definition.vocabulary import OnFailure, PlaybookKind
 from apps.rollbacks.planning import schema_changes
 from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec
 from apps.rollbacks.planning.schema_changes import format_names
+from apps.rollbacks.stored_types import Finding
 
 ADDITIVE = "additive"
 AVAILABILITY_ACTIONS = frozenset({"pause", "unpause"})  # they leave the schema as it is
@@ -150,7 +151,7 @@ class SchemaVerdict:
         return bool(self.evidence or self.migrations) or not (self.unknown_reason or self.is_target_live)
 
     @property
-    def findings(self) -> list[dict[str, str]]:
+    def findings(self) -> list[Finding]:
         """The remarks for approvers on the age of the evidence and on gaps in it. They block nothing."""
         findings = schema_changes.list_read_findings(self.evidence) if self.evidence else []
         if not self.unknown_reason:

@@ -6,6 +6,7 @@ Makes no provider calls; the parts to observe are collected as `PartReading` obj
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any, Final, cast
 
 from apps.core.exceptions import InvalidInputError
@@ -45,42 +46,62 @@ OPTIONAL_STEP_FIELDS: Final = ("if_it_fails", "turns_on", "turns_off")  # includ
 RELEASING_ROLES = frozenset({"hosting", "code", "backend"})  # only these can change the release
 
 
+FOLLOW_UP_POSITION = 0  # follow-up checks are not steps
+
+
+@dataclass(frozen=True)
+class StepContext:
+    """What a step is planned with. `label` names it in errors, and `values` are the placeholder values."""
+
+    environment: Environment
+    label: str
+    values: Mapping[str, object]
+
+    def render(self, template: object) -> Any:
+        return _render(template, self.values, self.label)
+
+    def build_error(self, problem: object, code: str | None = None) -> InvalidInputError:
+        return InvalidInputError(f"{self.label}: {problem}", code=code, field="playbook")
+
+
 def plan_step(
-    environment: Environment, step: Step, position: int, values: Mapping[str, Any], readings: list[PartReading]
+    environment: Environment, step: Step, position: int, values: Mapping[str, object], readings: list[PartReading]
 ) -> StepSpec:
     """Return the step's plan entry, and append the parts to observe to `readings`.
 
     `values` are the placeholder values. Raises `InvalidInputError`, naming the field, for a step that can never run.
     """
+    label = f"Follow-up check “{step.name}”" if position == FOLLOW_UP_POSITION else f"Step {position}"
+    context = StepContext(environment, label, values)
     base: BaseStepFields = {"position": position, "name": step.name, "on_failure": str(step.on_failure)}
     for name in OPTIONAL_STEP_FIELDS:
         if value := getattr(step, name):
             base[name] = value
     if step.losses:
-        base["losses"] = [render_placeholders(loss.text, values, 0) for loss in step.losses]
+        base["losses"] = [render_loss(loss.text, values) for loss in step.losses]
     if isinstance(step, CheckStep):
         if step.check.use:
-            return _plan_provider_check(environment, step, base, values)
-        return {**base, "kind": "check", "check": _plan_url_check(step, values, position), **_get_check_timings(step)}
+            return _plan_provider_check(step, base, context)
+        return {**base, "kind": "check", "check": _plan_url_check(step, context), **_get_check_timings(step)}
     if isinstance(step, HumanStep):
-        return _plan_manual_step(step, base, values)
+        return _plan_manual_step(step, base, context)
     if isinstance(step, GateStep):
         typical_seconds = step.usual_seconds or DEFAULT_MANUAL_SECONDS
         return {**base, "kind": "gate", "usual_seconds": typical_seconds, "gives_up_seconds": 0}
     assert isinstance(step, ActionStep)
-    return _plan_action(environment, step, base, values, readings)
+    return _plan_action(step, base, context, readings)
 
 
-def _plan_manual_step(step: HumanStep, base: BaseStepFields, values: Mapping[str, Any]) -> StepSpec:
+def _plan_manual_step(step: HumanStep, base: BaseStepFields, context: StepContext) -> StepSpec:
     """Return a manual step's plan entry, with its risk, changes and expected result if the playbook defines them."""
-    position = base["position"]
     # A release may have no recorded commit. A blank shows that; an empty argument would change the command.
     commits = ("release.commit", "previous.commit", "target.commit")
-    values = {**values, **{name: f"<{PLACEHOLDER_LABELS[name]}>" for name in commits if values.get(name) == ""}}
+    blanks = {name: f"<{PLACEHOLDER_LABELS[name]}>" for name in commits if context.values.get(name) == ""}
+    context = replace(context, values={**context.values, **blanks})
     spec: StepSpec = {
         **base,
         "kind": "human",
-        "instructions": render_placeholders(step.instructions, values, position),
+        "instructions": context.render(step.instructions),
         "evidence": step.evidence,
         "usual_seconds": step.usual_seconds or DEFAULT_MANUAL_SECONDS,
         "gives_up_seconds": step.gives_up_seconds or 0,
@@ -89,14 +110,14 @@ def _plan_manual_step(step: HumanStep, base: BaseStepFields, values: Mapping[str
         spec["risk"] = str(step.risk)
     if step.restores:
         spec["restores"] = step.restores
-    if changes := render_placeholders(step.changes, values, position):
+    if changes := context.render(step.changes):
         spec["changes"] = changes
-    if expected_result := render_placeholders(step.expect, values, position):
+    if expected_result := context.render(step.expect):
         spec["expect"] = expected_result
     return spec
 
 
-def _plan_url_check(step: CheckStep, values: Mapping[str, Any], position: int) -> CheckSpec:
+def _plan_url_check(step: CheckStep, context: StepContext) -> CheckSpec:
     check = step.check
     templates = {
         "path": check.path,
@@ -107,33 +128,31 @@ def _plan_url_check(step: CheckStep, values: Mapping[str, Any], position: int) -
         "header": dict(check.header),
         "json": check.json,
     }
-    rendered = {key: render_placeholders(value, values, position) for key, value in templates.items() if value}
+    rendered = {key: context.render(value) for key, value in templates.items() if value}
     check_spec = cast(CheckSpec, rendered)
     if url := check_spec.get("url"):
-        _validate_url(url, position)
+        try:
+            egress_policy.validate_url(url, public_ports=PUBLIC_PORTS)
+        except egress_policy.AddressNotAllowedError as error:
+            raise context.build_error(error, "address_not_allowed") from None
     if check.failing_percent is not None:
         check_spec["failing_percent"] = check.failing_percent
     return check_spec
 
 
-def _validate_url(url: str, position: int) -> None:
-    try:
-        egress_policy.validate_url(url, public_ports=PUBLIC_PORTS)
-    except egress_policy.AddressNotAllowedError as error:
-        raise InvalidInputError(f"Step {position}: {error}", code="address_not_allowed", field="playbook") from None
-
-
-def _plan_provider_check(
-    environment: Environment, step: CheckStep, base: BaseStepFields, values: Mapping[str, Any]
-) -> StepSpec:
+def _plan_provider_check(step: CheckStep, base: BaseStepFields, context: StepContext) -> StepSpec:
     """Return the plan entry of a provider check, including its connection."""
-    position = base["position"]
-    check, connection = step.check, require_connection(environment, step.check.role, position)
-    _check_withheld_credentials(connection, position, is_optional=step.on_failure == OnFailure.CONTINUE)
+    check = step.check
+    connection = _require_connection(check.role, context)
+    withheld_reason = credentials.get_withheld_reason(connection)
+    if withheld_reason and step.on_failure != OnFailure.CONTINUE:
+        if base["position"] == FOLLOW_UP_POSITION:
+            raise context.build_error(withheld_reason, "credentials_withheld")
+        raise _build_credentials_error(connection, base["position"], withheld_reason, code="credentials_withheld")
     provider = registry.get_provider(connection.provider)
-    call = ActionCall(check.name, render_placeholders(dict(check.parameters), values, position))
+    call = ActionCall(check.name, context.render(dict(check.parameters)))
     if problems := provider.validate_check(call):
-        raise InvalidInputError(f"Step {position}: {problems[0]}", field="playbook")
+        raise context.build_error(problems[0])
     declaration = provider.get_check(check.name)
     check_spec: CheckSpec = {
         "name": check.name,
@@ -153,8 +172,10 @@ def _plan_provider_check(
 
 
 def _get_check_timings(step: CheckStep) -> TimingFields:
-    within_seconds, hold_seconds = step.check.within_seconds, step.check.holds_minutes * 60
-    hold_seconds = max(hold_seconds, MIN_HOLD_SECONDS) if step.check.failing_percent is not None else hold_seconds
+    within_seconds = step.check.within_seconds
+    hold_seconds = step.check.holds_minutes * 60
+    if step.check.failing_percent is not None:
+        hold_seconds = max(hold_seconds, MIN_HOLD_SECONDS)
     timings: TimingFields = {
         "usual_seconds": step.usual_seconds or min(DEFAULT_CHECK_SECONDS, within_seconds) + hold_seconds,
         "gives_up_seconds": (step.gives_up_seconds or within_seconds) + hold_seconds,
@@ -175,27 +196,19 @@ def _serialize_connection(role: str, provider: Provider, connection: Connection)
     return fields
 
 
-def _plan_action(
-    environment: Environment,
-    step: ActionStep,
-    base: BaseStepFields,
-    values: Mapping[str, Any],
-    readings: list[PartReading],
-) -> StepSpec:
+def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, readings: list[PartReading]) -> StepSpec:
     """Return an action's plan entry, and append one reading per part to `readings`."""
-    position = base["position"]
     if step.role in READ_ONLY_ROLES:
-        raise InvalidInputError(f"Step {position}: {step.role} connections are read-only.", field="playbook")
-    connection = require_connection(environment, step.role, position)
+        raise context.build_error(f"{step.role} connections are read-only.")
+    connection = _require_connection(step.role, context)
     provider = registry.get_provider(connection.provider)
     action = next((candidate for candidate in provider.actions if candidate.name == step.action), None)
     if action is None or not provider.offers(step.role, action):
-        raise InvalidInputError(
-            f"Step {position}: {provider.name} does not support “{step.action}” in the {step.role} role. "
-            "Select another playbook or connection.",
-            field="playbook",
+        raise context.build_error(
+            f"{provider.name} does not support “{step.action}” in the {step.role} role. "
+            "Select another playbook or connection."
         )
-    parameters = render_placeholders(step.parameters, values, position)
+    parameters = context.render(step.parameters)
     parts = [str(part) for part in parameters.get(action.parts_of) or []] if action.parts_of else [""]
     spec: StepSpec = {
         **base,
@@ -218,26 +231,20 @@ def _plan_action(
         "baseline": {},
         "compensation": {},
     }
-    _set_parameters(step, spec, parameters, values)
+    _set_parameters(step, spec, parameters, context.values)
     is_optional = step.on_failure == OnFailure.CONTINUE and action.risk is not Risk.DESTRUCTIVE
-    withheld_reason = _check_withheld_credentials(connection, position, is_optional=is_optional)
-    access = credentials.build_config(connection, {}) if withheld_reason else _load_config(connection, position)
+    withheld_reason = credentials.get_withheld_reason(connection)
+    if withheld_reason and not is_optional:
+        raise _build_credentials_error(connection, base["position"], withheld_reason, code="credentials_withheld")
+    access = credentials.build_config(connection, {}) if withheld_reason else _load_config(connection, base["position"])
     for part in parts:
         call = ActionCall(action.name, parameters, part)
         if problems := provider.validate_action(call):
-            raise InvalidInputError(f"Step {position}: {problems[0]}", field="playbook")
+            raise context.build_error(problems[0])
         if seconds := provider.call_seconds(access, call):
             spec["call_seconds"] = max(seconds, spec.get("call_seconds", 0))
         readings.append(PartReading(spec, provider, access, call, skip_reason=withheld_reason))
     return spec
-
-
-def _check_withheld_credentials(connection: Connection, position: int, *, is_optional: bool) -> str:
-    """Return why an optional step's credentials are withheld, or "". Raises `InvalidInputError` for a required step."""
-    reason = credentials.get_withheld_reason(connection)
-    if reason and not is_optional:
-        raise _build_credentials_error(connection, position, reason, code="credentials_withheld")
-    return reason
 
 
 def _load_config(connection: Connection, position: int) -> ConnectionConfig:
@@ -251,7 +258,9 @@ def _build_credentials_error(connection: Connection, position: int, reason: str,
     return StepRejectedError(position, reason, connection_id=str(connection.pk), is_access_failure=True, code=code)
 
 
-def _set_parameters(step: ActionStep, spec: StepSpec, parameters: dict[str, Any], values: Mapping[str, Any]) -> None:
+def _set_parameters(
+    step: ActionStep, spec: StepSpec, parameters: dict[str, object], values: Mapping[str, object]
+) -> None:
     """A message is approved as a template and rendered when sent. All other parameters are approved verbatim."""
     if not step.is_message:
         spec["parameters"] = parameters
@@ -264,33 +273,34 @@ def _set_parameters(step: ActionStep, spec: StepSpec, parameters: dict[str, Any]
     spec["preview"] = parameters
 
 
-def render_placeholders(template: Any, values: Mapping[str, Any], position: int) -> Any:
-    """Substitute a template's placeholders. Raises `InvalidInputError` if a value is missing."""
+def render_loss(text: str, values: Mapping[str, object]) -> str:
+    """Substitute the placeholders in a declared loss. Raises `InvalidInputError` if a value is missing."""
+    return _render(text, values, "Step 0")
+
+
+def _render(template: object, values: Mapping[str, object], label: str) -> Any:
     try:
         return substitute(template, {**values, "time.now": "[time of sending]"})
     except MissingPlaceholderError as error:
-        raise InvalidInputError(f"Step {position}: {error}", field="inputs")
+        raise InvalidInputError(f"{label}: {error}", field="inputs")
 
 
-def require_connection(environment: Environment, role: str, position: int) -> Connection:
+def _require_connection(role: str, context: StepContext) -> Connection:
     """Return the environment's connection for a role. Raises `InvalidInputError` if it has no usable one."""
-    binding = environment.connections.filter(role=role).select_related("connection").first()
+    binding = context.environment.connections.filter(role=role).select_related("connection").first()
     if binding is None:
         raise InvalidInputError(
-            f"Step {position} requires a connection with the {role} role, but {environment} has none. "
+            f"{context.label} requires a connection with the {role} role, but {context.environment} has none. "
             "Add a connection or select another playbook.",
             field="playbook",
         )
     connection = binding.connection
     if connection.runner_id is None and (reason := registry.get_provider(connection.provider).get_runner_requirement()):
-        raise InvalidInputError(f"Step {position}: {reason}", field="playbook")
+        raise context.build_error(reason)
     return connection
 
 
-FOLLOW_UP_POSITION = 0  # follow-up checks are not steps
-
-
-def plan_stages(environment: Environment, stages: Sequence[Stage], values: Mapping[str, Any]) -> list[StageSpec]:
+def plan_stages(environment: Environment, stages: Sequence[Stage], values: Mapping[str, object]) -> list[StageSpec]:
     """Return the plan's `verification` entries for the stages that have checks.
 
     Raises `InvalidInputError`, naming the check, for a check that can never run.
@@ -307,10 +317,9 @@ def plan_stages(environment: Environment, stages: Sequence[Stage], values: Mappi
     ]
 
 
-def _plan_follow_up_check(environment: Environment, check: CheckStep, values: Mapping[str, Any]) -> StepSpec:
-    """Plan a follow-up check. Its errors name the check, since it has no step number."""
+def _plan_follow_up_check(environment: Environment, check: CheckStep, values: Mapping[str, object]) -> StepSpec:
+    """Plan a follow-up check. Its errors always refer to the playbook field."""
     try:
         return plan_step(environment, check, FOLLOW_UP_POSITION, values, [])
     except InvalidInputError as error:
-        message = error.message.replace(f"Step {FOLLOW_UP_POSITION}", f"Follow-up check “{check.name}”", 1)
-        raise InvalidInputError(message, code=error.code, field="playbook") from error
+        raise InvalidInputError(error.message, code=error.code, field="playbook") from error

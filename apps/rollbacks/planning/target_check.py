@@ -19,6 +19,7 @@ from apps.deployments.targets import candidates
 from apps.deployments.targets.eligibility import VERDICT_STATUSES, get_eligibility
 from apps.deployments.targets.staleness import describe_staleness
 from apps.rollbacks.planning.plan_types import StepSpec
+from apps.rollbacks.stored_types import Finding
 
 EXPIRY_WARNING_WINDOW = timedelta(days=7)  # warn if the target is deleted this soon
 TARGET_FINDING_PREFIX = "target_"
@@ -73,7 +74,7 @@ def is_configuration_only(target: Deployment, previous: Deployment | None, kind:
 
 def list_target_warnings(
     environment: Environment, target: Deployment, previous: Deployment | None, kind: str, reason: str, *, by: Person
-) -> list[dict[str, str]]:
+) -> list[Finding]:
     """Return findings for approvers about the target and the live release."""
     warnings = []
     if target != previous and (verdict := get_verdict(target)):
@@ -84,34 +85,36 @@ def list_target_warnings(
             f"Configuration-only rollback: the target runs the same code as {previous}, which it replaces. It will not "
             "fix a fault in that code."
         )
-    hosting = fetch_host_report(environment)
-    hosted_release = hosting.find(target) if hosting else None
-    if hosting and hosted_release and hosted_release.served_production is False and kind == "rollback":
-        warnings.append(f"{hosting.host} reports that {target.version} has never served live traffic.")
-    if hosting and hosting.rejects_as_target(target.reference) and kind == "rollback":
-        warnings.append(
-            f"{hosting.host} does not list {target.version} as a rollback candidate and may reject the request."
-        )
-    if (
-        hosting
-        and hosted_release
-        and hosted_release.expires_at
-        and hosted_release.expires_at - timezone.now() < EXPIRY_WARNING_WINDOW
-    ):
-        warnings.append(
-            f"{hosting.host} will delete {target.version} on {hosted_release.expires_at:%-d %b at %H:%M} UTC."
-        )
+    warnings += _list_host_warnings(environment, target, is_rollback=kind == "rollback")
     if stuck := environment.stuck_release:
         warnings.append(f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}")
     warnings += [f"The live release could not be confirmed. {doubt}" for doubt in get_live_status(environment).warnings]
-    findings = [{"level": "warning", "text": text} for text in warnings]
+    findings: list[Finding] = [{"level": "warning", "text": text} for text in warnings]
     if kind == "rollback" and target != previous:
         findings += _describe_target(environment, target, previous)
         findings += _describe_images(target, reason)
     return findings
 
 
-def _describe_images(target: Deployment, reason: str) -> list[dict[str, str]]:
+def _list_host_warnings(environment: Environment, target: Deployment, *, is_rollback: bool) -> list[str]:
+    hosting = fetch_host_report(environment)
+    if not hosting:
+        return []
+    warnings = []
+    hosted_release = hosting.find(target)
+    if is_rollback and hosted_release and hosted_release.served_production is False:
+        warnings.append(f"{hosting.host} reports that {target.version} has never served live traffic.")
+    if is_rollback and hosting.rejects_as_target(target.reference):
+        warnings.append(
+            f"{hosting.host} does not list {target.version} as a rollback candidate and may reject the request."
+        )
+    expires_at = hosted_release.expires_at if hosted_release else None
+    if expires_at and expires_at - timezone.now() < EXPIRY_WARNING_WINDOW:
+        warnings.append(f"{hosting.host} will delete {target.version} on {expires_at:%-d %b at %H:%M} UTC.")
+    return warnings
+
+
+def _describe_images(target: Deployment, reason: str) -> list[Finding]:
     """Return a warning if the last check found a problem with an image, or could not confirm it."""
     report = target.image_report
     if report is None or report.state == ImageState.PRESENT:
@@ -122,9 +125,9 @@ def _describe_images(target: Deployment, reason: str) -> list[dict[str, str]]:
     return [{"level": "warning", "code": f"{TARGET_FINDING_PREFIX}image_{report.state}", "text": text}]
 
 
-def _describe_target(environment: Environment, target: Deployment, previous: Deployment | None) -> list[dict[str, str]]:
+def _describe_target(environment: Environment, target: Deployment, previous: Deployment | None) -> list[Finding]:
     """Return findings with the target's status and, if it is old, its age. A verdict has its own warning."""
-    findings = []
+    findings: list[Finding] = []
     eligibility = get_eligibility(target)
     if eligibility.status not in VERDICT_STATUSES:
         level = "ok" if eligibility.is_known_good else "warning"

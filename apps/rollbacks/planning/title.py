@@ -119,7 +119,7 @@ def _build_release_title(service: str, plan: PlanDocument) -> Title | None:
     """Name the version that goes live, if an automated or manual step deploys it."""
     target = plan["target"]
     if not any(
-        step.get("serves_traffic") or (_can_change_release(step) and _mentions_target(step, target))
+        step.get("serves_traffic") or (can_change_release(step) and _mentions_target(step, target))
         for step in plan["steps"]
     ):
         return None
@@ -155,7 +155,7 @@ def _build_code_title(service: str, steps: Steps) -> Title | None:
 
 def _build_deployment_title(service: str, steps: Steps, playbook_name: str) -> Title | None:
     """Use the playbook's name if something other than the target is deployed, rather than a lesser effect."""
-    return Title(f"{playbook_name} on {service}", playbook_name) if any(map(_can_change_release, steps)) else None
+    return Title(f"{playbook_name} on {service}", playbook_name) if any(map(can_change_release, steps)) else None
 
 
 def _build_flags_title(service: str, steps: Steps) -> Title | None:
@@ -177,7 +177,8 @@ def _format_time(local_time: datetime) -> str:
     return f"{local_time.day} {local_time:%b %Y, %H:%M} {'UTC' if zone_name[:1] in '+-' else ''}{zone_name}"
 
 
-def _can_change_release(step: StepSpec) -> bool:
+def can_change_release(step: StepSpec) -> bool:
+    """Return True if a different release may be live after this step, as with a build or any manual step."""
     return step["kind"] == "human" or bool(step.get("changes_release"))
 
 

@@ -9,7 +9,7 @@ from apps.deployments.models import Environment
 from apps.playbooks.definition.playbook import ActionStep, Definition, Step
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.providers import registry
-from apps.rollbacks.planning.applicable_steps import OmittedStep
+from apps.rollbacks.planning.applicable_steps import OmittedStep, StepSelection
 from apps.rollbacks.planning.production_reach import GENERIC_HTTP_PROVIDER
 from rollback_portal.sdk.contract import Action
 
@@ -22,7 +22,7 @@ class DrillSteps:
     def __init__(self, environment: Environment) -> None:
         self.providers_by_role = dict(environment.connections.values_list("role", "connection__provider"))
 
-    def select(self, definition: Definition) -> tuple[Definition, list[OmittedStep]]:
+    def select(self, definition: Definition) -> StepSelection:
         """Return the playbook as a drill runs it, and the omitted steps.
 
         Follow-up checks are dropped too, because the target is no longer live when they would run.
@@ -33,7 +33,7 @@ class DrillSteps:
                 omitted.append(OmittedStep(step.name, reason))
             else:
                 steps.append(step)
-        return replace(definition, steps=tuple(steps), verification=(), if_it_fails=""), omitted
+        return StepSelection(replace(definition, steps=tuple(steps), verification=(), if_it_fails=""), omitted)
 
     def has_lasting_effect(self, step: Step) -> bool:
         """Return True if nothing reverts the step's change. A cleared cache fills again by itself."""

@@ -22,16 +22,14 @@ def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
 
     The baseline comes only from the external probe's rounds at that time. Without any, the threshold applies unchanged.
     """
-    check_result, threshold = run_check(run.environment, check), check.get("failing_percent")
+    check_result = run_check(run.environment, check)
     release = run.previous if run.kind == "rollback" else None
-    if check_result.ok or check_result.failing_percent is None or threshold is None or release is None:
+    if check_result.ok or check_result.failing_percent is None or release is None:
         return check_result
     baseline_percent = _get_baseline_error_rate(run, _get_rollout_start(release))
-    if (
-        baseline_percent is None
-        or baseline_percent <= threshold
-        or check_result.failing_percent > baseline_percent * NOISE_FACTOR
-    ):
+    if baseline_percent is None or baseline_percent <= check["failing_percent"]:
+        return check_result
+    if check_result.failing_percent > baseline_percent * NOISE_FACTOR:
         return check_result
     explanation = (
         f"The error rate was already {baseline_percent:.3g}% before {release.version} went live, so these "

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
 from uuid import UUID
 
 from django.core.exceptions import ObjectDoesNotExist
@@ -26,11 +25,12 @@ from apps.rollbacks.models import FollowUpStage, Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
 from apps.rollbacks.planning.plan_types import StageSpec
 from apps.rollbacks.states import StageState
+from apps.rollbacks.stored_types import StoredCheckStatus
 from apps.rollbacks.transitions import transition_stage
 from apps.rollbacks.verification import error_baseline
 from apps.rollbacks.verification.measured_window import get_last_change_at
 from apps.rollbacks.verification.provider_checks import is_provider_check, run_provider_check
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
 from apps.timeline.event_kinds import EventKind
 
 BATCH_SIZE = 20
@@ -117,7 +117,8 @@ def _claim_stage(stage_id: UUID) -> FollowUpStage | None:
 def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime | None) -> CheckSample:
     """Run one check over the period since the run's last change. Call outside a transaction."""
     spec = planned_step.spec
-    name, grace_period = str(spec["name"]), timedelta(seconds=spec["gives_up_seconds"] - spec.get("holds_seconds", 0))
+    name = spec["name"]
+    grace_period = timedelta(seconds=spec["gives_up_seconds"] - spec.get("holds_seconds", 0))
     if not is_provider_check(planned_step):
         url_result = error_baseline.run_url_check(rollback, spec["check"])
         return CheckSample(name, url_result.ok, url_result.message, grace_period)
@@ -162,7 +163,7 @@ def _finish_stage(run: Rollback, stage: FollowUpStage, state: str, message: str)
     _record_stage_event(EVENT_BY_STAGE_STATE[StageState(state)], run, stage, message=message)
 
 
-def _record_stage_event(event_kind: EventKind, run: Rollback, stage: FollowUpStage, **details: Any) -> None:
+def _record_stage_event(event_kind: EventKind, run: Rollback, stage: FollowUpStage, **details: DetailValue) -> None:
     record_event(
         event_kind,
         run,
@@ -206,16 +207,16 @@ class CheckStatus:
     failing_since: datetime | None = None
 
     @classmethod
-    def from_row(cls, row: Mapping[str, Any]) -> CheckStatus:
-        """Deserialize an entry of `Stage.seen`."""
+    def from_row(cls, row: StoredCheckStatus) -> CheckStatus:
+        """Deserialize an entry of `FollowUpStage.results`."""
         failing_since = row["not_since"]
         checked_at = datetime.fromisoformat(row["at"])
         return cls(
             row["mark"], row["text"], checked_at, datetime.fromisoformat(failing_since) if failing_since else None
         )
 
-    def as_row(self) -> dict[str, Any]:
-        """Serialize as an entry of `Stage.seen`."""
+    def as_row(self) -> StoredCheckStatus:
+        """Serialize as an entry of `FollowUpStage.results`."""
         failing_since = self.failing_since.isoformat() if self.failing_since else None
         return {"mark": self.mark, "text": self.text, "at": self.checked_at.isoformat(), "not_since": failing_since}
 
@@ -252,16 +253,12 @@ def evaluate_stage(
         return StageEvaluation(StageState.FAILED, statuses, _format_samples(timed_out))
     failing = [sample for sample in samples if sample.passed is False]
     if failing or now < ends_at:
-        all_passing = all(sample.passed for sample in samples)
-        interval = (
-            min(max((ends_at - begins_at) / POLLS_PER_STAGE, MIN_POLL_INTERVAL), MAX_POLL_INTERVAL)
-            if all_passing
-            else RECHECK_INTERVAL
-        )
-        next_check_at = now + interval
-        return StageEvaluation(
-            StageState.ASKING, statuses, next_check_at=next_check_at if failing else min(next_check_at, ends_at)
-        )
+        interval = RECHECK_INTERVAL
+        if all(sample.passed for sample in samples):
+            even_interval = (ends_at - begins_at) / POLLS_PER_STAGE
+            interval = min(max(even_interval, MIN_POLL_INTERVAL), MAX_POLL_INTERVAL)
+        next_check_at = now + interval if failing else min(now + interval, ends_at)
+        return StageEvaluation(StageState.ASKING, statuses, next_check_at=next_check_at)
     unreadable = [sample for sample in samples if sample.passed is None]
     if unreadable:
         return StageEvaluation(StageState.UNKNOWN, statuses, _format_samples(unreadable))

@@ -6,10 +6,10 @@ freeze, no worker), both the count and the step's timeout are suspended.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Any
+
+from apps.rollbacks.stored_types import StoredHold
 
 POLLS_PER_HOLD = 30  # evenly spaced over the hold time
 
@@ -56,8 +56,8 @@ class HoldProgress:
         slack = timedelta(seconds=self.next_poll_seconds)
         return (self.completes_at or self.polled_at + self.required) > started_at + timeout + self.unobserved + slack
 
-    def as_row(self) -> dict[str, Any]:
-        """Serialize for `Step.holding`."""
+    def as_row(self) -> StoredHold:
+        """Serialize for `Step.hold_progress`."""
         return {
             "needed_seconds": self.required.total_seconds(),
             "looked_at": self.polled_at.isoformat(),
@@ -66,8 +66,8 @@ class HoldProgress:
         }
 
 
-def parse_progress(stored: Mapping[str, Any] | None) -> HoldProgress | None:
-    """Deserialize `Step.holding`. Return None before the first poll."""
+def parse_progress(stored: StoredHold | None) -> HoldProgress | None:
+    """Deserialize `Step.hold_progress`. Return None before the first poll."""
     if not stored:
         return None
     return HoldProgress(

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from datetime import datetime
-from typing import Any
 
 from django.utils import timezone
 
 from apps.rollbacks.planning.approved_plan import PlannedStep
+from apps.rollbacks.stored_types import StepBaseline
 from apps.rollbacks.verification import measured_window, row_counts
 from rollback_portal.sdk.contract import CheckResult, ConnectionConfig, Verification, VerificationStatus
 
@@ -22,20 +21,18 @@ def is_provider_check(planned_step: PlannedStep) -> bool:
 
 
 def run_provider_check(
-    planned_step: PlannedStep, access: ConnectionConfig, before: Mapping[str, Any], since: datetime | None = None
+    planned_step: PlannedStep, access: ConnectionConfig, baseline: StepBaseline, since: datetime | None = None
 ) -> CheckResult:
     """Run the check once. Never raises. Call outside a transaction.
 
-    Row counts are compared with `before`. Metrics use only data after `since`, the time of the run's last change.
+    Row counts are compared with `baseline`. Metrics use only data after `since`, the time of the run's last change.
     """
     if since and measured_window.is_windowed(planned_step):
         return measured_window.examine_since(planned_step, access, since, timezone.now())
     check_result = planned_step.provider.run_check(access, planned_step.check_call)
-    return (
-        row_counts.compare(check_result, before, planned_step.check_call.parameters)
-        if planned_step.compares_row_counts
-        else check_result
-    )
+    if planned_step.compares_row_counts:
+        return row_counts.compare(check_result, baseline, planned_step.check_call.parameters)
+    return check_result
 
 
 def to_verification(check_result: CheckResult) -> Verification:

@@ -9,11 +9,10 @@ Claim (a short transaction) → count (no transaction) → store.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import cache, partial
 from operator import attrgetter
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db import connection, transaction
@@ -30,6 +29,7 @@ from apps.providers.connections.credentials import DecryptionError, EncryptionKe
 from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback, RowCount
 from apps.rollbacks.planning.approved_plan import PlannedStep, hash_request
+from apps.rollbacks.stored_types import ReleaseBaseline
 from rollback_portal.sdk.capabilities.backups import SupportsHistoricalCounts
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig, Provider
@@ -39,15 +39,6 @@ COUNT_INTERVAL = timedelta(minutes=15)
 COOLDOWN_FACTOR = 20  # times the last count's duration
 MIGRATION_LEAD_TIME = timedelta(minutes=5)  # migrations may run this long before a release is live
 THRESHOLD_PARAMETERS = frozenset(parameter.name for parameter in ROW_COUNT_PARAMETERS)
-
-
-@dataclass(frozen=True)
-class ReleaseBaseline:
-    """The row counts at a point in time before a release."""
-
-    counts: Mapping[str, int]
-    at: str
-    release: str
 
 
 def get_release_baseline(run: Rollback, planned_step: PlannedStep, access: ConnectionConfig) -> ReleaseBaseline | None:
@@ -62,13 +53,17 @@ def get_release_baseline(run: Rollback, planned_step: PlannedStep, access: Conne
         baseline_at = release.deployed_at - MIGRATION_LEAD_TIME
         check_result = planned_step.provider.counted_at(access, planned_step.check_call, baseline_at)
         if check_result and check_result.counts:
-            return ReleaseBaseline(check_result.counts, baseline_at.isoformat(timespec="seconds"), release.version)
+            return _build_baseline(check_result.counts, baseline_at, release.version)
     query_key = _build_query_key(planned_step.spec["connection"]["id"], planned_step.check_call)
     row_counts = RowCount.objects.filter(environment_id=run.environment_id, query_key=query_key, counts__isnull=False)
     latest_count = row_counts.filter(counted_at__lt=release.deployed_at).order_by("-counted_at").first()
     if latest_count is None or latest_count.counts is None:
         return None
-    return ReleaseBaseline(latest_count.counts, latest_count.counted_at.isoformat(timespec="seconds"), release.version)
+    return _build_baseline(latest_count.counts, latest_count.counted_at, release.version)
+
+
+def _build_baseline(counts: Mapping[str, int], counted_at: datetime, version: str) -> ReleaseBaseline:
+    return {"counts": dict(counts), "at": counted_at.isoformat(timespec="seconds"), "release": version}
 
 
 class CountClaim(NamedTuple):
@@ -89,7 +84,7 @@ def run_due_counts() -> int:
     return sum(process_each(bindings, partial(_run_counts, list_checks=list_checks)))
 
 
-def _run_counts(binding: EnvironmentConnection, list_checks: Callable[[Any], list[Check]]) -> int:
+def _run_counts(binding: EnvironmentConnection, list_checks: Callable[[UUID], list[Check]]) -> int:
     """Run the due counts that playbooks make through a production connection. Return how many were attempted."""
     if not binding.environment.is_production:
         return 0

@@ -20,9 +20,8 @@ from apps.rollbacks import events
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.approved_plan import PlannedStep
+from apps.rollbacks.stored_types import StepBaseline, StoredComparison
 from apps.rollbacks.verification import row_count_baselines
-from apps.rollbacks.verification.row_count_baselines import ReleaseBaseline
 from apps.timeline.audit.batch import update
 from apps.timeline.audit_log import SYSTEM, record_event
 from rollback_portal.sdk.check_support import unknown_result
@@ -36,14 +35,6 @@ def take_baseline(leased_run: LeasedRun, position: int) -> None:
     leased_run.heartbeat.start_phase(COUNT_TIMEOUT_SECONDS)
     journal = Journal()
     planned_step = leased_run.planned_steps[position]
-    check_result, release_baseline = _fetch_counts(leased_run, planned_step, journal)
-    leased_run.write(lambda run: _save_baseline(leased_run, run, position, check_result, release_baseline, journal))
-
-
-def _fetch_counts(
-    leased_run: LeasedRun, planned_step: PlannedStep, journal: Journal
-) -> tuple[CheckResult, ReleaseBaseline | None]:
-    """Return the current counts and those from before the release."""
     release_baseline = None
     try:
         with journal.capture():
@@ -54,31 +45,33 @@ def _fetch_counts(
         check_result = unknown_result("The connection used to count rows no longer exists.")
     except (DecryptionError, EncryptionKeysError) as error:
         check_result = unknown_result(str(error))
-    journal.add_line(f"baseline: {check_result.message}")
-    return check_result, release_baseline
+    message, counts = check_result.message, dict(check_result.counts)
+    journal.add_line(f"baseline: {message}")
 
+    def write_baseline(run: Rollback) -> None:
+        step = leased_run.steps[position]
+        if counts:
+            step.baseline = {"before": counts}
+            if release_baseline:
+                step.baseline["released"] = release_baseline
+            record_event(
+                events.ROWS_COUNTED,
+                run,
+                by=SYSTEM,
+                incident=run.incident_id,
+                counts=counts,
+                position=position,
+                message=message,
+            )
+        else:
+            step.baseline = {"uncounted": message}
+            record_event(
+                events.ROWS_NOT_COUNTED, run, by=SYSTEM, incident=run.incident_id, position=position, message=message
+            )
+        update(step, ("baseline",))
+        leased_run.write_log_lines(journal, position)
 
-def _save_baseline(
-    leased_run: LeasedRun,
-    run: Rollback,
-    position: int,
-    check_result: CheckResult,
-    release_baseline: ReleaseBaseline | None,
-    journal: Journal,
-) -> None:
-    step = leased_run.steps[position]
-    event_fields: dict[str, Any] = {"incident": run.incident_id, "position": position, "message": check_result.message}
-    if check_result.counts:
-        step.baseline = {
-            "before": dict(check_result.counts),
-            **({"released": vars(release_baseline)} if release_baseline else {}),
-        }
-        record_event(events.ROWS_COUNTED, run, by=SYSTEM, counts=dict(check_result.counts), **event_fields)
-    else:
-        step.baseline = {"uncounted": check_result.message}
-        record_event(events.ROWS_NOT_COUNTED, run, by=SYSTEM, **event_fields)
-    update(step, ("baseline",))
-    leased_run.write_log_lines(journal, position)
+    leased_run.write(write_baseline)
 
 
 @dataclass(frozen=True)
@@ -123,20 +116,16 @@ class CountComparison:
             return ""
         lost_since_release = self.lost_since_release or 0
         if lost_since_release > max(self.lost, self.max_lost):
-            rows_text = "1 row is" if lost_since_release == 1 else f"{lost_since_release:,} rows are"
-            return (
-                f"{self.name}: {rows_text} missing since the release ({self.before_release:,} before, "
-                f"{self.after:,} now)."
-            )
-        direction, limit = ("missing", self.max_lost) if self.lost else ("new", self.max_gained or 0)
-        rows_text, change_text = f"{abs(self.difference or 0):,}", f"{self.before:,} before the run, {self.after:,} now"
-        limit_text = f"; {limit:g} allowed" if limit else ""
-        return (
-            f"{self.name}: {rows_text} {'row is' if rows_text == '1' else 'rows are'} {direction} "
-            f"({change_text}{limit_text})."
-        )
+            change_text = f"{self.before_release:,} before, {self.after:,} now"
+            return f"{self.name}: {_format_rows_are(lost_since_release)} missing since the release ({change_text})."
+        change_text = f"{self.before:,} before the run, {self.after:,} now"
+        limit = self.max_lost if self.lost else self.max_gained
+        if limit:
+            change_text += f"; {limit:g} allowed"
+        direction = "missing" if self.lost else "new"
+        return f"{self.name}: {_format_rows_are(abs(self.difference or 0))} {direction} ({change_text})."
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> StoredComparison:
         """Serialize for the API and the audit log."""
         return {
             "name": self.name,
@@ -150,7 +139,7 @@ class CountComparison:
         }
 
 
-def compare(check_result: CheckResult, baseline: Mapping[str, Any], parameters: Mapping[str, Any]) -> CheckResult:
+def compare(check_result: CheckResult, baseline: StepBaseline, parameters: Mapping[str, Any]) -> CheckResult:
     """Compare current counts with a step's baseline. The result is unknown if they cannot be compared."""
     if check_result.passed is None:
         return check_result
@@ -163,7 +152,7 @@ def compare(check_result: CheckResult, baseline: Mapping[str, Any], parameters: 
     return replace(check_result, passed=not violations, message=text, readings=lines)
 
 
-def describe_baseline(baseline: Mapping[str, Any]) -> str:
+def describe_baseline(baseline: StepBaseline) -> str:
     """Return a sentence stating which points in time the counts are compared with."""
     if release_baseline := baseline.get("released"):
         counted_at = datetime.fromisoformat(release_baseline["at"])
@@ -174,52 +163,58 @@ def describe_baseline(baseline: Mapping[str, Any]) -> str:
     return "Compared only with counts from just before the rollback. No counts from before the release are available."
 
 
-def add_comparison(
-    baseline: Mapping[str, Any], after: Mapping[str, int], parameters: Mapping[str, Any]
-) -> dict[str, Any]:
+def add_comparison(baseline: StepBaseline, after: Mapping[str, int], parameters: Mapping[str, Any]) -> StepBaseline:
     """Return the step's baseline with the results of the recount added."""
     return {**baseline, "compared": [count.as_json() for count in _build_comparisons(baseline, after, parameters)]}
 
 
-def serialize_counts(baseline: Mapping[str, Any]) -> list[dict[str, Any]]:
+def serialize_counts(baseline: StepBaseline) -> list[StoredComparison]:
     """Return a step's stored comparison, or only its initial counts if there was no recount yet."""
     return baseline.get("compared") or [count.as_json() for count in _build_comparisons(baseline, {}, {})]
 
 
-def build_table_rows(baseline: Mapping[str, Any]) -> list[dict[str, str]]:
+def build_table_rows(baseline: StepBaseline) -> list[dict[str, str]]:
     """Format the counts as table rows. A dash means not counted yet."""
-    return [
-        {
-            "name": count["name"],
-            "state": "" if count["after"] is None else "passed" if count["within_limits"] else "failed",
-            "before": f"{count['before']:,}",
-            "after": "–" if count["after"] is None else f"{count['after']:,}",
-            "difference": "–" if count["after"] is None else _format_difference(count["difference"]),
-            "lost": "–" if count["after"] is None else f"{max(count['lost'], count.get('lost_since_release') or 0):,}",
-            "released": "" if count.get("before_release") is None else f"{count['before_release']:,}",
-        }
-        for count in serialize_counts(baseline)
-    ]
+    return [_build_table_row(count) for count in serialize_counts(baseline)]
 
 
-def _format_difference(difference: int) -> str:
-    return f"{difference:+,}" if difference else "0"
+def _build_table_row(count: StoredComparison) -> dict[str, str]:
+    before_release = count.get("before_release")
+    row = {
+        "name": count["name"],
+        "before": f"{count['before']:,}",
+        "released": "" if before_release is None else f"{before_release:,}",
+    }
+    if count["after"] is None:
+        return {**row, "state": "", "after": "–", "difference": "–", "lost": "–"}
+    lost = max(count["lost"], count.get("lost_since_release") or 0)
+    return {
+        **row,
+        "state": "passed" if count["within_limits"] else "failed",
+        "after": f"{count['after']:,}",
+        "difference": f"{count['difference']:+,}" if count["difference"] else "0",
+        "lost": f"{lost:,}",
+    }
 
 
 def _build_comparisons(
-    baseline: Mapping[str, Any], after: Mapping[str, int], parameters: Mapping[str, Any]
+    baseline: StepBaseline, after: Mapping[str, int], parameters: Mapping[str, Any]
 ) -> list[CountComparison]:
-    limits = parameters.get("may_lose") or 0, parameters.get("may_gain")
-    release_counts = baseline.get("released", {}).get("counts", {})
+    max_lost = parameters.get("may_lose") or 0
+    max_gained = parameters.get("may_gain")
+    release_counts = baseline["released"]["counts"] if "released" in baseline else {}
     return [
-        CountComparison(name, count, after.get(name), *limits, release_counts.get(name))
+        CountComparison(name, count, after.get(name), max_lost, max_gained, release_counts.get(name))
         for name, count in baseline.get("before", {}).items()
     ]
 
 
+def _format_rows_are(count: int) -> str:
+    return "1 row is" if count == 1 else f"{count:,} rows are"
+
+
 def _format_success(counts: Sequence[CountComparison]) -> str:
-    any_missing = any(count.lost for count in counts)
-    any_missing = any_missing or any(count.lost_since_release for count in counts)
+    any_missing = any(count.lost or count.lost_since_release for count in counts)
     summary = "Missing rows are within the allowed limit" if any_missing else "No rows are missing"
     return f"{summary}: {', '.join(map(_format_count, counts))}."
 

@@ -36,9 +36,9 @@ from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import formatting, schema_compatibility
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
-from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
+from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
-from apps.rollbacks.planning.title import build_run_title
+from apps.rollbacks.planning.title import build_run_title, can_change_release
 from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.rollbacks.progress.forecast import (
     describe_blocker,
@@ -57,9 +57,6 @@ from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, OPEN_ATTEMPT_STAT
 from apps.rollbacks.views.groups.membership import find_membership
 from apps.timeline.live import stream
 from apps.timeline.models import Event
-
-DONE_STEP_STATES = frozenset({"succeeded", "skipped"})
-UNFINISHED_STEP_STATES = frozenset({"pending", "running", "verifying", "unknown", "failed"})
 
 
 def with_page_relations(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
@@ -113,7 +110,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "notification_failure": _get_notification_failure(rollback),
         "run_ahead": find_run_ahead(rollback, now),
         "current_step": find_current_step(rollback, steps, active_toggles),
-        "done_step_count": sum(step.state in DONE_STEP_STATES for step in steps),
+        "done_step_count": sum(step.is_done for step in steps),
         "change_count": _format_change_counts(get_changes(steps, plan)),
         "failure": build_summary(rollback, plan, steps),
         "stages": list_stage_rows(rollback),
@@ -204,7 +201,7 @@ def _build_source_context(
     rollback: Rollback, plan: Mapping[str, Any], health: ChartData, *, changes_release: bool
 ) -> dict[str, Any]:
     """Return the context for the release that was live when the rollback was planned."""
-    keeps_release = not changes_release and not any(_can_change_release(spec) for spec in plan["steps"])
+    keeps_release = not changes_release and not any(can_change_release(spec) for spec in plan["steps"])
     label = _get_source_label(rollback, changes_release=changes_release, keeps_release=keeps_release)
     return {
         "keeps_release": keeps_release,
@@ -284,7 +281,7 @@ def _get_incident_id(rollback_id: str) -> str:
 
 def _list_step_approval_cards(rollback: Rollback, steps: list[Step]) -> list[dict[str, Any]]:
     """Return cards for open requests about unfinished steps, such as skipping one or marking it as done."""
-    step_ids = [str(step.pk) for step in steps if step.state in UNFINISHED_STEP_STATES]
+    step_ids = [str(step.pk) for step in steps if not step.is_done]
     if rollback.state in FINAL_STATES or rollback.approved_at is None or not step_ids:
         return []
     approval_requests = ApprovalRequest.objects.filter(
@@ -405,8 +402,3 @@ def _list_traffic_steps(steps: list[Step], plan: PlanDocument) -> list[Step]:
     """Return the steps that switch traffic to the target. Not every hosting step does."""
     positions = {spec["position"] for spec in plan["steps"] if spec.get("serves_traffic")}
     return [step for step in steps if step.position in positions]
-
-
-def _can_change_release(spec: StepSpec) -> bool:
-    """Return True if a different release may be live after this step, as with a build or any manual step."""
-    return spec["kind"] == "human" or bool(spec.get("changes_release"))
