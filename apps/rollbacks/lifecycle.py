@@ -36,8 +36,8 @@ from apps.rollbacks.planning.approval_rules import require_current_policy
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.states import RollbackState, StepState
-from apps.rollbacks.transitions import transition_run
-from apps.timeline.audit_log import SYSTEM, System, record_event
+from apps.rollbacks.transitions import record_run_event, transition_run
+from apps.timeline.audit_log import SYSTEM, System
 
 START_APPROVAL_KIND = "rollback.start"
 STALE_PLAN_MESSAGE = (
@@ -76,9 +76,9 @@ def _start_self_approved(rollback: Rollback, ballot: Ballot, *, by: Person) -> N
     approval_request = rollback.approval_request
     if self_approval.start(approval_request, ballot, by=by):
         for loss in approval_request.losses:
-            record_event(events.LOSS_ACCEPTED, rollback, by=by, incident=rollback.incident_id, loss=loss)
+            record_run_event(events.LOSS_ACCEPTED, rollback, by=by, loss=loss)
         for risk in approval_request.risks:
-            record_event(events.RISK_ACCEPTED, rollback, by=by, incident=rollback.incident_id, risk=risk)
+            record_run_event(events.RISK_ACCEPTED, rollback, by=by, risk=risk)
 
 
 def is_stale(rollback: Rollback) -> bool:
@@ -110,7 +110,7 @@ def start(approval_request: ApprovalRequest, by: Person | System) -> None:
         events.AUTHORISED if break_glass or self_approval.needs_no_approvers(approval_request) else events.APPROVED
     )
     rule = "break-glass" if break_glass else f"“{approval_request.rule.get('name', 'the rule')}”"
-    record_event(event_kind, rollback, by=by, incident=rollback.incident_id, title=approval_request.title, rule=rule)
+    record_run_event(event_kind, rollback, by=by, title=approval_request.title, rule=rule)
     if rollback.group_id is None:  # a member begins with its stage
         begin_or_enqueue(rollback, by)
 
@@ -120,7 +120,7 @@ def reject(approval_request: ApprovalRequest, by: Person) -> None:
     rollback = lock(Rollback.objects.get(approval_request=approval_request))
     note = approval_request.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
     transition_run(rollback, RollbackState.REJECTED, reason=note)
-    record_event(events.REJECTED, rollback, by=by, incident=rollback.incident_id, title=approval_request.title)
+    record_run_event(events.REJECTED, rollback, by=by, title=approval_request.title)
 
 
 def expire(approval_request: ApprovalRequest) -> None:
@@ -133,7 +133,7 @@ def expire(approval_request: ApprovalRequest) -> None:
             else "The approval request expired."
         )
         transition_run(rollback, RollbackState.EXPIRED, reason=reason)
-        record_event(events.EXPIRED, rollback, by=SYSTEM, incident=rollback.incident_id, title=approval_request.title)
+        record_run_event(events.EXPIRED, rollback, by=SYSTEM, title=approval_request.title)
 
 
 @transaction.atomic
@@ -151,7 +151,7 @@ def request_pause(rollback: Rollback, *, by: Person | System, reason: str) -> Ro
     rollback.wake_at = database_now()
     rollback.save(update_fields=["pause_requested", "wake_at"])
     full_reason = _append_uninterruptible_notice(rollback, clean_reason(reason))
-    record_event(events.PAUSE_REQUESTED, rollback, by=by, incident=rollback.incident_id, reason=full_reason)
+    record_run_event(events.PAUSE_REQUESTED, rollback, by=by, reason=full_reason)
     wake.wake_on_commit(rollback)
     return rollback
 
@@ -186,7 +186,7 @@ def resume(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
         if paused_runs.has_other_approver(rollback, by=by):
             approval_request = paused_runs.request_resume_approval(rollback, by=by, reason=reason)
             if approval_request not in open_requests:
-                record_event(events.RESUME_REQUESTED, rollback, by=by, incident=rollback.incident_id, reason=reason)
+                record_run_event(events.RESUME_REQUESTED, rollback, by=by, reason=reason)
             return rollback
         paused_runs.renew_approval(rollback)
     return clear_pause(rollback, by=by, reason=reason)
@@ -208,14 +208,7 @@ def clear_pause(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
     if rollback.state == RollbackState.PAUSED:
         transition_run(rollback, RollbackState.RUNNING)
         _reset_step_timers(rollback)
-    record_event(
-        events.RESUMED,
-        rollback,
-        by=by,
-        incident=rollback.incident_id,
-        title=rollback.approval_request.title,
-        reason=reason,
-    )
+    record_run_event(events.RESUMED, rollback, by=by, title=rollback.approval_request.title, reason=reason)
     wake.wake_on_commit(rollback)
     return rollback
 
@@ -246,9 +239,7 @@ def cancel(rollback: Rollback, *, by: Person | System, reason: str) -> Rollback:
         step_requests.withdraw(open_requests, by=by, reason=f"{rollback.reference} was cancelled")
         wake.wake_on_commit(rollback)
     full_reason = _append_uninterruptible_notice(rollback, full_reason)
-    record_event(
-        events.CANCEL_REQUESTED, rollback, by=by, incident=rollback.incident_id, title=title, reason=full_reason
-    )
+    record_run_event(events.CANCEL_REQUESTED, rollback, by=by, title=title, reason=full_reason)
     return rollback
 
 
@@ -304,13 +295,8 @@ def lock_requested_step(approval_request: ApprovalRequest) -> Step:
 def begin_or_enqueue(rollback: Rollback, by: Person | System) -> None:
     """Begin the run, or record which run it waits for. Only one run may change an environment at a time."""
     if blocking_run := environment_queue.find_blocking_run(rollback):
-        record_event(
-            events.QUEUED,
-            rollback,
-            by=by,
-            incident=rollback.incident_id,
-            title=rollback.approval_request.title,
-            ahead=blocking_run.reference,
+        record_run_event(
+            events.QUEUED, rollback, by=by, title=rollback.approval_request.title, ahead=blocking_run.reference
         )
         wake.wake_on_commit(rollback)
         return

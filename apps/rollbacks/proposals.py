@@ -46,6 +46,7 @@ from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.target_check import require_reason_for_verdict
 from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.states import FINAL_STATES, RollbackState
+from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, record_event
 
 
@@ -283,14 +284,7 @@ def replan(
     rollback.save(update_fields=["plan", "plan_hash", "approval_request", "previous", "inputs"])
     rollback.steps.all().delete()
     _create_steps(rollback, draft)
-    record_event(
-        events.REPLANNED,
-        rollback,
-        by=requester,
-        incident=rollback.incident_id,
-        title=title,
-        plan_hash=stored_plan.hash,
-    )
+    record_run_event(events.REPLANNED, rollback, by=requester, title=title, plan_hash=stored_plan.hash)
     return rollback
 
 

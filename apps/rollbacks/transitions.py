@@ -19,6 +19,8 @@ from apps.rollbacks.states import (
     StepState,
 )
 from apps.timeline.audit.batch import update
+from apps.timeline.audit_log import DetailValue, EventActor, record_event
+from apps.timeline.event_kinds import EventKind
 
 STEP_TRANSITION_FIELDS = (
     "state",
@@ -35,6 +37,13 @@ ATTEMPT_TRANSITION_FIELDS = (
     "state", "message", "finished_at", "sent_at", "status", "retryable", "needs_operator", "retry_at", "evidence",
     "cause", "verdict",
 )  # fmt: skip
+
+
+def record_run_event(event_kind: EventKind, run: Rollback, /, *, by: EventActor, **details: DetailValue) -> None:
+    """Record an event about the run on its incident's timeline."""
+    record_event(
+        event_kind, run, by=by, incident=run.incident_id, occurred_at=None, visibility="", revises=None, **details
+    )
 
 
 def transition_run(rollback: Rollback, state: str, *, reason: str = "") -> None:

@@ -17,7 +17,7 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.states import RollbackState, StepState
-from apps.rollbacks.transitions import transition_run, transition_step
+from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
 from apps.rollbacks.verification import hold_time
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
@@ -61,11 +61,9 @@ def _start_or_cancel_after_wait(leased_run: LeasedRun) -> bool:
     with leased_run.fenced_if_unchanged() as run:
         if reason := _get_cancellation_reason(run):
             transition_run(run, RollbackState.CANCELLED, reason=reason)
-            record_event(
-                events.CANCELLED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run), summary=reason
-            )
+            record_run_event(events.CANCELLED, run, by=SYSTEM, title=get_title(run), summary=reason)
             return False
-        record_event(events.DEQUEUED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run))
+        record_run_event(events.DEQUEUED, run, by=SYSTEM, title=get_title(run))
         lifecycle.begin(run, SYSTEM)
     return True
 

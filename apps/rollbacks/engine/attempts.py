@@ -37,9 +37,9 @@ from apps.rollbacks.planning.approved_plan import (
 )
 from apps.rollbacks.planning.provider_state import review_destructive_call
 from apps.rollbacks.states import AttemptState, StepState
-from apps.rollbacks.transitions import transition_attempt, transition_step
+from apps.rollbacks.transitions import record_run_event, transition_attempt, transition_step
 from apps.timeline.audit.batch import insert, update
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import (
     ActionCall,
     IdempotencyClass,
@@ -239,9 +239,7 @@ def _record_already_satisfied(leased_run: LeasedRun, position: int, part: str, s
         step.baseline = {**step.baseline, "already": [*satisfied_parts, part]}
         step.save(update_fields=["baseline"])
         leased_run.write_log_lines(journal, position)
-        record_event(
-            events.STEP_ALREADY_SATISFIED, run, by=SYSTEM, incident=run.incident_id, position=position, message=summary
-        )
+        record_run_event(events.STEP_ALREADY_SATISFIED, run, by=SYSTEM, position=position, message=summary)
 
 
 def _commit_intent(
@@ -283,11 +281,10 @@ def _commit_intent(
         attempt.send_before = attempt.intended_at + timedelta(seconds=send_window_seconds)
         leased_run.write_log_lines(observation_journal, position)
         insert(attempt)
-        record_event(
+        record_run_event(
             events.ATTEMPT_INTENDED,
             run,
             by=SYSTEM,
-            incident=run.incident_id,
             position=position,
             name=f"{step.name}, {part}" if part else step.name,
             provider=planned_step.provider.name,
@@ -372,11 +369,10 @@ def close_attempt(run: Rollback, step: Step, attempt: Attempt, outcome: Outcome)
     _update_indicators(step, attempt, outcome)
     if attempt.sent_at:
         record_first_call(run, attempt)
-    record_event(
+    record_run_event(
         events.ATTEMPT_ENDED,
         run,
         by=SYSTEM,
-        incident=run.incident_id,
         position=attempt.position,
         message=outcome.message,
         outcome=outcome.kind,

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import partial
+from typing import Any
 from uuid import UUID
 
 from django.db import IntegrityError, transaction
@@ -28,8 +29,8 @@ from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.states import FINAL_STATES, RollbackState
-from apps.rollbacks.transitions import transition_group, transition_run
-from apps.timeline.audit_log import SYSTEM, DetailValue, System, record_event
+from apps.rollbacks.transitions import record_run_event, transition_group, transition_run
+from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.event_kinds import EventKind
 
 EVENT_BY_STATE: dict[str, EventKind] = {
@@ -92,9 +93,7 @@ def lock_group(group_id: UUID) -> GroupStatus:
     return load_status(group_id)
 
 
-def record_group_event(
-    event_kind: EventKind, group: RollbackGroup, *, by: Person | System, **details: DetailValue
-) -> None:
+def record_group_event(event_kind: EventKind, group: RollbackGroup, *, by: Person | System, **details: Any) -> None:
     """Record an event about the group on its incident's timeline."""
     record_event(event_kind, group, by=by, incident=group.incident_id, title=group.title, **details)
 
@@ -106,7 +105,7 @@ def cancel_unstarted(members: Iterable[Rollback], reason: str, *, by: Person | S
         summary = f"Nothing was changed. {reason}"
         transition_run(member, RollbackState.CANCELLED, reason=summary)
         title = member.approval_request.title
-        record_event(events.CANCELLED, member, by=by, incident=member.incident_id, title=title, summary=summary)
+        record_run_event(events.CANCELLED, member, by=by, title=title, summary=summary)
 
 
 def _choose_action(status: GroupStatus) -> Callable[[], None] | None:

@@ -18,7 +18,8 @@ from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context, load_planned_steps
 from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.rollbacks.transitions import record_run_event
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import IdempotencyClass, Observation, ObservedState, ProviderError
 
@@ -97,11 +98,10 @@ def _record_drift(rollback: Rollback, position: int, part: str, summary: str) ->
     )
     if existing_events.exists():
         return 0
-    record_event(
+    record_run_event(
         events.DRIFTED,
         rollback,
         by=SYSTEM,
-        incident=rollback.incident_id,
         title=run_end.get_title(rollback),
         position=position,
         part=part,

@@ -23,8 +23,8 @@ from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lease.snapshot import READ_CAUSE_KEY
 from apps.rollbacks.models import Attempt, Step
 from apps.rollbacks.states import OPEN_ATTEMPT_STATES, AttemptState
-from apps.rollbacks.transitions import transition_attempt
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.rollbacks.transitions import record_run_event, transition_attempt
+from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import Action, ErrorCategory, ErrorCause, IdempotencyClass, Observation, ObservedState
 from rollback_portal.sdk.durations import format_duration
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE
@@ -160,11 +160,10 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
             attempt.cause = leased_run.build_cause(position, ErrorCause(ErrorCategory.NO_RESPONSE), "request")
         _close_attempt(attempt, verdict, leased_run.build_cause(position, verdict.cause, "reconciliation"))
         _update_indicator(leased_run.steps[position], attempt)
-        record_event(
+        record_run_event(
             events.ATTEMPT_ENDED,
             run,
             by=SYSTEM,
-            incident=run.incident_id,
             position=attempt.position,
             message=verdict.message,
             outcome=verdict.state,
@@ -203,11 +202,10 @@ def _mark_ambiguous(leased_run: LeasedRun, call_seconds: float) -> None:
             attempt.sent_at = attempt.intended_at  # assume that it was sent
             record_first_call(run, attempt)
             transition_attempt(attempt, AttemptState.AMBIGUOUS, message=message)
-            record_event(
+            record_run_event(
                 events.ATTEMPT_ENDED,
                 run,
                 by=SYSTEM,
-                incident=run.incident_id,
                 position=attempt.position,
                 message=message,
                 outcome="ambiguous",

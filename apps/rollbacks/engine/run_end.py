@@ -16,10 +16,10 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import StepSpec, load_plan
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES, RollbackState, StepState
-from apps.rollbacks.transitions import transition_run, transition_step
+from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
 from apps.rollbacks.verification import follow_up_checks
 from apps.timeline.audit.batch import update
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import RESUME_GITOPS_ACTION
 
@@ -43,15 +43,7 @@ def mark_needs_operator(run: Rollback, step: Step, reason: str, cause: Cause | N
         step.cause = cause
         update(step, ("cause",))
     transition_run(run, RollbackState.NEEDS_OPERATOR, reason=reason)
-    record_event(
-        events.NEEDS_OPERATOR,
-        run,
-        by=SYSTEM,
-        incident=run.incident_id,
-        title=get_title(run),
-        reason=reason,
-        position=step.position,
-    )
+    record_run_event(events.NEEDS_OPERATOR, run, by=SYSTEM, title=get_title(run), reason=reason, position=step.position)
 
 
 def get_current_step(run: Rollback) -> Step:
@@ -75,16 +67,9 @@ def record_blocked_by_freeze(leased_run: LeasedRun) -> None:
             frozen_steps := list_frozen_steps(run, leased_run.steps.values(), freeze_switch)
         ):
             reason = " ".join(frozen_step.reason for frozen_step in frozen_steps)
-            record_event(
-                events.BLOCKED_BY_SHARED_FREEZE,
-                run,
-                by=SYSTEM,
-                incident=run.incident_id,
-                title=get_title(run),
-                reason=reason,
-            )
+            record_run_event(events.BLOCKED_BY_SHARED_FREEZE, run, by=SYSTEM, title=get_title(run), reason=reason)
         else:
-            record_event(events.BLOCKED_BY_FREEZE, run, by=SYSTEM, incident=run.incident_id, title=get_title(run))
+            record_run_event(events.BLOCKED_BY_FREEZE, run, by=SYSTEM, title=get_title(run))
 
 
 def start_compensation(leased_run: LeasedRun) -> None:
@@ -92,7 +77,7 @@ def start_compensation(leased_run: LeasedRun) -> None:
     with leased_run.fenced() as run:
         run.compensating = True
         run.save(update_fields=["compensating"])
-        record_event(events.COMPENSATING, run, by=SYSTEM, incident=run.incident_id, title=get_title(run))
+        record_run_event(events.COMPENSATING, run, by=SYSTEM, title=get_title(run))
 
 
 def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
@@ -118,16 +103,14 @@ def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
         if state in {RollbackState.SUCCEEDED, RollbackState.FAILED}:
             checklists.record_playbook_use(run)
         if state == RollbackState.PAUSED:
-            record_event(events.PAUSED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run), reason=reason)
+            record_run_event(events.PAUSED, run, by=SYSTEM, title=get_title(run), reason=reason)
         elif state == RollbackState.SUCCEEDED:
             _handle_success(run)
         elif state == RollbackState.CANCELLED:
-            record_event(
-                events.CANCELLED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run), summary=effect_summary
-            )
+            record_run_event(events.CANCELLED, run, by=SYSTEM, title=get_title(run), summary=effect_summary)
             _handle_halt(run, reason)
         else:
-            record_event(events.FAILED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run), reason=reason)
+            record_run_event(events.FAILED, run, by=SYSTEM, title=get_title(run), reason=reason)
             _handle_halt(run, reason)
     failpoint("finished")
 
@@ -146,7 +129,7 @@ def _close_running_steps(leased_run: LeasedRun) -> None:
 
 
 def _handle_success(run: Rollback) -> None:
-    record_event(events.SUCCEEDED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run))
+    record_run_event(events.SUCCEEDED, run, by=SYSTEM, title=get_title(run))
     if not run.is_unattended_drill:  # its target is no longer live
         apply_follow_up(run)
     follow_up_checks.create_stages(run, load_plan(run).get("verification", []))

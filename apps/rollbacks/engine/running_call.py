@@ -19,7 +19,8 @@ from apps.rollbacks import events
 from apps.rollbacks.lease.lease import Heartbeat, Lease, fenced
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.rollbacks.transitions import record_run_event
+from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import CallProgress
 
 MAX_PROGRESS_LINES = 3
@@ -74,14 +75,7 @@ class SupervisedCall(CallProgress):
     def _save_progress(self, lines: list[str]) -> None:
         with fenced(self.lease) as run:
             run.steps.filter(position=self.position).update(proof=[{"mark": "running", "text": line} for line in lines])
-            record_event(
-                events.STEP_REPORTED,
-                run,
-                by=SYSTEM,
-                incident=run.incident_id,
-                position=self.position,
-                message=lines[-1],
-            )
+            record_run_event(events.STEP_REPORTED, run, by=SYSTEM, position=self.position, message=lines[-1])
 
 
 @contextmanager

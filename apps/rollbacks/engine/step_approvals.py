@@ -36,8 +36,9 @@ from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.title import format_step_request_title
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState, StepApprovalState, StepState
 from apps.rollbacks.step_requests import ENDING_RUN_STATES
+from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit.batch import update
-from apps.timeline.audit_log import SYSTEM, System, record_event
+from apps.timeline.audit_log import SYSTEM, System
 
 UNGRANTED_STATES = frozenset({ApprovalState.REJECTED, ApprovalState.EXPIRED, ApprovalState.VOID})
 
@@ -52,11 +53,10 @@ def request_approval(leased_run: LeasedRun, position: int) -> None:
         step.approval_request = _create_request(run, step, leased_run.planned_steps[position].spec)
         step.agreement = StepApprovalState.ASKED
         update(step, ("agreement", "approval_request"))
-        record_event(
+        record_run_event(
             events.STEP_APPROVAL_REQUESTED,
             run,
             by=SYSTEM,
-            incident=run.incident_id,
             position=position,
             name=step.name,
             question=str(step.approval_request.pk),
@@ -80,14 +80,8 @@ def grant(approval_request: ApprovalRequest, by: Person | System) -> None:
         paused_runs.renew_approval(rollback)
     step.agreement, step.message = StepApprovalState.GRANTED, ""
     step.save(update_fields=["agreement", "message"])
-    record_event(
-        events.STEP_APPROVED,
-        rollback,
-        by=by,
-        incident=rollback.incident_id,
-        position=step.position,
-        name=step.name,
-        question=str(approval_request.pk),
+    record_run_event(
+        events.STEP_APPROVED, rollback, by=by, position=step.position, name=step.name, question=str(approval_request.pk)
     )
     _wake_now(rollback)
 
@@ -188,15 +182,7 @@ def _mark_not_approved(approval_request: ApprovalRequest, by: Person | System, e
     reason = f"Step {step.position} was not approved. {as_sentence(explanation)}"
     step.agreement, step.message = StepApprovalState.REFUSED, reason
     step.save(update_fields=["agreement", "message"])
-    record_event(
-        events.STEP_NOT_APPROVED,
-        rollback,
-        by=by,
-        incident=rollback.incident_id,
-        position=step.position,
-        name=step.name,
-        reason=reason,
-    )
+    record_run_event(events.STEP_NOT_APPROVED, rollback, by=by, position=step.position, name=step.name, reason=reason)
     if rollback.state == RollbackState.RUNNING:
         run_end.mark_needs_operator(rollback, step, reason)
     _wake_now(rollback)

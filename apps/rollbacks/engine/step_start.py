@@ -11,8 +11,8 @@ from apps.rollbacks.engine.scheduler import decide
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import RollbackState, StepState
-from apps.rollbacks.transitions import transition_run, transition_step
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
+from apps.timeline.audit_log import SYSTEM
 
 
 def begin_run(leased_run: LeasedRun) -> None:
@@ -23,7 +23,7 @@ def begin_run(leased_run: LeasedRun) -> None:
         if run.state != RollbackState.QUEUED:
             return
         transition_run(run, RollbackState.RUNNING)
-        record_event(events.RUN_STARTED, run, by=SYSTEM, incident=run.incident_id, title=title)
+        record_run_event(events.RUN_STARTED, run, by=SYSTEM, title=title)
         begin_next_step(leased_run)
 
     leased_run.write(write_start, deferred=True)
@@ -51,15 +51,7 @@ def pass_gate(leased_run: LeasedRun, position: int) -> None:
         _mark_started(run, step)
         message = _describe_approvers(step)
         transition_step(step, StepState.SUCCEEDED, message=message)
-        record_event(
-            events.STEP_SUCCEEDED,
-            run,
-            by=SYSTEM,
-            incident=run.incident_id,
-            position=position,
-            name=step.name,
-            message=message,
-        )
+        record_run_event(events.STEP_SUCCEEDED, run, by=SYSTEM, position=position, name=step.name, message=message)
         begin_next_step(leased_run)
 
 
@@ -79,12 +71,6 @@ def _describe_approvers(step: Step) -> str:
 
 def _mark_started(run: Rollback, step: Step) -> None:
     transition_step(step, StepState.RUNNING)
-    record_event(
-        events.STEP_STARTED,
-        run,
-        by=SYSTEM,
-        incident=run.incident_id,
-        position=step.position,
-        name=step.name,
-        provider=step.provider,
+    record_run_event(
+        events.STEP_STARTED, run, by=SYSTEM, position=step.position, name=step.name, provider=step.provider
     )

@@ -16,7 +16,8 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context
 from apps.rollbacks.planning.formatting import as_sentence, get_executor_name
 from apps.rollbacks.states import APPLIED_STATES
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.rollbacks.transitions import record_run_event
+from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import ActionCall, Verification, VerificationStatus
 
 MIN_UNDO_TIMEOUT_SECONDS = 60.0  # also for instant actions
@@ -43,9 +44,7 @@ def verify(leased_run: LeasedRun, position: int) -> float:
         if step.undo_until is None:
             timeout_seconds = max(planned_step.provider.action(call.action).timeout_seconds for call in calls.values())
             step.undo_until = now + timedelta(seconds=max(timeout_seconds, MIN_UNDO_TIMEOUT_SECONDS))
-            record_event(
-                events.UNDO_ACCEPTED, run, by=SYSTEM, incident=run.incident_id, position=position, name=step.name
-            )
+            record_run_event(events.UNDO_ACCEPTED, run, by=SYSTEM, position=position, name=step.name)
         seconds_left = (step.undo_until - now).total_seconds()
         cause = leased_run.build_cause(position, verification.cause, "verification")
         if verification.status is VerificationStatus.VIOLATED or seconds_left <= 0 or causes.is_fixable(cause):
@@ -103,14 +102,8 @@ def _find_restored_release(run: Rollback, planned_step: PlannedStep, call: Actio
 def _mark_compensated(run: Rollback, step: Step, verification: Verification) -> None:
     step.compensated = True
     step.save(update_fields=["compensated"])
-    record_event(
-        events.COMPENSATED,
-        run,
-        by=SYSTEM,
-        incident=run.incident_id,
-        position=step.position,
-        name=step.name,
-        message=verification.message,
+    record_run_event(
+        events.COMPENSATED, run, by=SYSTEM, position=step.position, name=step.name, message=verification.message
     )
 
 

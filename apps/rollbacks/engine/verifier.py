@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from typing import Any
 
 from apps.checks.served_version import check_serving
 from apps.core.clock import database_now
@@ -19,10 +20,10 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context
 from apps.rollbacks.states import StepState
 from apps.rollbacks.stored_types import Indicator
-from apps.rollbacks.transitions import transition_step
+from apps.rollbacks.transitions import record_run_event, transition_step
 from apps.rollbacks.verification import error_baseline, hold_time, measured_window, provider_checks, row_counts
 from apps.timeline.audit.batch import update
-from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
+from apps.timeline.audit_log import SYSTEM, DetailValue
 from apps.timeline.event_kinds import EventKind
 from rollback_portal.sdk.contract import Verification, VerificationStatus
 from rollback_portal.sdk.durations import format_duration
@@ -91,14 +92,7 @@ def _record_verification(
         return 0.0
     update(step, ("indicators", "proof"))
     if has_progress:
-        record_event(
-            events.STEP_OBSERVED,
-            run,
-            by=SYSTEM,
-            incident=run.incident_id,
-            position=position,
-            message=verification.message,
-        )
+        record_run_event(events.STEP_OBSERVED, run, by=SYSTEM, position=position, message=verification.message)
     return min(_get_poll_interval(leased_run, position), seconds_left)  # the last poll is at the deadline
 
 
@@ -153,7 +147,7 @@ def _mark_verifying(leased_run: LeasedRun, position: int) -> None:
     with leased_run.fenced() as run:
         step = leased_run.steps[position]
         transition_step(step, StepState.VERIFYING)
-        record_event(events.STEP_ACCEPTED, run, by=SYSTEM, incident=run.incident_id, position=step.position)
+        record_run_event(events.STEP_ACCEPTED, run, by=SYSTEM, position=step.position)
 
 
 def _verify_action(leased_run: LeasedRun, planned_step: PlannedStep, journal: Journal) -> Verification:
@@ -280,13 +274,11 @@ def _mark_failed(run: Rollback, step: Step, message: str, cause: Cause | None = 
 
 
 def _record_step_result(event_kind: EventKind, run: Rollback, step: Step) -> None:
-    details: dict[str, DetailValue] = {"message": step.message, "state": step.state}
+    details: dict[str, Any] = {"message": step.message, "state": step.state}
     if compared_counts := step.baseline.get("compared"):
         details["counts"] = compared_counts
     _record_step_event(event_kind, run, step, **details)
 
 
 def _record_step_event(event_kind: EventKind, run: Rollback, step: Step, **details: DetailValue) -> None:
-    record_event(
-        event_kind, run, by=SYSTEM, incident=run.incident_id, position=step.position, name=step.name, **details
-    )
+    record_run_event(event_kind, run, by=SYSTEM, position=step.position, name=step.name, **details)

@@ -18,7 +18,7 @@ from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.changes import Change, Effect, get_changes, get_step_change, group_by_effect, has_run
 from apps.rollbacks.effects import format_steps
-from apps.rollbacks.interventions.results import STUCK_STATES, is_approval_denied
+from apps.rollbacks.interventions.results import is_approval_denied
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.formatting import as_sentence
@@ -27,7 +27,7 @@ from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.progress.attempt_groups import AttemptGroup, group_attempts
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.progress.steps import format_with_versions
-from apps.rollbacks.states import APPLIED_STATES, RollbackState, StepState
+from apps.rollbacks.states import APPLIED_STATES, STUCK_STEP_STATES, RollbackState, StepState
 from apps.timeline.event_kinds import ReasonDetails
 from apps.timeline.models import Event
 
@@ -198,7 +198,7 @@ def _classify(rollback: Rollback, plan: PlanDocument, step: Step) -> StopKind:
         return StopKind.NOT_APPROVED
     if step.kind == "human" and step.state == StepState.RUNNING:
         return StopKind.MANUAL
-    if step.state not in STUCK_STATES:
+    if step.state not in STUCK_STEP_STATES:
         return StopKind.INTERRUPTED
     if step.kind != "action" or not has_run(step):
         return StopKind.FAILED if step.state == StepState.FAILED else StopKind.BLOCKED
@@ -235,7 +235,7 @@ def _describe_error(
     """Describe the provider's response. If no provider error stopped the step, quote the engine's reason."""
     if cause:
         return _describe_cause(cause, attempts)
-    if kind == StopKind.MANUAL or (kind == StopKind.CANCELLED and step.state not in STUCK_STATES):
+    if kind == StopKind.MANUAL or (kind == StopKind.CANCELLED and step.state not in STUCK_STEP_STATES):
         return ""
     if rollback.state == RollbackState.NEEDS_OPERATOR:
         return rollback.reason

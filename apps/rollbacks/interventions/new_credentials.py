@@ -12,7 +12,7 @@ from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.states import RollbackState, StepState
-from apps.timeline.audit_log import record_event
+from apps.rollbacks.transitions import record_run_event
 
 DEFAULT_REASON = "New credentials confirmed."
 
@@ -35,11 +35,10 @@ def accept(
         str(replacement.connection.pk): replacement.connection.version,
     }
     rollback.save(update_fields=["accepted_versions"])
-    record_event(
+    record_run_event(
         events.CREDENTIALS_ACCEPTED,
         rollback,
         by=by,
-        incident=rollback.incident_id,
         position=position,
         name=replacement.connection.name,
         version=replacement.connection.version,

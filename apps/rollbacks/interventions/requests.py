@@ -38,8 +38,7 @@ from apps.rollbacks.states import (
     StepState,
 )
 from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
-from apps.rollbacks.transitions import transition_step
-from apps.timeline.audit_log import record_event
+from apps.rollbacks.transitions import record_run_event, transition_step
 from rollback_portal.sdk.contract import IdempotencyClass
 
 SECOND_APPROVER_HINT = "assign an operator role to a second user."
@@ -77,9 +76,7 @@ def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> Appr
     if retry_may_duplicate(rollback, step):
         return _request_approval(RETRY_KIND, step, {"reason": reason}, by=by)
     reset_for_retry(step)
-    record_event(
-        events.RETRY_REQUESTED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason
-    )
+    record_run_event(events.RETRY_REQUESTED, rollback, by=by, position=position, reason=reason)
     step_requests.withdraw(open_requests, by=by, reason=f"step {position} is being retried")
     resume_run(rollback)
     return step
@@ -147,11 +144,10 @@ def _complete_manual_step(rollback: Rollback, step: Step, by: Person, reason: st
     if paused_runs.get_validity(rollback) is paused_runs.ApprovalValidity.VALID:
         paused_runs.renew_approval(rollback)  # a step completed in time is progress, like an attempt
     transition_step(step, StepState.SUCCEEDED, message=f"{as_sentence(reason)} {evidence}".strip())
-    record_event(
+    record_run_event(
         events.MANUAL_STEP_COMPLETED,
         rollback,
         by=by,
-        incident=rollback.incident_id,
         position=step.position,
         name=step.name,
         reason=as_sentence(reason),
@@ -221,13 +217,7 @@ def _request_approval(kind: str, step: Step, details: RequestDetails, *, by: Per
         **policy_decision.as_request_kwargs(),
         rule_reason=as_sentence(details["reason"])[:300],
     )
-    record_event(
-        EVENT_BY_KIND[kind],
-        rollback,
-        by=by,
-        incident=rollback.incident_id,
-        position=step.position,
-        **details,
-        question=str(approval_request.pk),
+    record_run_event(
+        EVENT_BY_KIND[kind], rollback, by=by, position=step.position, **details, question=str(approval_request.pk)
     )
     return approval_request

@@ -27,8 +27,8 @@ from apps.rollbacks.states import (
     StepState,
 )
 from apps.rollbacks.step_requests import ENDING_RUN_STATES
-from apps.rollbacks.transitions import transition_run, transition_step
-from apps.timeline.audit_log import System, record_event
+from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
+from apps.timeline.audit_log import System
 from apps.timeline.models import Event
 
 REQUEST_EVENT_KINDS = (events.SKIP_REQUESTED.name, events.ADOPTION_REQUESTED.name, events.RESEND_REQUESTED.name)
@@ -50,15 +50,7 @@ def skip(approval_request: ApprovalRequest, by: Person | System) -> None:
     require_skippable(rollback, step)
     reason = as_sentence(details["reason"])
     transition_step(step, StepState.SKIPPED, message=reason)
-    record_event(
-        events.SKIPPED,
-        rollback,
-        by=by,
-        incident=rollback.incident_id,
-        position=step.position,
-        name=step.name,
-        reason=reason,
-    )
+    record_run_event(events.SKIPPED, rollback, by=by, position=step.position, name=step.name, reason=reason)
     resume_run(rollback)
 
 
@@ -69,11 +61,10 @@ def adopt(approval_request: ApprovalRequest, by: Person | System) -> None:
     details = _get_request_details(approval_request)
     attestation = f"{as_sentence(details['reason'])} Evidence: {as_sentence(details['evidence'])}"
     transition_step(step, StepState.SUCCEEDED, message=f"Marked as done without verification: {attestation}")
-    record_event(
+    record_run_event(
         events.ADOPTED,
         rollback,
         by=by,
-        incident=rollback.incident_id,
         position=step.position,
         name=step.name,
         reason=attestation,
@@ -88,13 +79,8 @@ def resend(approval_request: ApprovalRequest, by: Person | System) -> None:
     rollback = step.rollback
     details = _get_request_details(approval_request)
     reset_for_retry(step)
-    record_event(
-        events.RESEND_APPROVED,
-        rollback,
-        by=by,
-        incident=rollback.incident_id,
-        position=step.position,
-        reason=as_sentence(details["reason"]),
+    record_run_event(
+        events.RESEND_APPROVED, rollback, by=by, position=step.position, reason=as_sentence(details["reason"])
     )
     resume_run(rollback)
 
@@ -210,14 +196,7 @@ def request_approval_again(rollback: Rollback, position: int, *, by: Person, rea
     rollback = step.rollback
     step.agreement, step.message = StepApprovalState.NEEDED, ""
     step.save(update_fields=["agreement", "message"])
-    record_event(
-        events.STEP_APPROVAL_REQUESTED_AGAIN,
-        rollback,
-        by=by,
-        incident=rollback.incident_id,
-        position=position,
-        reason=reason.strip(),
-    )
+    record_run_event(events.STEP_APPROVAL_REQUESTED_AGAIN, rollback, by=by, position=position, reason=reason.strip())
     resume_run(rollback)
     return step
 
@@ -235,14 +214,7 @@ def undo_completed_steps(rollback: Rollback, position: int, *, by: Person, reaso
         )
     rollback.compensating = True
     rollback.save(update_fields=["compensating"])
-    record_event(
-        events.UNDO_REQUESTED,
-        rollback,
-        by=by,
-        incident=rollback.incident_id,
-        position=position,
-        reason=reason.strip(),
-    )
+    record_run_event(events.UNDO_REQUESTED, rollback, by=by, position=position, reason=reason.strip())
     resume_run(rollback)
     return rollback
 

@@ -24,7 +24,7 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import ActiveToggle, list_active_toggles, map_cleanup_steps
 from apps.rollbacks.states import STUCK_STEP_STATES, RollbackState
-from apps.timeline.audit_log import record_event
+from apps.rollbacks.transitions import record_run_event
 
 
 def find_current_step(rollback: Rollback, steps: Sequence[Step], active_toggles: Sequence[ActiveToggle]) -> Step | None:
@@ -80,8 +80,6 @@ def resume_from(rollback: Rollback, position: int, *, by: Person, reason: str) -
     step.undo_until = None  # restart undo verification with its full timeout
     step.cause = None
     step.save(update_fields=["undo_until", "cause"])
-    record_event(
-        events.RETRY_REQUESTED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason
-    )
+    record_run_event(events.RETRY_REQUESTED, rollback, by=by, position=position, reason=reason)
     resume_run(rollback)
     return step

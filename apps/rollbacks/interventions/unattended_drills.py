@@ -8,7 +8,8 @@ from apps.rollbacks import events, lifecycle, step_requests
 from apps.rollbacks.interventions.results import resume_run
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.rollbacks.transitions import record_run_event
+from apps.timeline.audit_log import SYSTEM
 
 
 @transaction.atomic
@@ -23,5 +24,5 @@ def abandon_stopped_run(rollback: Rollback) -> None:
         return
     rollback.compensating = True
     rollback.save(update_fields=["compensating"])
-    record_event(events.COMPENSATING, rollback, by=SYSTEM, incident=rollback.incident_id, title=rollback.title)
+    record_run_event(events.COMPENSATING, rollback, by=SYSTEM, title=rollback.title)
     resume_run(rollback)

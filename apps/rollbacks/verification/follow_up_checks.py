@@ -26,11 +26,11 @@ from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_step
 from apps.rollbacks.planning.plan_types import StageSpec
 from apps.rollbacks.states import StageState
 from apps.rollbacks.stored_types import StoredCheckStatus
-from apps.rollbacks.transitions import transition_stage
+from apps.rollbacks.transitions import record_run_event, transition_stage
 from apps.rollbacks.verification import error_baseline
 from apps.rollbacks.verification.measured_window import get_last_change_at
 from apps.rollbacks.verification.provider_checks import is_provider_check, run_provider_check
-from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
+from apps.timeline.audit_log import SYSTEM, DetailValue
 from apps.timeline.event_kinds import EventKind
 
 BATCH_SIZE = 20
@@ -164,15 +164,7 @@ def _finish_stage(run: Rollback, stage: FollowUpStage, state: str, message: str)
 
 
 def _record_stage_event(event_kind: EventKind, run: Rollback, stage: FollowUpStage, **details: DetailValue) -> None:
-    record_event(
-        event_kind,
-        run,
-        by=SYSTEM,
-        incident=run.incident_id,
-        title=run.approval_request.title,
-        stage=stage.title,
-        **details,
-    )
+    record_run_event(event_kind, run, by=SYSTEM, title=run.approval_request.title, stage=stage.title, **details)
 
 
 POLLS_PER_STAGE = 20  # evenly spaced

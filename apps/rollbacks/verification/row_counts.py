@@ -21,9 +21,10 @@ from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.stored_types import StepBaseline, StoredComparison
+from apps.rollbacks.transitions import record_run_event
 from apps.rollbacks.verification import row_count_baselines
 from apps.timeline.audit.batch import update
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import CheckResult
 
@@ -54,20 +55,10 @@ def take_baseline(leased_run: LeasedRun, position: int) -> None:
             step.baseline = {"before": counts}
             if release_baseline:
                 step.baseline["released"] = release_baseline
-            record_event(
-                events.ROWS_COUNTED,
-                run,
-                by=SYSTEM,
-                incident=run.incident_id,
-                counts=counts,
-                position=position,
-                message=message,
-            )
+            record_run_event(events.ROWS_COUNTED, run, by=SYSTEM, counts=counts, position=position, message=message)
         else:
             step.baseline = {"uncounted": message}
-            record_event(
-                events.ROWS_NOT_COUNTED, run, by=SYSTEM, incident=run.incident_id, position=position, message=message
-            )
+            record_run_event(events.ROWS_NOT_COUNTED, run, by=SYSTEM, position=position, message=message)
         update(step, ("baseline",))
         leased_run.write_log_lines(journal, position)
 
