@@ -34,6 +34,7 @@ from apps.rollbacks import proposals
 from apps.rollbacks.environment_queue import is_only_monitoring
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
+from apps.rollbacks.stored_types import Finding
 from apps.timeline.audit_log import SYSTEM, record_event
 
 MAX_FAILURE_AGE = timedelta(hours=1)  # after this, a failed verification no longer starts a rollback
@@ -184,7 +185,7 @@ def _propose_rollback(
         environment=watch.environment,
         automatic=True,
     )
-    finding = {"level": "ok", "text": f"Proposed automatically. {description}"}
+    finding: Finding = {"level": "ok", "text": f"Proposed automatically. {description}"}
     try:
         with transaction.atomic():
             rollback = proposals.propose(

@@ -12,7 +12,7 @@ from apps.rollbacks import events
 from apps.rollbacks.advice.advisor import IncidentAdvice
 from apps.rollbacks.advice.ranking import RankedOption, find_option
 from apps.rollbacks.permissions import may_propose
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import DetailValue, record_event
 from apps.timeline.models import Event
 
 MAX_REASON_LENGTH = 1000
@@ -63,7 +63,7 @@ def record_choice(
     )
 
 
-def serialize_answers(answers: Symptoms) -> dict[str, object]:
+def serialize_answers(answers: Symptoms) -> dict[str, DetailValue]:
     """Serialize triage answers for the audit log. `advisor.parse_answers` is the inverse."""
     return {
         "wrong": answers.wrong or "",
@@ -74,7 +74,7 @@ def serialize_answers(answers: Symptoms) -> dict[str, object]:
     }
 
 
-def option_as_json(option: RankedOption) -> dict[str, object]:
+def option_as_json(option: RankedOption) -> dict[str, DetailValue]:
     """Serialize a recovery option for the API and the audit log."""
     offer = option.offer
     return {

@@ -38,6 +38,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import select_default
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.states import FINAL_STATES, RollbackState
+from apps.rollbacks.stored_types import Finding
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 
 MAX_MEMBERS = 50
@@ -186,7 +187,7 @@ def _warn_about_conflicting_targets(drafts: Sequence[MemberDraft]) -> list[Membe
     def add_warning(member: MemberDraft) -> MemberDraft:
         version = member.proposal_input.target.version
         text = f"This plan leaves {version} live, but another plan of this rollback rolls that release back."
-        findings = [*member.draft.findings, {"level": "warning", "text": text}]
+        findings: list[Finding] = [*member.draft.findings, {"level": "warning", "text": text}]
         return replace(member, draft=replace(member.draft, findings=findings))
 
     return [

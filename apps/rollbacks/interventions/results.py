@@ -181,7 +181,13 @@ def _get_request_details(approval_request: ApprovalRequest) -> RequestDetails:
         kind__in=REQUEST_EVENT_KINDS,
         details__question=str(approval_request.pk),
     ).first()
-    return event.details if event else {"reason": approval_request.rule_reason, "evidence": ""}
+    if event is None:
+        return {"reason": approval_request.rule_reason, "evidence": ""}
+    return {
+        "reason": event.details.get("reason", ""),
+        "evidence": event.details.get("evidence", ""),
+        "seen": event.details.get("seen", []),
+    }
 
 
 def is_approval_denied(step: Step) -> bool:

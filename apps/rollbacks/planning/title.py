@@ -144,9 +144,8 @@ def _build_code_title(service: str, steps: Steps) -> Title | None:
     for step in steps:
         parameters = step["parameters"]
         if step["action"] == "reset_branch":
-            return Title(
-                f"Reset the {service} branch to {parameters['commit'][:12]}", f"reset to {parameters['commit'][:12]}"
-            )
+            commit = str(parameters["commit"])[:12]
+            return Title(f"Reset the {service} branch to {commit}", f"reset to {commit}")
         if pull_request := parameters.get("reverts") or parameters.get("pull_request"):
             number = (re.findall(r"\d+", str(pull_request)) or [pull_request])[-1]
             return Title(f"Revert #{number} on {service}", f"revert of #{number}")

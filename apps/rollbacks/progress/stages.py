@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any
 
 from apps.rollbacks.models import FollowUpStage, Rollback
 from apps.rollbacks.states import StageState
+from apps.rollbacks.stored_types import StoredCheckStatus
 
 PENDING_STAGE_STATES = frozenset({StageState.WAITING, StageState.ASKING})
 STAGE_MARKS = {
@@ -19,15 +19,12 @@ STAGE_MARKS = {
 }
 
 
-NOT_CHECKED_YET = {"mark": "running", "text": "not checked yet", "at": None}
-
-
-def list_stage_rows(rollback: Rollback) -> list[dict[str, Any]]:
+def list_stage_rows(rollback: Rollback) -> list[dict[str, object]]:
     """Return a row for each stage. One query, none before the run has succeeded."""
     return [build_stage_row(stage) for stage in rollback.stages.all()] if rollback.state == "succeeded" else []
 
 
-def build_stage_row(stage: FollowUpStage) -> dict[str, Any]:
+def build_stage_row(stage: FollowUpStage) -> dict[str, object]:
     """Return the stage's context for `rollbacks/_stages.html`."""
     return {
         "title": stage.title,
@@ -37,25 +34,12 @@ def build_stage_row(stage: FollowUpStage) -> dict[str, Any]:
         "begins_at": stage.begins_at,
         "ends_at": stage.ends_at,
         "message": stage.message,
-        "next_at": _get_next_check_at(stage),
-        "checks": _list_check_results(stage),
+        "next_at": stage.wake_at if stage.state in PENDING_STAGE_STATES else None,
+        "checks": [_build_check_row(spec["name"], stage.results.get(spec["name"])) for spec in stage.checks],
     }
 
 
-def _get_next_check_at(stage: FollowUpStage) -> datetime | None:
-    return stage.wake_at if stage.state in PENDING_STAGE_STATES else None
-
-
-def _list_check_results(stage: FollowUpStage) -> list[dict[str, Any]]:
-    """Return each check with its latest result, or a placeholder if it has not run yet."""
-    return [
-        {
-            "name": spec["name"],
-            **(_parse_result(stage.results[spec["name"]]) if spec["name"] in stage.results else NOT_CHECKED_YET),
-        }
-        for spec in stage.checks
-    ]
-
-
-def _parse_result(stored: dict[str, Any]) -> dict[str, Any]:
-    return {"mark": stored["mark"], "text": stored["text"], "at": datetime.fromisoformat(stored["at"])}
+def _build_check_row(name: str, result: StoredCheckStatus | None) -> dict[str, object]:
+    if result is None:
+        return {"name": name, "mark": "running", "text": "not checked yet", "at": None}
+    return {"name": name, "mark": result["mark"], "text": result["text"], "at": datetime.fromisoformat(result["at"])}

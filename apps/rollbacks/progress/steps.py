@@ -23,6 +23,7 @@ from apps.rollbacks.planning.formatting import describe_step, format_step_approv
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec
 from apps.rollbacks.progress.runner_jobs import StepJobs
 from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, STEP_IN_PROGRESS_STATES, AttemptState, StepApprovalState
+from apps.rollbacks.stored_types import Indicator
 from apps.rollbacks.verification import hold_time, row_counts
 
 MAX_LOG_LINES = 40
@@ -270,18 +271,14 @@ def _format_attempts(step: Step) -> str:
     return ""
 
 
-def _build_indicator(step: Step, rollback: Rollback, name: str, key: str) -> dict[str, Any]:
-    indicator = step.indicators.get(key, {})
-    state = indicator.get("state", "waiting")
-    is_done = state == "done"
-    return {
-        "name": name,
-        "state": INDICATOR_STATES.get(state, "not_yet"),
-        "text": _format_done_indicator(step, key)
-        if is_done
-        else _format_pending_indicator(step, rollback, key, indicator),
-        "at": datetime.fromisoformat(indicator["at"]) if is_done and indicator.get("at") else None,
-    }
+def _build_indicator(step: Step, rollback: Rollback, name: str, key: str) -> dict[str, object]:
+    indicator = step.indicators.get(key) or Indicator(state="waiting", text="", at="")
+    state = INDICATOR_STATES.get(indicator["state"], "not_yet")
+    if indicator["state"] != "done":
+        text = _format_pending_indicator(step, rollback, key, indicator.get("text", ""))
+        return {"name": name, "state": state, "text": text, "at": None}
+    done_at = datetime.fromisoformat(indicator["at"]) if indicator.get("at") else None
+    return {"name": name, "state": state, "text": _format_done_indicator(step, key), "at": done_at}
 
 
 def _format_done_indicator(step: Step, key: str) -> str:
@@ -291,16 +288,14 @@ def _format_done_indicator(step: Step, key: str) -> str:
     return {"requested": "sent", "accepted": f"by {provider}", "serving": locations_text or "verified"}[key]
 
 
-def _format_pending_indicator(step: Step, rollback: Rollback, key: str, indicator: Mapping[str, Any]) -> str:
+def _format_pending_indicator(step: Step, rollback: Rollback, key: str, text: str) -> str:
     """Explain briefly why an indicator is not done. The row shows the full message."""
     verified, total = count_verified(step)
     if key == "serving" and total > 1:
         return f"{verified} of {total} verified"
-    return format_with_versions(
-        indicator.get("text", "")
-        or ("not reached" if rollback.state in FINAL_STATES or step.state in FAILED_STATES else "pending"),
-        rollback,
-    )
+    if text:
+        return format_with_versions(text, rollback)
+    return "not reached" if rollback.state in FINAL_STATES or step.state in FAILED_STATES else "pending"
 
 
 def _parse_reading(mark: str, text: str) -> dict[str, str]:

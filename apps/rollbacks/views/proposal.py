@@ -261,10 +261,9 @@ def _preview_steps(
 def _build_facts(
     incident: Incident,
     inputs: dict[str, Any],
-    applied_migrations: Sequence[AppliedMigration] | None,
+    migrations: Sequence[AppliedMigration] | None,
     reverted: RevertedChanges | None = None,
 ) -> dict[str, Any]:
-    migrations = None if applied_migrations is None else [vars(migration) for migration in applied_migrations]
     return build_condition_facts(incident, incident.environment.rollback_source(), inputs, migrations, reverted)
 
 

@@ -226,7 +226,7 @@ class RollbackResponse(RollbackBase):
             losses=rollback.approval_request.losses,
             risks=rollback.approval_request.risks,
             confirm=rollback.approval_request.confirm,
-            findings=rollback.plan.findings,
+            findings=[PlanFinding.model_validate(finding) for finding in rollback.plan.findings],
             code_changes=RollbackCodeChanges.find_for(rollback) if may_see_code else None,
             dependent_services=[RollbackDependentService.from_dependent(dependent) for dependent in dependents],
             schema_verdict=get_plan_verdict(plan),
