@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django import forms
@@ -38,6 +37,12 @@ class ItemResultForm(forms.Form):
     )
 
 
+class CheckOffForm(forms.Form):
+    """The button that was pressed. Its value is `<item id>:<result>`."""
+
+    completion = forms.CharField()
+
+
 @require_GET
 def item_detail(request: Request, pk: UUID) -> HttpResponse:
     """Show an item with its completion history."""
@@ -51,8 +56,11 @@ def item_detail(request: Request, pk: UUID) -> HttpResponse:
 
 @require_POST
 def check_off_item(request: Request) -> HttpResponse:
-    """Set a result in one click. The button value is `<item id>:<result>`; the live stream updates all pages."""
-    item_id, _, result = request.POST.get("tick", "").partition(":")
+    """Set a result in one click. The live stream updates all pages."""
+    form = CheckOffForm(request.POST)
+    if not form.is_valid():
+        raise NotFoundError("Checklist item not found.")
+    item_id, _, result = form.cleaned_data["completion"].partition(":")
     item = _get_item_or_404(request, item_id)
     lifecycle.set_item_result(item, by=request.person, result=result)
     if request.headers.get("HX-Request"):
@@ -84,7 +92,7 @@ def _get_item_or_404(request: Request, item_id: UUID | str) -> Item:
     return item
 
 
-def _build_item_context(request: Request, item: Item, form: ItemResultForm) -> dict[str, Any]:
+def _build_item_context(request: Request, item: Item, form: ItemResultForm) -> dict[str, object]:
     incident = item.checklist.incident
     return {
         "item": item,

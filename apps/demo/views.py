@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django import forms
 from django.contrib.auth.decorators import login_not_required
-from django.http import Http404, HttpRequest, HttpResponse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseBase
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
@@ -27,20 +25,34 @@ class FaultForm(forms.Form):
     )
 
 
+class ClearFaultForm(forms.Form):
+    """The button that clears the armed fault."""
+
+    clear = forms.BooleanField()
+
+
+class AccountForm(forms.Form):
+    """The email address of the demo account to sign in as."""
+
+    account = forms.CharField()
+
+
 class DemoSignInView(SignInView):
     """Submits the sign-in form with the demo password, so rate limits, MFA and a changed password still apply."""
 
     http_method_names = ["post"]
 
-    def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+    def dispatch(self, request: HttpRequest, *args: object, **kwargs: object) -> HttpResponseBase:
         """Raise Http404 unless a visitor on this machine selected an active demo account."""
-        email, password = request.POST.get("account"), access.get_password_for(request)
+        form = AccountForm(request.POST)
+        email = form.cleaned_data["account"] if form.is_valid() else None
+        password = access.get_password_for(request)
         if not password or all(account.email != email for account in access.list_accounts()):
             raise Http404
         self.credentials = {"login": email, "password": password}
         return super().dispatch(request, *args, **kwargs)
 
-    def get_form_kwargs(self) -> dict[str, Any]:
+    def get_form_kwargs(self) -> dict[str, object]:
         """Bind the form to the demo credentials instead of the request body."""
         return {**super().get_form_kwargs(), "data": self.credentials}
 
@@ -56,7 +68,7 @@ def controls(request: Request) -> HttpResponse:
     form = FaultForm(request.POST if request.method == "POST" else None)
     try:
         fault_controls = FaultControls(request.organisation.slug)
-        if "clear" in request.POST:
+        if ClearFaultForm(request.POST).is_valid():
             fault_controls.clear()
             return redirect("demo:controls")
         if form.is_valid():

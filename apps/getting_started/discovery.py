@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from uuid import UUID
 
 from apps.core.exceptions import InvalidInputError
 from apps.providers.connections.cloud_identity import add_identity
@@ -62,7 +62,7 @@ def discover_resources(
     runner: Runner | None = None,
     *,
     settings: Mapping[str, str] | None = None,
-    organisation_id: Any = None,
+    organisation_id: UUID | None = None,
 ) -> Sequence[DiscoveredResource]:
     """Return the resources that these credentials can access, through `runner` if given.
 

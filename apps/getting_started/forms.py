@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import Any, cast
+from typing import cast
+from uuid import UUID
 
 from django import forms
+from django.http import QueryDict
 
 from apps.accounts.models import Organisation, Role
 from apps.approvals.rules.approvers import list_approver_roles
@@ -29,6 +31,36 @@ from rollback_portal.sdk.contract import ConnectionConfig, Provider
 
 OPTIONAL_CREDENTIALS = ("certificate", "kubeconfig", "context", "cloud_credentials")
 DEFAULT_APPROVER_ROLE = "incident-commander"
+OPTIONAL_ROLES = {"flags": "Feature flags", "chat": "Chat"}  # non-hosting connection role → label
+
+
+class ConnectionRoleForm(forms.Form):
+    """The role that the new connection fills. The default is hosting."""
+
+    role = forms.ChoiceField(
+        required=False,
+        choices=[("hosting", "Hosting"), *OPTIONAL_ROLES.items()],
+        error_messages={
+            "invalid_choice": "Invalid connection role: expected hosting, flags or chat. Nothing was saved."
+        },
+    )
+
+
+class RunnerSelectionForm(forms.Form):
+    """The provider and runner, which stay selected while the user adds a runner or signs in again."""
+
+    provider = forms.CharField(required=False, max_length=100)
+    runner = forms.CharField(max_length=100)
+
+
+class TargetImportForm(forms.Form):
+    """The environment, and the references of the releases that were checked."""
+
+    environment = forms.CharField(required=False)
+    releases = forms.Field(
+        widget=forms.MultipleHiddenInput,
+        error_messages={"required": "Select at least one known-good release. Nothing was changed."},
+    )
 
 
 class ConnectResourceForm(forms.Form):
@@ -67,26 +99,29 @@ class ConnectResourceForm(forms.Form):
         help_text="Instead of a token: the JSON output of “aws iam create-access-key” or “az ad sp create-for-rbac”, "
         "or a Google service account key. Bind the Role in role.yaml to that identity.",
     )
-    place = forms.CharField(required=False, max_length=2000)  # choices are known only after discovery
+    resource = forms.CharField(required=False, max_length=2000)  # choices are known only after discovery
 
     def __init__(
-        self, role: str, data: Any = None, runners: Sequence[Runner] = (), organisation_id: Any = None
+        self,
+        role: str,
+        data: Mapping[str, object] | None = None,
+        runners: Sequence[Runner] = (),
+        organisation_id: UUID | None = None,
     ) -> None:
         super().__init__(data, auto_id=f"{role}_%s")
-        self.role, self.resources = role, cast(Sequence[DiscoveredResource], ())
+        self.role = role
+        self.organisation_id = organisation_id
+        self.resources: Sequence[DiscoveredResource] = ()
         provider_field = cast(forms.ChoiceField, self.fields["provider"])
         providers = list_discovery_providers(role)
         provider_field.choices = [(provider.slug, provider.name) for provider in providers]
-        selected = next((provider for provider in providers if provider.slug == (data or {}).get("provider")), None)
+        selected = next((provider for provider in providers if provider.slug == self.data.get("provider")), None)
         account_forms = {
             provider.slug: AccountForm(provider, organisation_id, data if provider is selected else None)
             for provider in providers
             if provider.discovery_settings
         }
-        self.organisation_id, self.account_form = (
-            organisation_id,
-            account_forms.get(selected.slug) if selected else None,
-        )
+        self.account_form = account_forms.get(selected.slug) if selected else None
         self.provider_options = [
             (ProviderTile(provider), _render_provider_help(provider), account_forms.get(provider.slug))
             for provider in providers
@@ -101,8 +136,12 @@ class ConnectResourceForm(forms.Form):
         # The portal needs no token inside its own cluster.
         needs_token = selected is None or any(credential.required for credential in selected.credentials)
         self.fields["token"].required = needs_token and self.account_form is None
-        # Two fields, so that the runner preselected for a server never routes another provider's token.
-        self.runners, self.needs_runner = runners, selected is not None and selected.requires_runner
+        self.runners = runners
+        self.needs_runner = selected is not None and selected.requires_runner
+        self._add_runner_fields(runners)
+
+    def _add_runner_fields(self, runners: Sequence[Runner]) -> None:
+        """Add two fields, so that the runner preselected for a server never routes another provider's token."""
         self.fields["runner"] = build_runner_field(runners, required=True, help_text="The runner on your server.")
         self.fields["runner"].required = self.needs_runner or not self.is_bound
         self.fields["network_runner"] = build_runner_field(
@@ -145,7 +184,7 @@ class ConnectResourceForm(forms.Form):
 
     def get_choice(self) -> ResourceChoice | None:
         """Rerun discovery and return the selected resource, or add the errors to the form and return None."""
-        selected_key = self.cleaned_data["place"]
+        selected_key = self.cleaned_data["resource"]
         resource = next((resource for resource in self.discover() if resource.key == selected_key), None)
         if resource is None:
             if not self.errors:
@@ -183,8 +222,8 @@ class ApproverForm(forms.Form):
     name = forms.CharField(label="Name", max_length=200, required=False)
     role = forms.ChoiceField(label="Role")
 
-    def __init__(self, organisation: Organisation, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, organisation: Organisation, data: QueryDict | None = None) -> None:
+        super().__init__(data)
         roles = Role.objects.filter(organisation=organisation, slug__in=list_approver_roles(organisation.pk))
         choices = [(role.slug, role.name) for role in roles.order_by("name")]
         cast(forms.ChoiceField, self.fields["role"]).choices = choices

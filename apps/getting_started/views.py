@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import Any
+from uuid import UUID
 
 from django.contrib import messages
+from django.forms import BaseForm
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
@@ -22,18 +23,22 @@ from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import resolve_reference
 from apps.approvals.single_operator import may_work_alone
-from apps.core.exceptions import InvalidInputError
-from apps.core.forms import capture_form_errors
+from apps.core.forms import capture_form_errors, clean_or_raise
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.deployments.targets import hosted_releases
 from apps.getting_started import first_dry_run, provisioning
-from apps.getting_started.forms import ApproverForm, ConnectResourceForm
+from apps.getting_started.forms import (
+    OPTIONAL_ROLES,
+    ApproverForm,
+    ConnectionRoleForm,
+    ConnectResourceForm,
+    RunnerSelectionForm,
+    TargetImportForm,
+)
 from apps.getting_started.stages import ACTIONABLE_LEVELS, OnboardingProgress
 from apps.providers.views import tiles
 from apps.providers.views.forms import call_with_form_errors
 from apps.providers.views.runner_forms import list_selectable_runners
-
-OPTIONAL_ROLES = {"flags": "Feature flags", "chat": "Chat"}  # non-hosting connection role → label
 
 
 @require_GET
@@ -77,9 +82,8 @@ def discover_resources(request: Request) -> HttpResponse:
 def create_connection(request: Request) -> HttpResponse:
     """Connect the selected resource, either as production hosting or for an optional role."""
     may(request.person, ADMINISTER).raise_if_denied()
-    selection = {
-        name: request.POST.get(name, "")[:100] for name in ("provider", "runner") if request.POST.get("runner")
-    }
+    selection_form = RunnerSelectionForm(request.POST)
+    selection = selection_form.cleaned_data if selection_form.is_valid() else {}
     require_recent_sign_in(request, next_url=reverse("getting_started:start", query=selection), save_form=False)
     role = _parse_role(request)
     form = _build_form(request, role, request.POST)
@@ -95,11 +99,10 @@ def create_connection(request: Request) -> HttpResponse:
 @require_POST
 def create_targets(request: Request) -> HttpResponse:
     """Import releases from the hosting provider as known-good rollback targets."""
+    form = TargetImportForm(request.POST)
     environments = Environment.objects.select_related("service", "live")
-    environment = resolve_reference(environments, request, "environment", pk=request.POST.get("environment", ""))
-    references = request.POST.getlist("releases")
-    if not references:
-        raise InvalidInputError("Select at least one known-good release. Nothing was changed.", field="releases")
+    environment = resolve_reference(environments, request, "environment", pk=form["environment"].value() or "")
+    references = clean_or_raise(form)["releases"]
     hosted_releases.import_releases(environment, references, by=request.person)
     return redirect("getting_started:start")
 
@@ -135,12 +138,12 @@ def dry_run(request: Request) -> HttpResponse:
     return render(request, "getting_started/dry_run.html", {"simulation": simulation})
 
 
-def _build_form(request: Request, role: str, data: Any = None) -> ConnectResourceForm:
+def _build_form(request: Request, role: str, data: Mapping[str, object] | None = None) -> ConnectResourceForm:
     runners = list_selectable_runners(request.organisation.pk) if role == "hosting" else []
     return ConnectResourceForm(role, data, runners, request.organisation.pk)
 
 
-def _render_start_page(request: Request, **forms: Any) -> HttpResponse:
+def _render_start_page(request: Request, **forms: BaseForm) -> HttpResponse:
     has_errors = request.method == "POST" and any(form.errors for form in forms.values())
     progress = OnboardingProgress(request.person)
     environment = progress.hosted_environments.first()
@@ -154,14 +157,14 @@ def _render_start_page(request: Request, **forms: Any) -> HttpResponse:
         "import_candidates": hosted_releases.list_importable(environment)
         if environment and progress.stage == "releases"
         else None,
-        "host_form": forms.pop("host_form", None) or _build_form(request, "hosting"),
+        "host_form": forms.get("host_form") or _build_form(request, "hosting"),
         "approver_form": ApproverForm(request.organisation),
         "may_work_alone": may_work_alone(request.person),
         "optional_roles": [
             (
                 role,
                 title,
-                forms.pop(_get_form_key(role), None) or ConnectResourceForm(role),
+                forms.get(_get_form_key(role)) or ConnectResourceForm(role),
                 _get_connection_name(environment, role),
             )
             for role, title in OPTIONAL_ROLES.items()
@@ -171,9 +174,9 @@ def _render_start_page(request: Request, **forms: Any) -> HttpResponse:
     return render(request, "getting_started/start.html", context, status=422 if has_errors else 200)
 
 
-def _with_hosting_findings(environments: Sequence[Environment]) -> list[tuple[Environment, list[dict[str, Any]]]]:
+def _with_hosting_findings(environments: Sequence[Environment]) -> list[tuple[Environment, list[Mapping[str, object]]]]:
     """Pair each environment with the errors and warnings from the last check of its hosting connection."""
-    findings: dict[Any, list[dict[str, Any]]] = defaultdict(list)
+    findings: dict[UUID, list[Mapping[str, object]]] = defaultdict(list)
     bindings = EnvironmentConnection.objects.filter(environment__in=environments, role="hosting")
     for binding in bindings.prefetch_related("connection"):
         findings[binding.environment_id] += [
@@ -189,12 +192,7 @@ def _get_connection_name(environment: Environment | None, role: str) -> str:
 
 
 def _parse_role(request: Request) -> str:
-    role = request.POST.get("role", "hosting")
-    if role != "hosting" and role not in OPTIONAL_ROLES:
-        raise InvalidInputError(
-            "Invalid connection role: expected hosting, flags or chat. Nothing was saved.", field="role"
-        )
-    return role
+    return clean_or_raise(ConnectionRoleForm(request.POST))["role"] or "hosting"
 
 
 def _get_form_key(role: str) -> str:

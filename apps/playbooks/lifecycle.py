@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.db import IntegrityError, transaction
 from django.db.models import Max
@@ -155,7 +155,12 @@ def discard(revision: Revision, *, by: Person) -> Playbook:
     return playbook
 
 
-def parse_content(content: str) -> tuple[str, Definition]:
+class ParsedContent(NamedTuple):
+    content: str
+    definition: Definition
+
+
+def parse_content(content: str) -> ParsedContent:
     """Return the normalised content and its definition. Raises `InvalidInputError` listing every problem."""
     content = content.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
     try:
@@ -164,7 +169,7 @@ def parse_content(content: str) -> tuple[str, Definition]:
         raise build_parse_error(error) from error
     if definition.slug in RESERVED_SLUGS:
         raise InvalidInputError(f"The slug “{definition.slug}” is reserved. Choose a different slug.", field="slug")
-    return content, definition
+    return ParsedContent(content, definition)
 
 
 def build_parse_error(error: InvalidPlaybookError) -> InvalidInputError:

@@ -5,7 +5,7 @@
   const storageKey = `typed:${location.pathname}`;
   const getEntries = () => [...new FormData(form)].filter(([field, value]) => field !== "csrfmiddlewaretoken" && typeof value === "string");
   // Ignore draft metadata when comparing: it is not content, and it changes on save.
-  const serializeContent = (entries) => JSON.stringify(entries.filter(([field]) => !["seen", "number", "edits", "comment", "form_organisation"].includes(field)).map(([field, value]) => [field, value.replaceAll("\r\n", "\n").trim()]));
+  const serializeContent = (entries) => JSON.stringify(entries.filter(([field]) => !["digest", "number", "edits", "comment", "form_organisation"].includes(field)).map(([field, value]) => [field, value.replaceAll("\r\n", "\n").trim()]));
   const getCsrfToken = () => form.querySelector("[name=csrfmiddlewaretoken]").value;
   const withStorage = (callback) => {
     try {
@@ -16,7 +16,7 @@
   };
 
   async function saveDraft(entries) {
-    const body = new URLSearchParams([...entries, ["csrfmiddlewaretoken", getCsrfToken()], ["deed", "keep"]]);
+    const body = new URLSearchParams([...entries, ["csrfmiddlewaretoken", getCsrfToken()], ["operation", "autosave"]]);
     const response = await fetch(form.dataset.keepUrl, { method: "POST", body, headers: { "X-CSRFToken": getCsrfToken() } });
     if (response.ok && !response.redirected) withStorage((storage) => storage.removeItem(storageKey));
     return response.ok && !response.redirected;

@@ -5,7 +5,7 @@
   const getRows = () => [...list.children];
   const findRow = (event) => event.target.closest?.("[data-order] > li"); // instructions can contain lists
   const submitMove = (row, destination) => {
-    const field = Object.assign(document.createElement("input"), { type: "hidden", name: "to", value: destination });
+    const field = Object.assign(document.createElement("input"), { type: "hidden", name: "destination", value: destination });
     const form = row.querySelector("form");
     form.append(field);
     form.requestSubmit();

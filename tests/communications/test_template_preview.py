@@ -85,10 +85,10 @@ def test_every_placeholder_has_a_sample_unless_the_playbook_must_set_it(environm
     assert len(message_preview.notes) == 1
 
 
-@pytest.mark.parametrize("action", ["keep", "preview"])
+@pytest.mark.parametrize("action", ["autosave", "preview"])
 def test_form_previews_each_row_as_text_without_saving(draft, amy, action):
     form_data = {
-        "deed": action,
+        "operation": action,
         "update_cadence_minutes": "20",
         "messages-0-name": "Broken",
         "messages-0-text": "{release.nope}",

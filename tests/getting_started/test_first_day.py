@@ -48,8 +48,8 @@ def test_next_deployment_provides_a_target_without_marks(
     ana: Client, provider_form: dict[str, str], simulators: Simulators
 ) -> None:
     places_html = ana.post("/start/resources/", provider_form).content.decode()
-    project = places_html.partition('name="place" value="')[2].partition('"')[0]
-    ana.post("/start/connections/", {**provider_form, "place": project})
+    project = places_html.partition('name="resource" value="')[2].partition('"')[0]
+    ana.post("/start/connections/", {**provider_form, "resource": project})
     Environment.objects.update(verification_minutes=5)  # the live release was deployed 14 minutes ago
     assert OnboardingProgress(Person.objects.get(email=ANA)).stage == "releases"
     assert NEXT_TARGET_TEXT in ana.get("/").text
@@ -67,8 +67,8 @@ def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_f
     places_html = ana.post("/start/resources/", provider_form).content.decode()
     assert "https://share.motion-mavericks.example" in places_html
     assert provider_form["token"] not in places_html
-    project = places_html.partition('name="place" value="')[2].partition('"')[0]
-    assert ana.post("/start/connections/", {**provider_form, "place": project})["Location"] == "/start/"
+    project = places_html.partition('name="resource" value="')[2].partition('"')[0]
+    assert ana.post("/start/connections/", {**provider_form, "resource": project})["Location"] == "/start/"
     environment = Environment.objects.get()
     assert (environment.service.slug, str(environment.live)) == ("portal", "v2.31.0")
 
@@ -105,7 +105,7 @@ def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_f
 def test_connection_errors_are_shown_and_nothing_is_saved(
     ana: Client, provider_form: dict[str, str], overrides: dict[str, str], message: str
 ) -> None:
-    response = ana.post("/start/connections/", {**provider_form, "place": "project_id=prj_portal", **overrides})
+    response = ana.post("/start/connections/", {**provider_form, "resource": "project_id=prj_portal", **overrides})
     assert response.status_code == 422
     assert message in response.content.decode()
     assert not Connection.objects.exists()
@@ -119,10 +119,10 @@ def test_release_rolled_back_at_host_is_not_offered_as_good(
     project = (
         ana.post("/start/resources/", provider_form)
         .content.decode()
-        .partition('name="place" value="')[2]
+        .partition('name="resource" value="')[2]
         .partition('"')[0]
     )
-    ana.post("/start/connections/", {**provider_form, "place": project})
+    ana.post("/start/connections/", {**provider_form, "resource": project})
     page = ana.get("/start/").content.decode()
     assert "v2.30.4 is live" in " ".join(page.split())
     assert "v2.30.3: Fix digest time zones" in page

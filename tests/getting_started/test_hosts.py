@@ -43,7 +43,7 @@ def test_wizard_connects_the_host_and_finds_its_live_release(slug, admin, simula
     assert form.errors == {}
     for secret in simulators.account(slug)["credentials"].values():
         assert secret not in response.content.decode()
-    assert client.post("/start/connections/", {**values, "place": form.resources[0].key}).status_code == 302
+    assert client.post("/start/connections/", {**values, "resource": form.resources[0].key}).status_code == 302
 
     assert Connection.objects.get().check_ok
     assert Environment.objects.get().live.reference == simulators.run_action(slug, "report")["references"][BAD_VERSION]

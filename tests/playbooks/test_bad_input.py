@@ -57,14 +57,16 @@ def test_malformed_fields_never_cause_500(mavericks: Any, rae: Any, path: str) -
         "contacts-0-url": "x",
         "approvals-who": "all",
         "approvals-needed": "1e9",
-        "more": "x" * 999,
-        "to": "²",
-        "what": "use:",
-        "seen": "\x00",
+        "add_row": "x" * 999,
+        "destination": "²",
+        "step_type": "use:",
+        "digest": "\x00",
         "links-0-title": "a\nb",
     }
     assert browser_for(rae).post(f"{DRAFT_URL}/{path}", malformed_fields).status_code < 500
-    # Post again as a save ("deed" is the form's action) instead of a request for another row ("more").
     assert (
-        browser_for(rae).post(f"{DRAFT_URL}/{path}", malformed_fields | {"more": "", "deed": "keep"}).status_code < 500
+        browser_for(rae)
+        .post(f"{DRAFT_URL}/{path}", malformed_fields | {"add_row": "", "operation": "autosave"})
+        .status_code
+        < 500
     )

@@ -105,11 +105,11 @@ def test_block_scalar_is_intact_when_next_step_moves() -> None:
     """A line of a block scalar that starts with “#” must not be mistaken for the next step's comment."""
     text = TEXT.replace("human: Do it.\n\n", "human: |\n      Type this:\n      # and nothing else\n")
     assert parse(step_order.move(text, 2, 3)).steps[0] == parse(text).steps[0]
-    assert parse(step_order.remove(text, 2)[0]).steps[0] == parse(text).steps[0]
+    assert parse(step_order.remove(text, 2)).steps[0] == parse(text).steps[0]
 
 
 def test_removed_step_can_be_reinserted() -> None:
-    text, removed = step_order.remove(TEXT, 2)
+    text, removed = step_order.remove(TEXT, 2), step_order.get_lines(TEXT, range(2, 3))
     assert get_step_names(text) == ["Turn off the flags", "Look"]
     assert "# the way back" in removed
     assert to_document(parse(step_order.insert(text, 2, removed))) == to_document(parse(TEXT))

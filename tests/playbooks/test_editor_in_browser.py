@@ -22,7 +22,7 @@ STEP_NAMES = [step.name for step in parse(MINIMAL_PLAYBOOK).steps]
 
 def get_step_names() -> list[str]:
     """Return the step names in the text that the editor currently holds for the only playbook."""
-    return [step.name for step in parse(drafts.get_editor_content(Playbook.objects.get())[0]).steps]
+    return [step.name for step in parse(drafts.get_editor_content(Playbook.objects.get()).text).steps]
 
 
 def test_steps_reorder_and_unsaved_edits_survive_closed_tab(
@@ -88,7 +88,7 @@ def test_editor_buttons_work_without_javascript(browser: Any, base_url: str, mav
     page.locator("[name=contacts-0-name]").fill("Payments")
     page.get_by_role("button", name="Save draft").click()
     expect(page.get_by_text("saved to the draft")).to_be_visible()
-    assert parse(drafts.get_editor_content(Playbook.objects.get())[0]).contacts[0].name == "Payments"
+    assert parse(drafts.get_editor_content(Playbook.objects.get()).text).contacts[0].name == "Payments"
 
 
 def test_unsent_edits_can_be_restored_from_browser_storage(

@@ -40,7 +40,7 @@ def published(rae: Person) -> Revision:
 def build_message_form(browser: Any, text: str, action: str) -> dict[str, str]:
     form = browser.get(f"{URL}/draft/sections/messages/").context["form"]
     row = {"messages-0-name": "started", "messages-0-text": text, "messages-0-audience": "internal"}
-    return {"seen": form["seen"].value(), "deed": action, **row}
+    return {"digest": form["digest"].value(), "operation": action, **row}
 
 
 def test_every_tab_can_publish(published: Revision, rae: Person) -> None:
@@ -51,7 +51,7 @@ def test_every_tab_can_publish(published: Revision, rae: Person) -> None:
     assert "Started." in Revision.objects.get(number=2, state="draft").content
 
 
-@pytest.mark.parametrize("action", ["save", "keep"])
+@pytest.mark.parametrize("action", ["save", "autosave"])
 @pytest.mark.parametrize("text", ["{release.nope}", ""])
 def test_side_panel_reports_rejected_input(published: Revision, rae: Person, action: str, text: str) -> None:
     browser = browser_for(rae)
@@ -61,7 +61,7 @@ def test_side_panel_reports_rejected_input(published: Revision, rae: Person, act
 
 def test_yaml_tab_without_description_saves_and_continues(published: Revision, rae: Person) -> None:
     content = MINIMAL_PLAYBOOK.replace('"share:"', '"share:a:"')
-    response = browser_for(rae).post(f"{URL}/draft/", {"content": content, "number": 1, "deed": "publish"})
+    response = browser_for(rae).post(f"{URL}/draft/", {"content": content, "number": 1, "operation": "publish"})
     assert response["Location"] == f"{URL}/revisions/2/#publish"
     assert Revision.objects.get(number=2, state="draft").content == content
 
@@ -70,7 +70,7 @@ def test_new_playbook_is_published_in_two_requests_without_typing(rae: Person) -
     for role in ("founder", "client-success-lead"):  # an approver role without members is a warning
         PersonFactory(organisation=rae.organisation, roles=[role])
     browser = browser_for(rae)
-    page = browser.post("/playbooks/drafts/", {"content": MINIMAL_PLAYBOOK, "deed": "publish"}, follow=True)
+    page = browser.post("/playbooks/drafts/", {"content": MINIMAL_PLAYBOOK, "operation": "publish"}, follow=True)
     form = page.context["form"]
     browser.post(f"{URL}/revisions/1/publication/", {name: form[name].value() for name in ("comment", "edits")})
     assert Revision.objects.get().state == "published"
@@ -88,7 +88,7 @@ def test_invalid_input_is_kept_when_publishing(published: Revision, rae: Person)
 def test_publication_form_lists_unsaved_tabs(published: Revision, rae: Person) -> None:
     lifecycle.restore(published, by=rae)
     browser = browser_for(rae)
-    browser.post(f"{URL}/draft/sections/messages/", build_message_form(browser, "Started.", "keep"))
+    browser.post(f"{URL}/draft/sections/messages/", build_message_form(browser, "Started.", "autosave"))
     unsaved_tabs = browser.get(f"{URL}/revisions/2/").context["unsaved_tabs"]
     assert [tab["url"] for tab in unsaved_tabs] == [f"{URL}/draft/sections/messages/"]
 

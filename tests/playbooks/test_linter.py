@@ -171,8 +171,7 @@ def test_step_description_lists_providers_that_accept_its_parameters():
     text = (
         f"version: 1\nslug: told\nname: Told\napprovals: {{any_of: [cto]}}\nsteps:\n  - {email_step}\n  - {http_step}\n"
     )
-    # "what" is a step's description, prefixed with the providers that could run it.
-    email_description, http_description = (row["what"] for row in build_step_rows(parse(text)))
+    email_description, http_description = (row.description for row in build_step_rows(parse(text)))
     assert email_description == "Resend or Email server (SMTP): Send an email"
     assert http_description == "HTTP: Send an HTTP request and validate the response"
 

@@ -63,8 +63,9 @@ def test_editing_creates_new_revision_that_can_be_published(mavericks, rae):
     assert save_draft(client, LONGER_TIMEOUT_PLAYBOOK, page).status_code == 302
     page = client.get(f"{PLAYBOOK_URL}/draft/")
     assert "Step 4 check timeout increased" in page.content.decode()
-    # `deed` is the form's submit action.
-    response = save_draft(client, LONGER_TIMEOUT_PLAYBOOK, page, deed="publish", comment="The portal starts slowly.")
+    response = save_draft(
+        client, LONGER_TIMEOUT_PLAYBOOK, page, operation="publish", comment="The portal starts slowly."
+    )
     assert response.headers["Location"] == f"{PLAYBOOK_URL}/"
     second_revision = Revision.objects.get(number=2)
     assert (second_revision.state, second_revision.comment) == ("published", "The portal starts slowly.")
@@ -76,8 +77,9 @@ def test_editing_creates_new_revision_that_can_be_published(mavericks, rae):
 def test_edit_can_be_saved_and_published_in_one_request(mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
     client = browser_for(rae)
-    # `deed` is the form's submit action.
-    save_draft(client, LONGER_TIMEOUT_PLAYBOOK, client.get(f"{PLAYBOOK_URL}/draft/"), deed="publish", comment="Longer.")
+    save_draft(
+        client, LONGER_TIMEOUT_PLAYBOOK, client.get(f"{PLAYBOOK_URL}/draft/"), operation="publish", comment="Longer."
+    )
     assert Playbook.objects.get().published.content == LONGER_TIMEOUT_PLAYBOOK
 
 
@@ -85,8 +87,7 @@ def test_rejected_publication_shows_error_and_saves_nothing(mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
     client = browser_for(rae)
     page = client.get(f"{PLAYBOOK_URL}/draft/")
-    # `deed` is the form's submit action.
-    response = save_draft(client, DELETE_ALL_PLAYBOOK, page, deed="publish", comment="Wide.")
+    response = save_draft(client, DELETE_ALL_PLAYBOOK, page, operation="publish", comment="Wide.")
     assert response.status_code == 422
     assert "would delete every key" in response.content.decode()
     assert Revision.objects.count() == 1
@@ -121,8 +122,8 @@ def test_stale_edit_conflicts_with_newly_published_revision(mavericks, rae, ada)
     RevisionFactory(organisation=mavericks, published=True)
     rae_client, ada_client = browser_for(rae), browser_for(ada)
     pages = rae_client.get(f"{PLAYBOOK_URL}/draft/"), ada_client.get(f"{PLAYBOOK_URL}/draft/")
-    # Rae publishes (`deed` is the submit action) while Ada's editor still shows revision 1.
-    save_draft(rae_client, LONGER_TIMEOUT_PLAYBOOK, pages[0], deed="publish", comment="The portal starts slowly.")
+    # Rae publishes while Ada's editor still shows revision 1.
+    save_draft(rae_client, LONGER_TIMEOUT_PLAYBOOK, pages[0], operation="publish", comment="The portal starts slowly.")
     stale_text = MINIMAL_PLAYBOOK.replace("Tell the team", "Tell everybody")
     conflict = save_draft(ada_client, stale_text, pages[1])
     assert conflict.status_code == 409

@@ -137,7 +137,7 @@ def test_editor_saves_draft_and_redirects_to_reasons_form(mavericks: Organisatio
     client = browser_for(rae)
     form_data = {
         "content": SHOP_PLAYBOOK.replace("<time>", "<noon>"),
-        "deed": "publish",
+        "operation": "publish",
         "comment": "Noon it is.",
         "number": "1",
     }

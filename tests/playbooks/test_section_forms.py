@@ -69,9 +69,9 @@ def test_section_is_saved_to_draft(published_revision: Revision, rae: Any) -> No
 
 def test_field_error_is_shown_and_input_is_preserved(published_revision: Revision, rae: Any) -> None:
     client = browser_for(rae)
-    # `more` is the button that adds an empty row.
     expanded_page = client.post(
-        f"{SECTIONS_URL}/about/", build_post_data(client.get(f"{SECTIONS_URL}/about/").context["form"], more="contacts")
+        f"{SECTIONS_URL}/about/",
+        build_post_data(client.get(f"{SECTIONS_URL}/about/").context["form"], add_row="contacts"),
     )
     invalid_contact = {"contacts-0-name": "Payments", "contacts-0-email": "nowhere"}
     response = client.post(f"{SECTIONS_URL}/about/", build_post_data(expanded_page.context["form"], **invalid_contact))
@@ -121,9 +121,9 @@ def test_rows_can_be_added_and_removed(published_revision: Revision, rae: Any) -
     form = client.get(f"{SECTIONS_URL}/messages/").context["form"]
     row_count = len(form.layout[0].rows)
     # `more` and `less` are the add-row and remove-row buttons.
-    response = client.post(f"{SECTIONS_URL}/messages/", build_post_data(form, more="messages"))
+    response = client.post(f"{SECTIONS_URL}/messages/", build_post_data(form, add_row="messages"))
     assert len(response.context["form"].layout[0].rows) == row_count + 1
-    response = client.post(f"{SECTIONS_URL}/messages/", build_post_data(form, less="messages-0"))
+    response = client.post(f"{SECTIONS_URL}/messages/", build_post_data(form, remove_row="messages-0"))
     assert len(response.context["form"].layout[0].rows) == row_count - 1
 
 
@@ -167,7 +167,7 @@ def test_roles_are_required_when_approval_is_required(mode: str) -> None:
 
 
 def test_approval_is_waived_only_for_selected_severity(published_revision: Revision, rae: Any) -> None:
-    content, _ = drafts.get_editor_content(published_revision.playbook)
+    content = drafts.get_editor_content(published_revision.playbook).text
     # "agreement" is the approvals section; the mode (`who`) "nobody" waives approval.
     section = sections.SECTIONS_BY_SLUG["agreement"]
     form = build_form(

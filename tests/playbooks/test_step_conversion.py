@@ -56,12 +56,14 @@ def playbook(mavericks: Any) -> Playbook:
 
 
 def get_text(playbook: Playbook) -> str:
-    return drafts.get_editor_content(playbook)[0]
+    return drafts.get_editor_content(playbook).text
 
 
 def post(client: Client, playbook: Playbook, path: str, **data: Any) -> Any:
     """Post to a step URL with the digest of the current steps."""
-    return client.post(f"{STEPS_URL}/{path}/", {"seen": step_actions.compute_steps_digest(get_text(playbook)), **data})
+    return client.post(
+        f"{STEPS_URL}/{path}/", {"digest": step_actions.compute_steps_digest(get_text(playbook)), **data}
+    )
 
 
 def test_offer_converts_in_place_and_keeps_safeguards_and_comments(playbook: Playbook, rae: Any) -> None:
@@ -122,7 +124,7 @@ def test_undo_follows_a_moved_step_and_removes_only_its_own_inputs(mavericks: An
     playbook, client = RevisionFactory(organisation=mavericks, content=text, published=True).playbook, browser_for(rae)
     post(client, playbook, "1/conversion", action="offer:hosting.scale")
     assert parse(get_text(playbook)).inputs
-    post(client, playbook, "1/move", to="2")
+    post(client, playbook, "1/move", destination="2")
     post(client, playbook, "conversion/undo")
     definition = parse(get_text(playbook))
     assert (definition.inputs, definition.steps[1]) == ((), parse(text).steps[0])
@@ -170,7 +172,7 @@ def test_destructive_offer_has_no_one_click_button(mavericks: Any, rae: Any) -> 
 
 def test_stale_or_invalid_request_changes_nothing(playbook: Playbook, rae: Any) -> None:
     client = browser_for(rae)
-    assert client.post(f"{STEPS_URL}/2/conversion/", {"seen": "stale", "action": "check"}).status_code == 302
+    assert client.post(f"{STEPS_URL}/2/conversion/", {"digest": "stale", "action": "check"}).status_code == 302
     assert post(client, playbook, "6/conversion", action="check").status_code == 302
     assert post(client, playbook, "99/conversion", action="check").status_code == 404
     for data in ({"action": "use:no.such"}, {"action": "offer:hosting.rollback"}, {"action": "check", "absorb": "x"}):

@@ -63,7 +63,7 @@ def test_instructions_are_rendered_whole(mavericks: Any, rae: Any, path: str) ->
 def test_total_duration_includes_manual_steps(mavericks: Any, rae: Any) -> None:
     RevisionFactory(organisation=mavericks, content=PLAYBOOK, published=True)
     context = browser_for(rae).get("/playbooks/shop/").context
-    assert [(row["usual"], row["is_duration_assumed"]) for row in context["steps"]] == [
+    assert [(row.typical_seconds, row.is_duration_assumed) for row in context["steps"]] == [
         (300, True),
         (20, False),
         (10, False),
@@ -83,5 +83,5 @@ def test_timings_come_from_the_hosts_of_the_services_that_the_playbook_applies_t
     for applies_to, provider in (("applies_to: {services: [shop]}", "vercel"), ("", slowest)):
         definition, action = parse(HOSTING_PLAYBOOK + applies_to), actions[provider]
         [row] = build_step_rows(definition, catalogue=catalogue)
-        assert (row["usual"], row["limit"]) == (action.usual_seconds, action.timeout_seconds)
+        assert (row.typical_seconds, row.timeout_seconds) == (action.usual_seconds, action.timeout_seconds)
         assert estimate_run_minutes(definition, catalogue) == action.usual_seconds / 60

@@ -26,7 +26,7 @@ def playbook(mavericks: Any) -> Playbook:
 
 
 def get_draft_text(playbook: Playbook) -> str:
-    return drafts.get_editor_content(playbook)[0]
+    return drafts.get_editor_content(playbook).text
 
 
 def get_step_names(playbook: Playbook) -> list[str]:
@@ -34,14 +34,13 @@ def get_step_names(playbook: Playbook) -> list[str]:
 
 
 def get_steps_digest(playbook: Playbook) -> str:
-    """Return the digest of the current steps, which forms post as "seen" to detect concurrent changes."""
+    """Return the digest of the current steps, which forms post as "digest" to detect concurrent changes."""
     return step_actions.compute_steps_digest(get_draft_text(playbook))
 
 
 def test_move_button_reorders_step_and_keeps_focus(playbook: Playbook, rae: Any) -> None:
     client = browser_for(rae)
-    # "seen" is the digest of the steps that the page showed.
-    response = client.post(f"{STEPS_URL}/1/move/", {"to": "down", "seen": get_steps_digest(playbook)})
+    response = client.post(f"{STEPS_URL}/1/move/", {"destination": "down", "digest": get_steps_digest(playbook)})
     assert response.headers["Location"] == f"{STEPS_URL}/2/?pressed=down"
     assert get_step_names(playbook)[:2] == [STEP_NAMES[1], STEP_NAMES[0]]
     assert 'aria-label="Move step 2 down" autofocus' in compact_html(client.get(response.headers["Location"]))
@@ -54,14 +53,14 @@ def test_stale_digest_does_not_overwrite_concurrent_change(playbook: Playbook, r
     step_actions.move(playbook, 1, "down", by=ada, expected_digest=stale_digest)
     with pytest.raises(ApplicationError, match="Someone else changed the steps"):
         step_actions.remove(playbook, 1, by=rae, expected_digest=stale_digest)
-    response = browser_for(rae).post(f"{STEPS_URL}/1/removal/", {"seen": stale_digest}, follow=True)
+    response = browser_for(rae).post(f"{STEPS_URL}/1/removal/", {"digest": stale_digest}, follow=True)
     assert "Nothing was changed" in response.content.decode()
     assert len(get_step_names(playbook)) == len(STEP_NAMES)
 
 
 def test_removed_step_can_be_restored(playbook: Playbook, rae: Any) -> None:
     client = browser_for(rae)
-    html = client.post(f"{STEPS_URL}/3/removal/", {"seen": get_steps_digest(playbook)}, follow=True).content.decode()
+    html = client.post(f"{STEPS_URL}/3/removal/", {"digest": get_steps_digest(playbook)}, follow=True).content.decode()
     assert f"“{STEP_NAMES[2]}” was removed." in html
     assert STEP_NAMES[2] not in get_step_names(playbook)
     client.post(f"{STEPS_URL}/restore/")

@@ -60,5 +60,5 @@ def test_wizard_discovers_a_private_endpoint_through_a_runner(
 
     assert browser.post("/start/resources/", {**values, "network_runner": other.pk}).status_code == 422
     form = browser.post("/start/resources/", {**values, "network_runner": allowed.pk}).context["host_form"]
-    browser.post("/start/connections/", {**values, "network_runner": allowed.pk, "place": form.resources[0].key})
+    browser.post("/start/connections/", {**values, "network_runner": allowed.pk, "resource": form.resources[0].key})
     assert Connection.objects.get().runner == allowed

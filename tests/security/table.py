@@ -566,7 +566,7 @@ INCIDENTS = {
     "communications:waiting": INTERNAL_ONLY,
     "communications:withdrawal": AccessRule(personas=frozenset({"responder"})),
     "checklists:item": INTERNAL_ONLY,
-    "checklists:create_tick": requires(CHECK_OFF_ITEMS, body={"tick": "{item}:done"}),
+    "checklists:create_tick": requires(CHECK_OFF_ITEMS, body={"completion": "{item}:done"}),
     "checklists:create_tick_with_note": requires(CHECK_OFF_ITEMS, body={"result": "done"}),
     "api:list_incidents": api_read(),
     "api:get_incident": api_read(SEE),

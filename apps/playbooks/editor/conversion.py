@@ -100,7 +100,7 @@ def convert(
     A replacement with a risk is applied only if its key is in `accepted_keys`. Raises `InvalidInputError` naming the
     field, `NotFoundError`, or `ApplicationError` if the steps changed since `expected_digest`.
     """
-    content, _ = drafts.get_editor_content(playbook)
+    content = drafts.get_editor_content(playbook).text
     require_unchanged_steps(content, expected_digest)
     steps = parse(content).steps
     step = get_manual_step(steps, position)
@@ -146,7 +146,7 @@ def undo(playbook: Playbook, conversion: Conversion, *, by: Person, expected_dig
 
     Other changes to the draft are kept. Raises `ApplicationError` if the new steps can no longer be found.
     """
-    content, _ = drafts.get_editor_content(playbook)
+    content = drafts.get_editor_content(playbook).text
     require_unchanged_steps(content, expected_digest)
     positions = conversion.find_positions(parse(content).steps)
     if not positions:

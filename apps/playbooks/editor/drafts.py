@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import NamedTuple
 
 from django.db import transaction
 
@@ -35,6 +35,20 @@ steps:
   - name: Check the public URL
     check: {path: /, status: 200, within_seconds: 180}
 """
+
+
+class DraftVersion(NamedTuple):
+    """The optimistic lock of an editor form: the revision number and, for a draft, its edit count."""
+
+    number: int | None
+    edits: int | None
+
+
+class EditorContent(NamedTuple):
+    """The text that the editor opens with, and the version that it was read from."""
+
+    text: str
+    version: DraftVersion
 
 
 @dataclass(frozen=True)
@@ -72,12 +86,13 @@ def build_preview(content: str, published: Revision | None, catalogue: Catalogue
     )
 
 
-def get_editor_content(playbook: Playbook) -> tuple[str, Revision | None]:
-    """Return the text that the editor opens with, and the draft it comes from, if any."""
-    draft = library.find_latest_draft(playbook)
-    if draft is not None:
-        return draft.content, draft
-    return (standardise_text(playbook.published.content) if playbook.published else STARTER_PLAYBOOK), None
+def get_editor_content(playbook: Playbook) -> EditorContent:
+    """Return the latest draft, or else the published revision, or else the starter playbook."""
+    if draft := library.find_latest_draft(playbook):
+        return EditorContent(draft.content, DraftVersion(draft.number, draft.edits))
+    if published := playbook.published:
+        return EditorContent(standardise_text(published.content), DraftVersion(published.number, None))
+    return EditorContent(STARTER_PLAYBOOK, DraftVersion(None, None))
 
 
 def has_same_definition(saved_content: str, content: str) -> bool:
@@ -88,37 +103,29 @@ def has_same_definition(saved_content: str, content: str) -> bool:
         return False
 
 
-def get_version_fields(playbook: Playbook, draft: Revision | None) -> dict[str, int | None]:
-    """Return the optimistic locking fields for `save`: the revision number and, for a draft, its edit count."""
-    revision = draft or playbook.published
-    return {"number": revision.number if revision else None, "edits": draft.edits if draft else None}
-
-
 @transaction.atomic
-def save(playbook: Playbook, *, by: Person, content: str, number: int | None, edits: int | None) -> Revision:
+def save(playbook: Playbook, *, by: Person, content: str, version: DraftVersion) -> Revision:
     """Save `content` to the current draft, or as a new draft based on the published revision.
 
-    `number` and `edits` come from `get_version_fields` and provide optimistic locking. Raises `ApplicationError`, with
-    the diff, if another user saved or published in the meantime. Errors from `lifecycle` propagate.
+    Raises `ApplicationError`, with the diff, if another user saved or published since `version`. Errors from
+    `lifecycle` propagate.
     """
     draft = library.find_latest_draft(playbook)
-    if draft is None and edits is None:
-        return _create_first_draft(playbook, by=by, content=content, number=number)
-    if draft is None or draft.number != number:
+    if draft is None and version.edits is None:
+        return _create_first_draft(playbook, by=by, content=content, number=version.number)
+    if draft is None or draft.number != version.number:
         raise _build_draft_conflict(playbook, draft, content)
     # -1 never matches an edit count, so saving over a draft that the form did not know about is a conflict.
-    return lifecycle.revise(draft, by=by, content=content, edits=edits if edits is not None else -1)
+    return lifecycle.revise(draft, by=by, content=content, edits=-1 if version.edits is None else version.edits)
 
 
 @transaction.atomic
-def save_and_publish(
-    playbook: Playbook, *, by: Person, content: str, number: int | None, edits: int | None, comment: str
-) -> Revision:
+def save_and_publish(playbook: Playbook, *, by: Person, content: str, version: DraftVersion, comment: str) -> Revision:
     """Save and publish `content` atomically: if either is rejected, neither happens.
 
     If only justifications for warnings are missing, it is saved as a draft; they are entered on the revision's page.
     """
-    revision = save(playbook, by=by, content=content, number=number, edits=edits)
+    revision = save(playbook, by=by, content=content, version=version)
     try:
         with transaction.atomic():
             return lifecycle.publish(revision, by=by, comment=comment, justifications=Justifications())
@@ -128,23 +135,23 @@ def save_and_publish(
 
 @transaction.atomic
 def save_section(
-    playbook: Playbook, section: EditorSection, *, by: Person, values: Mapping[str, Any], expected_digest: str
+    playbook: Playbook, section: EditorSection, *, by: Person, values: Mapping[str, object], expected_digest: str
 ) -> Revision:
     """Save one editor section, keeping concurrent changes to other sections.
 
     `expected_digest` is the section's digest when the form was loaded. Raises `ApplicationError`, with the diff, if the
     same section changed since, and `InvalidInputError` if the result is invalid.
     """
-    content, draft = get_editor_content(playbook)
+    content, version = get_editor_content(playbook)
     new_content = sections.apply_values(section, content, values)
     if sections.compute_digest(section, content) != expected_digest:
         raise _build_section_conflict(section, content, new_content)
-    return save(playbook, by=by, content=new_content, **get_version_fields(playbook, draft))
+    return save(playbook, by=by, content=new_content, version=version)
 
 
 def create(organisation: Organisation, *, by: Person, content: str) -> Revision:
     """Save a new playbook as a draft. Raises `ApplicationError` if the slug is taken."""
-    _, definition = lifecycle.parse_content(content)
+    definition = lifecycle.parse_content(content).definition
     if library.exists(organisation.pk, definition.slug):
         raise ApplicationError(
             f"A playbook with the slug “{definition.slug}” already exists. Edit that playbook or use a different slug."
@@ -153,7 +160,7 @@ def create(organisation: Organisation, *, by: Person, content: str) -> Revision:
 
 
 def _create_first_draft(playbook: Playbook, *, by: Person, content: str, number: int | None) -> Revision:
-    _, definition = lifecycle.parse_content(content)
+    definition = lifecycle.parse_content(content).definition
     if definition.slug != playbook.slug:
         raise lifecycle.build_slug_mismatch_error(playbook)
     draft = lifecycle.create_draft(playbook.organisation, by=by, content=content)  # locks the playbook
@@ -183,7 +190,7 @@ def _build_draft_conflict(playbook: Playbook, draft: Revision | None, content: s
             "were not saved. Compare them with the published revision, then save them as a new draft.",
             code="changed_meanwhile",
         )
-    _, definition = lifecycle.parse_content(content)
+    definition = lifecycle.parse_content(content).definition
     changes = diff_playbooks(library.get_definition(draft), definition).sentences
     return ApplicationError(
         f"Someone else created revision {draft.number} while you were editing. Your changes were not saved. "

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -44,11 +44,11 @@ class HiddenJSONField(forms.CharField):
 
     widget = forms.HiddenInput
 
-    def prepare_value(self, value: Any) -> Any:
+    def prepare_value(self, value: object) -> object:
         """Serialize the value as JSON."""
         return value if value is None or isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
-    def clean(self, value: Any) -> Any:
+    def clean(self, value: object) -> object:
         """Parse the JSON. Raises `ValidationError` if it is malformed."""
         text = super().clean(value)
         try:
@@ -59,98 +59,71 @@ class HiddenJSONField(forms.CharField):
 
 def build_field(spec: FieldSpec, value: Any, available: AvailableChoices) -> forms.Field:
     """Return the form field for `spec`, with `value` as its initial value."""
-    field_kwargs = {"label": spec.title, "help_text": spec.hint, "required": False, "initial": value}
-    return FIELD_BUILDERS[spec.kind](spec, field_kwargs, available)
+    if spec.kind == "text" and isinstance(value, list):  # the default of a list input
+        value = "\n".join(map(str, value))
+    elif spec.kind == "lines":
+        value = [" ".join(str(line).split()) for line in value or ()]
+    elif spec.kind == "choice":
+        value = value or spec.default
+    elif spec.kind == "conditions":
+        value = [value] if isinstance(value, str) else value or []
+    selected = value if isinstance(value, list) else [value]
+    form_field = _build_choice_field(spec, filter(None, selected), available) or _build_input_field(spec)
+    form_field.label = spec.title
+    form_field.help_text = spec.hint
+    form_field.initial = value
+    return form_field
 
 
-def _build_line_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
-    return forms.CharField(max_length=int(spec.maximum or 0) or None, **field_kwargs)
+def _build_input_field(spec: FieldSpec) -> forms.Field:
+    match spec.kind:
+        case "line":
+            return forms.CharField(required=False, max_length=int(spec.maximum or 0) or None)
+        case "text":
+            return forms.CharField(required=False, widget=forms.Textarea(attrs={"rows": 2}), strip=False)
+        case "lines":
+            return LinesField(required=False, widget=forms.Textarea(attrs={"rows": 3}))
+        case "whole":
+            return _build_integer_field(spec)
+        case "number":
+            return NumberField(required=False, min_value=spec.minimum, max_value=spec.maximum)
+        case "yes_no":
+            return forms.BooleanField(required=False)
+    return HiddenJSONField(required=False)
 
 
-def _build_text_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
-    if isinstance(field_kwargs["initial"], list):  # the default of a list input
-        field_kwargs["initial"] = "\n".join(map(str, field_kwargs["initial"]))
-    return forms.CharField(widget=forms.Textarea(attrs={"rows": 2}), strip=False, **field_kwargs)
-
-
-def _build_integer_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
-    limits = {"min_value": spec.minimum, "max_value": spec.maximum}
-    field_kwargs |= {name: int(limit) for name, limit in limits.items() if limit is not None}
+def _build_integer_field(spec: FieldSpec) -> forms.Field:
+    minimum = None if spec.minimum is None else int(spec.minimum)
+    maximum = None if spec.maximum is None else int(spec.maximum)
     unit = spec.name.rpartition("_")[2]
-    return (
-        DurationField(unit=unit, **field_kwargs)
-        if unit in ("minutes", "seconds")
-        else forms.IntegerField(**field_kwargs)
-    )
+    if unit in ("minutes", "seconds"):
+        return DurationField(required=False, unit=unit, min_value=minimum, max_value=maximum)
+    return forms.IntegerField(required=False, min_value=minimum, max_value=maximum)
 
 
-def _build_lines_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
-    field_kwargs["initial"] = [" ".join(str(line).split()) for line in field_kwargs["initial"] or ()]
-    return LinesField(widget=forms.Textarea(attrs={"rows": 3}), **field_kwargs)
+def _build_choice_field(spec: FieldSpec, selected: Iterable[object], available: AvailableChoices) -> forms.Field | None:
+    """Return a select or a group of checkboxes, or None if the value is entered rather than selected."""
+    options = [(option, get_choice_label(option)) for option in spec.options]
+    references = {"role": available.roles, "playbook": available.playbooks, "check": available.checks}
+    if spec.kind == "choice":
+        return forms.ChoiceField(required=False, choices=options if spec.default else [("", "Not set"), *options])
+    if spec.kind in references:
+        choices = with_current_values(references[spec.kind], selected)
+        return forms.ChoiceField(required=False, choices=[("", "None"), *choices])
+    if spec.kind == "roles":
+        options = with_current_values(available.roles, selected)
+    elif spec.kind == "conditions":
+        options = with_current_values(CONDITION_CHOICES, selected)
+    elif spec.kind != "choices":
+        return None
+    return forms.MultipleChoiceField(required=False, choices=options, widget=forms.CheckboxSelectMultiple)
 
 
-def _build_choice_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
-    choices = [(option, get_choice_label(option)) for option in spec.options]
-    field_kwargs["initial"] = field_kwargs["initial"] or spec.default
-    return forms.ChoiceField(choices=choices if spec.default else [("", "Not set"), *choices], **field_kwargs)
-
-
-def _build_multiple_choice_field(
-    spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices
-) -> forms.Field:
-    choices = [(option, get_choice_label(option)) for option in spec.options]
-    return forms.MultipleChoiceField(choices=choices, widget=forms.CheckboxSelectMultiple, **field_kwargs)
-
-
-def _build_roles_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
-    choices = with_current_values(available.roles, field_kwargs["initial"] or ())
-    return forms.MultipleChoiceField(choices=choices, widget=forms.CheckboxSelectMultiple, **field_kwargs)
-
-
-def _make_select_builder(get_choices: Callable[[AvailableChoices], Choices]) -> Callable[..., forms.Field]:
-    def build(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
-        current = [field_kwargs["initial"]] if field_kwargs["initial"] else []
-        return forms.ChoiceField(
-            choices=[("", "None"), *with_current_values(get_choices(available), current)], **field_kwargs
-        )
-
-    return build
-
-
-def _build_conditions_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
-    initial = field_kwargs["initial"] or []
-    field_kwargs["initial"] = [initial] if isinstance(initial, str) else initial
-    choices = with_current_values(CONDITION_CHOICES, field_kwargs["initial"])
-    return forms.MultipleChoiceField(choices=choices, widget=forms.CheckboxSelectMultiple, **field_kwargs)
-
-
-def with_current_values(choices: Choices, current_values: Any) -> Choices:
+def with_current_values(choices: Choices, current_values: Iterable[object]) -> Choices:
     """Return `choices`, followed by any current values that are not among them."""
     valid_values = {value for value, _ in choices}
-    return [
-        *choices,
-        *((str(current), f"{current} (unknown)") for current in current_values if str(current) not in valid_values),
-    ]
-
-
-FIELD_BUILDERS: Mapping[str, Callable[..., forms.Field]] = {
-    "line": _build_line_field,
-    "text": _build_text_field,
-    "whole": _build_integer_field,
-    "number": lambda spec, field_kwargs, available: NumberField(
-        min_value=spec.minimum, max_value=spec.maximum, **field_kwargs
-    ),
-    "yes_no": lambda spec, field_kwargs, available: forms.BooleanField(**field_kwargs),
-    "lines": _build_lines_field,
-    "choice": _build_choice_field,
-    "choices": _build_multiple_choice_field,
-    "roles": _build_roles_field,
-    "conditions": _build_conditions_field,
-    "role": _make_select_builder(lambda available: available.roles),
-    "playbook": _make_select_builder(lambda available: available.playbooks),
-    "question": _make_select_builder(lambda available: available.checks),
-    "free": lambda spec, field_kwargs, available: HiddenJSONField(**field_kwargs),
-}
+    unknown_values = [value for value in map(str, current_values) if value not in valid_values]
+    return choices + [(value, f"{value} (unknown)") for value in unknown_values]
 
 
 class ListField(forms.CharField):
@@ -158,11 +131,11 @@ class ListField(forms.CharField):
 
     widget = forms.Textarea
 
-    def prepare_value(self, value: Any) -> Any:
+    def prepare_value(self, value: object) -> object:
         """Join a list into lines."""
         return "\n".join(value) if isinstance(value, (list, tuple)) else value
 
-    def clean(self, value: Any) -> Any:
+    def clean(self, value: object) -> object:
         """Return a lone placeholder as a string, otherwise the non-blank lines as a list."""
         lines = [line.strip() for line in super().clean(value).splitlines() if line.strip()]
         is_placeholder = len(lines) == 1 and lines[0].startswith("{") and lines[0].endswith("}")

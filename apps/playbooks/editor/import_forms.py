@@ -63,12 +63,12 @@ class DocumentForm(forms.Form):
 class CorrectionForm(forms.Form):
     """An import correction: `12 step` reclassifies the block that starts at line 12 as a step."""
 
-    wish = forms.RegexField(r"^[0-9]{1,5} [a-z0-9_.]{1,60}$")
+    correction = forms.RegexField(r"^[0-9]{1,5} [a-z0-9_.]{1,60}$")
     confirm = forms.BooleanField(required=False)  # required for a destructive offer
 
     def get_changes(self) -> ChoiceChanges:
         """Return the correction. The form must be valid."""
-        line, _, correction = self.cleaned_data["wish"].partition(" ")
+        line, _, correction = self.cleaned_data["correction"].partition(" ")
         return ChoiceChanges(corrections={int(line): correction}, allows_destructive=self.cleaned_data["confirm"])
 
 

@@ -6,8 +6,16 @@ Plain top-level fields declare theirs in `playbook.Definition`. Keys are field n
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from apps.playbooks.definition.playbook import get_plain_fields
 from apps.playbooks.definition.vocabulary import OnFailure
+
+
+class Label(NamedTuple):
+    title: str
+    hint: str
+
 
 FIELD_LABELS: dict[str, tuple[str, str]] = {
     "name": ("Name", ""),
@@ -128,15 +136,16 @@ CHOICE_LABELS: dict[str, str] = {
 }  # fmt: skip
 
 
-def get_label_and_hint(path: str) -> tuple[str, str]:
-    """Return the label and hint for a field path without indexes, such as `checklists.items.text`."""
-    parts, plain_specs = path.split("."), get_plain_fields()
-    for key in (".".join(parts[-2:]), parts[-1]):
+def get_label(path: str) -> Label:
+    """Return the label for a field path without indexes, such as `checklists.items.text`."""
+    segments = path.split(".")
+    name = segments[-1]
+    for key in (".".join(segments[-2:]), name):
         if key in FIELD_LABELS:
-            return FIELD_LABELS[key]
-    if parts[-1] in plain_specs:
-        return plain_specs[parts[-1]].label, plain_specs[parts[-1]].hint
-    return parts[-1].replace("_", " ").capitalize(), ""
+            return Label(*FIELD_LABELS[key])
+    if plain_field := get_plain_fields().get(name):
+        return Label(plain_field.label, plain_field.hint)
+    return Label(name.replace("_", " ").capitalize(), "")
 
 
 def get_choice_label(choice: str) -> str:

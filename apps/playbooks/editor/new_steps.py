@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
+from uuid import UUID
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.connection_roles import ROLES
@@ -12,7 +12,7 @@ from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.shipped import load_built_in
 from apps.playbooks.yaml_text import reader
 
-BUILT_IN_STEPS: dict[str, tuple[str, dict[str, Any]]] = {
+BUILT_IN_STEPS: dict[str, tuple[str, dict[str, object]]] = {
     "human": (
         "Manual step",
         {"name": "Manual step", "manual": "Describe what to do and the expected result."},
@@ -26,31 +26,31 @@ BUILT_IN_STEPS: dict[str, tuple[str, dict[str, Any]]] = {
 ChoiceGroup = tuple[str, list[tuple[str, str]]]
 
 
-def list_step_choices(organisation_id: Any) -> list[ChoiceGroup]:
+def list_step_choices(organisation_id: UUID) -> list[ChoiceGroup]:
     """Return `(heading, [(step_type, label)])` groups of the available steps, built-in steps first."""
     built_in = [(step_type, label) for step_type, (label, _) in BUILT_IN_STEPS.items()]
     return [("Built-in", built_in), *_iter_connected_choices(organisation_id)]
 
 
-def build_new_step(step_type: str) -> dict[str, Any]:
+def build_new_step(step_type: str) -> dict[str, object]:
     """Return a new step, prefilled from the shipped playbooks. Raises `InvalidInputError` for an unknown type."""
     if step_type in BUILT_IN_STEPS:
         return dict(BUILT_IN_STEPS[step_type][1])
     kind, _, use = step_type.partition(":")
     if kind == "use" and (provider_actions := get_installed_catalogue().get_actions(use)):
-        return {"name": provider_actions[0].action.title, "use": use} | _get_example_parameters("use", use)
+        return {"name": provider_actions[0].action.title, "use": use, **_get_example_parameters("use", use)}
     if kind == "ask" and (checks := get_installed_catalogue().get_checks(use)):
         return {"name": checks[0].check.title, "check": {"use": use, **_get_example_parameters("check", use)}}
-    raise InvalidInputError("Select a step type. No step was added.", field="what")
+    raise InvalidInputError("Select a step type. No step was added.", field="step_type")
 
 
-def list_connections(organisation_id: Any) -> set[tuple[str, str]]:
+def list_connections(organisation_id: UUID) -> set[tuple[str, str]]:
     """Return the `(role, provider slug)` pairs that the organisation's environments use."""
     connections = EnvironmentConnection.objects.filter(organisation_id=organisation_id).order_by()
     return set(connections.values_list("role", "connection__provider").distinct())
 
 
-def _iter_connected_choices(organisation_id: Any) -> Iterator[ChoiceGroup]:
+def _iter_connected_choices(organisation_id: UUID) -> Iterator[ChoiceGroup]:
     """Yield a group of actions and checks for each connection role that the organisation has connected."""
     connected = list_connections(organisation_id)
     for role, heading in ROLES.items():
@@ -70,7 +70,7 @@ def _iter_connected_choices(organisation_id: Any) -> Iterator[ChoiceGroup]:
             yield heading[:1].upper() + heading[1:], list(choices.items())
 
 
-def _get_example_parameters(kind: str, use: str) -> dict[str, Any]:
+def _get_example_parameters(kind: str, use: str) -> dict[str, object]:
     """Return the parameters that a shipped playbook uses for the same action or check, as a starting point."""
     for shipped_playbook in load_built_in():
         for step in reader.parse_yaml(shipped_playbook.text).to_python()["steps"]:

@@ -18,6 +18,7 @@ from apps.playbooks.editor.field_specs import FieldSpec, has_value, row_to_input
 from apps.playbooks.editor.form_fields import AvailableChoices, build_field, with_current_values
 from apps.playbooks.editor.message_preview import MessagePreview, Placeholder
 from apps.playbooks.file_format.field_names import to_stored_path
+from apps.playbooks.yaml_text.nodes import get_parent_path
 from apps.playbooks.yaml_text.problems import Problem
 
 APPROVAL_MODES = {
@@ -35,7 +36,7 @@ class LayoutNode:
     spec: FieldSpec
     name: str
     path: str = ""
-    control: Any = None
+    control: forms.BoundField | None = None
     children: list[LayoutNode] = field(default_factory=list)
     rows: list[LayoutNode] = field(default_factory=list)
     message_preview: MessagePreview | None = None  # only for the row of a message template, like `placeholders`
@@ -50,31 +51,31 @@ class LayoutNode:
 
 
 class DynamicForm(forms.Form):
-    """A form built from field specs. The posted `more` names a list to add a row to, and `less` a row to remove."""
+    """A form built from field specs. The posted `add_row` names a list to extend, and `remove_row` a row."""
 
-    def __init__(self, data: QueryDict | None, available: AvailableChoices, **kwargs: Any) -> None:
+    def __init__(self, data: QueryDict | None, available: AvailableChoices) -> None:
         """Start without dynamic fields; `add_fields` adds them."""
-        self.more, self.less = (data.get("more", ""), data.get("less", "")) if data else ("", "")
-        super().__init__(data, **kwargs)
+        super().__init__(data)
+        self.add_row = self.data.get("add_row", "")
+        self.remove_row = self.data.get("remove_row", "")
         self.available = available
         self.layout: list[LayoutNode] = []
         self.rule_prefixes: list[str] = []  # prefixes of the approval rules
 
-    def add_fields(self, specs: Iterable[FieldSpec], values: Mapping[str, Any]) -> None:
+    def add_fields(self, specs: Iterable[FieldSpec], values: Mapping[str, object]) -> None:
         """Add fields for `specs`. An unbound form takes its initial data from `values`."""
         self.layout += [self._build_node(spec, values.get(spec.name), spec.name) for spec in specs]
 
     @property
     def is_row_change(self) -> bool:
         """Return True if the request only adds or removes a row, in which case nothing is saved."""
-        return bool(self.more or self.less)
+        return bool(self.add_row or self.remove_row)
 
-    def rebase(self, version_fields: Mapping[str, Any]) -> None:
-        """Replace the hidden optimistic locking fields, so that resubmitting overwrites the current version."""
+    def rebase(self) -> None:
+        """Reset the optimistic locking fields to `initial`, so that resubmitting overwrites the current version."""
         data = self.data.copy() if isinstance(self.data, QueryDict) else QueryDict(mutable=True)
-        data.update({name: "" if value is None else str(value) for name, value in version_fields.items()})
-        for name in version_fields:
-            data.setlist(name, data.getlist(name)[-1:])
+        for name, value in self.initial.items():
+            data[name] = "" if value is None else str(value)
         self.data = data
 
     def get_default_rule_label(self, spec: FieldSpec) -> str:
@@ -89,48 +90,39 @@ class DynamicForm(forms.Form):
                 self.add_error(f"{prefix}-voters", "Select at least one role, or choose “No approval required”.")
         return cleaned_data
 
-    def to_playbook_fields(self) -> dict[str, Any]:
+    def to_playbook_fields(self) -> dict[str, object]:
         """Return the cleaned data as playbook fields. The form must be valid."""
         return {node.spec.name: self._get_node_value(node, node.spec.name) for node in self.layout}
 
     def add_problems(self, problems: tuple[Problem, ...]) -> None:
         """Attach each problem to the nearest form field, or to the form as a non-field error."""
-        field_by_path = dict(_map_paths_to_fields(self.layout))
+        field_by_path = _map_paths_to_fields(self.layout)
         for problem in problems:
             path = to_stored_path(problem.path)
             while path and path not in field_by_path:
-                # Strip the last path segment: `.name`, `[index]` or the top-level field.
-                path = re.sub(r"(\.[^.\[\]]*|\[\d+\]|^[^.\[\]]+)$", "", path)
+                path = get_parent_path(path)
             line_prefix = f"Line {problem.line}: " if problem.line and not path else ""
             self.add_error(field_by_path.get(path), f"{line_prefix}{problem.message}")
 
     def _build_node(self, spec: FieldSpec, value: Any, name: str) -> LayoutNode:
         if spec.kind == "rule":
-            return LayoutNode(spec, name, children=self._build_rule_nodes(spec, value or {}, name, bool(value)))
+            return LayoutNode(spec, name, children=self._build_rule_nodes(spec, value or {}, name))
         if spec.kind == "group":
-            value = value if isinstance(value, dict) else {spec.short: value} if value else {}
-            return LayoutNode(
-                spec,
-                name,
-                children=[
-                    self._build_node(member, value.get(member.name), f"{name}-{member.name}") for member in spec.fields
-                ],
-            )
+            return LayoutNode(spec, name, children=self._build_members(spec.fields, spec.expand(value), name))
         if spec.kind in ("rows", "named"):
             return LayoutNode(spec, name, rows=self._build_row_nodes(spec, value, name))
         self.fields[name] = build_field(spec, value, self.available)
         return LayoutNode(spec, name, control=self[name])
 
-    def _build_rule_nodes(self, spec: FieldSpec, rule: dict[str, Any], name: str, is_set: bool) -> list[LayoutNode]:
+    def _build_rule_nodes(self, spec: FieldSpec, rule: dict[str, Any], name: str) -> list[LayoutNode]:
         """Build an approval rule as a mode and a role list, instead of the mutually exclusive `all_of` and `any_of`."""
-        mode = "any" if rule.get("any_of") else "all" if rule.get("all_of") else "nobody" if "all_of" in rule else ""
         voters = rule.get("any_of") or rule.get("all_of") or []
         self.rule_prefixes.append(name)
         self.fields[f"{name}-who"] = forms.ChoiceField(
             label="Required approvers",
             required=False,
             choices=[("", self.get_default_rule_label(spec)), *APPROVAL_MODES.items()],
-            initial=mode,
+            initial=_get_approval_mode(rule),
         )
         self.fields[f"{name}-voters"] = forms.MultipleChoiceField(
             label="Roles",
@@ -144,26 +136,25 @@ class DynamicForm(forms.Form):
             for suffix in ("who", "voters")
         ]
         other_specs = [member for member in spec.fields if member.name not in ("all_of", "any_of")]
-        return [
-            *mode_nodes,
-            *(self._build_node(member, rule.get(member.name), f"{name}-{member.name}") for member in other_specs),
-        ]
+        return mode_nodes + self._build_members(other_specs, rule, name)
 
-    def _build_row_nodes(self, spec: FieldSpec, value: Any, name: str) -> list[LayoutNode]:
-        """Build a node per row. A bound form takes its rows from the posted data, applying `more` and `less`."""
-        row_values = _get_row_values(spec, value)
-        indexes = list(range(len(row_values)))
-        if self.is_bound:
-            row_pattern = re.compile(rf"{re.escape(name)}-(\d{{1,4}})-")
-            indexes = sorted({int(match[1]) for key in self.data if (match := row_pattern.match(key))})
-            indexes = [index for index in indexes if f"{name}-{index}" != self.less]
-            if self.more == name:
-                indexes.append(max(indexes, default=-1) + 1)
-        row_spec = FieldSpec(spec.name, "group", spec.title, fields=spec.fields, short=spec.short)
-        return [
-            self._build_node(row_spec, row_values[index] if index < len(row_values) else None, f"{name}-{index}")
-            for index in indexes
-        ]
+    def _build_members(self, specs: Iterable[FieldSpec], values: Mapping[str, object], prefix: str) -> list[LayoutNode]:
+        return [self._build_node(spec, values.get(spec.name), f"{prefix}-{spec.name}") for spec in specs]
+
+    def _build_row_nodes(self, spec: FieldSpec, value: object, name: str) -> list[LayoutNode]:
+        """Build a node per row. A bound form has the rows that were posted."""
+        rows = dict(enumerate(_get_row_values(spec, value)))
+        indexes = self._list_posted_rows(name) if self.is_bound else list(rows)
+        return [self._build_node(spec.row_spec, rows.get(index), f"{name}-{index}") for index in indexes]
+
+    def _list_posted_rows(self, name: str) -> list[int]:
+        """Return the indexes of a list's posted rows, after adding or removing the requested row."""
+        row_pattern = re.compile(rf"{re.escape(name)}-(\d{{1,4}})-")
+        posted = {int(match[1]) for key in self.data if (match := row_pattern.match(key))}
+        indexes = sorted(index for index in posted if f"{name}-{index}" != self.remove_row)
+        if self.add_row == name:
+            indexes.append(max(indexes, default=-1) + 1)
+        return indexes
 
     def _get_node_value(self, node: LayoutNode, path: str) -> Any:
         node.path = path
@@ -179,9 +170,9 @@ class DynamicForm(forms.Form):
         value = self.cleaned_data.get(node.name)
         return value.replace("\r\n", "\n") if isinstance(value, str) else value
 
-    def _get_rows_value(self, node: LayoutNode, path: str) -> Any:
-        rows: list[Any] = []
-        named_rows: dict[str, Any] = {}
+    def _get_rows_value(self, node: LayoutNode, path: str) -> object:
+        rows: list[object] = []
+        named_rows: dict[str, object] = {}
         for row in node.rows:
             if not row.is_filled:
                 continue
@@ -196,7 +187,7 @@ class DynamicForm(forms.Form):
                 rows.append(value[node.spec.short] if use_shorthand else value)
         return named_rows or rows or None
 
-    def _get_rule_value(self, node: LayoutNode, path: str) -> dict[str, Any] | None:
+    def _get_rule_value(self, node: LayoutNode, path: str) -> dict[str, object] | None:
         mode, voters = self.cleaned_data.get(f"{node.name}-who"), self.cleaned_data.get(f"{node.name}-voters") or []
         option_nodes = [child for child in node.children if child.spec.name not in ("who", "voters")]
         options = {child.spec.name: self._get_node_value(child, f"{path}.{child.spec.name}") for child in option_nodes}
@@ -210,35 +201,45 @@ class DynamicForm(forms.Form):
 
 
 class SectionForm(DynamicForm):
-    """The form for one section of a draft. `seen` holds the section's digest for optimistic locking."""
+    """The form for one section of a draft. `digest` provides optimistic locking."""
 
-    seen = forms.CharField(required=False, max_length=64, widget=forms.HiddenInput)
+    digest = forms.CharField(required=False, max_length=64, widget=forms.HiddenInput)
 
     def __init__(
         self,
         specs: Iterable[FieldSpec],
-        values: Mapping[str, Any],
+        values: Mapping[str, object],
         available: AvailableChoices,
-        data: Any = None,
-        **kwargs: Any,
+        data: QueryDict | None = None,
     ) -> None:
         """Build the fields of the section."""
-        super().__init__(data, available, **kwargs)
+        super().__init__(data, available)
         self.add_fields(specs, values)
 
 
-def _get_row_values(spec: FieldSpec, value: Any) -> list[Any]:
+def _get_approval_mode(rule: Mapping[str, object]) -> str:
+    """Return the rule's key in `APPROVAL_MODES`, or "" if it names no approvers."""
+    if rule.get("any_of"):
+        return "any"
+    if "all_of" not in rule:
+        return ""
+    return "all" if rule["all_of"] else "nobody"
+
+
+def _get_row_values(spec: FieldSpec, value: Any) -> list[object]:
     if spec.kind == "named":
         return [{"name": name, **(row or {})} for name, row in (value or {}).items()]
-    return [row if isinstance(row, dict) or not spec.short else {spec.short: row} for row in value or ()]
+    return [spec.expand(row) for row in value or ()]
 
 
-def _map_paths_to_fields(layout: list[LayoutNode]) -> list[tuple[str, str]]:
-    """Return `(playbook path, form field name)` pairs. A container maps to its first field."""
-    pairs = []
+def _map_paths_to_fields(layout: list[LayoutNode]) -> dict[str, str]:
+    """Return the name of the form field for each playbook path. A container maps to its first field."""
+    field_by_path = {}
     for node in layout:
-        nested_pairs = _map_paths_to_fields([*node.children, *node.rows])
-        if node.path and (node.control is not None or nested_pairs):
-            pairs.append((node.path, node.name if node.control is not None else nested_pairs[0][1]))
-        pairs += nested_pairs
-    return pairs
+        nested = _map_paths_to_fields([*node.children, *node.rows])
+        if node.path and node.control is not None:
+            field_by_path[node.path] = node.name
+        elif node.path and nested:
+            field_by_path[node.path] = next(iter(nested.values()))
+        field_by_path |= nested
+    return field_by_path

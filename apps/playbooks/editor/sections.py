@@ -6,7 +6,7 @@ import hashlib
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from uuid import UUID
 
 from apps.approvals.permissions import get_role_names
 from apps.playbooks import library
@@ -70,7 +70,7 @@ SECTIONS = (
 SECTIONS_BY_SLUG = {section.slug: section for section in SECTIONS}
 
 
-def read_values(section: EditorSection, content: str) -> dict[str, Any]:
+def read_values(section: EditorSection, content: str) -> dict[str, object]:
     """Return the values of a section's fields in `content`."""
     document = read_document(content)
     return {name: document.get(_resolve_field_alias(document, name)) for name in section.fields}
@@ -81,12 +81,12 @@ def compute_digest(section: EditorSection, content: str) -> str:
     return hash_value(read_values(section, content))
 
 
-def hash_value(value: Any) -> str:
+def hash_value(value: object) -> str:
     """Return a short, stable hash of a playbook value."""
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:32]
 
 
-def apply_values(section: EditorSection, content: str, new_values: Mapping[str, Any]) -> str:
+def apply_values(section: EditorSection, content: str, new_values: Mapping[str, object]) -> str:
     """Return `content` with the section's fields updated and everything else unchanged."""
     document, old_values = read_document(content), read_values(section, content)
     updates = {
@@ -96,7 +96,7 @@ def apply_values(section: EditorSection, content: str, new_values: Mapping[str, 
     return set_fields(content, {_resolve_field_alias(document, name): value for name, value in updates.items()})
 
 
-def get_available_choices(organisation_id: Any, *, exclude_slug: str = "") -> AvailableChoices:
+def get_available_choices(organisation_id: UUID, *, exclude_slug: str = "") -> AvailableChoices:
     """Return the organisation's editor choices. `exclude_slug` stops a playbook from falling back to itself."""
     checks = []
     for use, provider_checks in get_installed_catalogue().checks_by_use:
@@ -106,6 +106,6 @@ def get_available_choices(organisation_id: Any, *, exclude_slug: str = "") -> Av
     return AvailableChoices(list(get_role_names(organisation_id).items()), list(playbooks), checks)
 
 
-def _resolve_field_alias(document: Mapping[str, Any], name: str) -> str:
+def _resolve_field_alias(document: Mapping[str, object], name: str) -> str:
     alias = FIELD_ALIASES.get(name, "")
     return alias if alias in document else name

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from django.db import transaction
 
@@ -36,7 +37,7 @@ def add(playbook: Playbook, step_type: str, *, by: Person, expected_digest: str)
 
 def move(playbook: Playbook, position: int, destination: str, *, by: Person, expected_digest: str) -> int:
     """Move a step `up`, `down` or to a numbered position, clamped to the list. Return its new position."""
-    content, _ = drafts.get_editor_content(playbook)
+    content = drafts.get_editor_content(playbook).text
     if destination in MOVE_OFFSETS:
         requested_position = position + MOVE_OFFSETS[destination]
     elif destination.isdecimal() and len(destination) < 4:
@@ -70,23 +71,17 @@ def duplicate(playbook: Playbook, position: int, *, by: Person, expected_digest:
 
 def remove(playbook: Playbook, position: int, *, by: Person, expected_digest: str) -> str:
     """Remove a step and return its YAML lines for `restore`. Raises `ApplicationError` for the only step."""
-    content, _ = drafts.get_editor_content(playbook)
+    content = drafts.get_editor_content(playbook).text
     if _count_steps(content) < 2:
         raise ApplicationError("A playbook must have at least one step. Add another step before removing this one.")
-    removed: list[str] = []
-
-    def change(text: str) -> str:
-        new_text, lines = step_order.remove(text, position)
-        removed.append(lines)
-        return new_text
-
+    change = partial(step_order.remove, position=position)
     apply_change(playbook, by=by, expected_digest=expected_digest, position=position, change=change)
-    return removed[0]
+    return step_order.get_lines(content, range(position, position + 1))
 
 
 def restore(playbook: Playbook, position: int, lines: str, *, by: Person) -> int:
     """Reinsert a removed step at its old position, regardless of later changes. Return its position."""
-    content, _ = drafts.get_editor_content(playbook)
+    content = drafts.get_editor_content(playbook).text
     new_position = min(position, _count_steps(content) + 1)
     apply_change(
         playbook, by=by, expected_digest=None, change=lambda text: step_order.insert(text, new_position, lines)
@@ -104,13 +99,13 @@ def apply_change(
     position: int | None = None,
 ) -> int:
     """Apply `change`, save the draft and return the step count. Rejects a stale `expected_digest`."""
-    content, draft = drafts.get_editor_content(playbook)
+    content, version = drafts.get_editor_content(playbook)
     if expected_digest is not None:
         require_unchanged_steps(content, expected_digest)
     if position is not None and not 1 <= position <= _count_steps(content):
         raise NotFoundError("Step not found.")
     new_content = change(content)
-    drafts.save(playbook, by=by, content=new_content, **drafts.get_version_fields(playbook, draft))
+    drafts.save(playbook, by=by, content=new_content, version=version)
     return _count_steps(new_content)
 
 

@@ -7,12 +7,14 @@ from dataclasses import replace
 from typing import Any
 
 from django import forms
+from django.http import QueryDict
 
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, HumanStep, Step
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.playbooks.editor.field_specs import FieldSpec, get_step_specs, preserve_notation
 from apps.playbooks.editor.form_fields import AvailableChoices, ListField
+from apps.playbooks.editor.forms import VersionedForm
 from apps.playbooks.editor.labels import ON_FAILURE_LABELS
 from apps.playbooks.editor.section_form import DynamicForm
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
@@ -26,24 +28,21 @@ ADVANCED_FIELDS = ("approvals", "only_if", "if_it_fails", "turns_on", "turns_off
 MANUAL_STEP_FIELDS = ("risk", "changes", "expect")
 
 
-class StepForm(DynamicForm):
-    """Edits one step of a draft. `number`, `edits` and `called` (the step's name) identify the version loaded."""
+class StepForm(DynamicForm, VersionedForm):
+    """Edits one step of a draft. `original_name` finds the step again if another user has moved it."""
 
-    number = forms.IntegerField(required=False, min_value=1, max_value=10**6, widget=forms.HiddenInput)
-    edits = forms.IntegerField(required=False, min_value=0, max_value=10**6, widget=forms.HiddenInput)
-    called = forms.CharField(required=False, max_length=MAX_NAME_LENGTH, widget=forms.HiddenInput)
+    original_name = forms.CharField(required=False, max_length=MAX_NAME_LENGTH, widget=forms.HiddenInput)
 
     def __init__(
         self,
         step: Step,
-        step_document: Mapping[str, Any],
+        step_document: Mapping[str, object],
         catalogue: Catalogue,
         available: AvailableChoices,
-        data: Any = None,
-        **kwargs: Any,
+        data: QueryDict | None = None,
     ) -> None:
         """Build the fields for `step`. `step_document` is the step as written in the YAML."""
-        super().__init__(data, available, **kwargs)
+        super().__init__(data, available)
         self.step, self.step_document = step, step_document
         self.fields["name"] = _build_line_field("Step name", step.name, MAX_NAME_LENGTH)
         for name, field in _iter_type_fields(step, catalogue):
@@ -67,7 +66,7 @@ class StepForm(DynamicForm):
     @property
     def shows_advanced_fields(self) -> bool:
         """Return True if an advanced field has a value, or a row is being added or removed."""
-        return bool(self.more or self.less) or any(node.is_filled for node in self.layout)
+        return self.is_row_change or any(node.is_filled for node in self.layout)
 
     @property
     def yaml_only_parameters(self) -> list[str]:
@@ -75,12 +74,12 @@ class StepForm(DynamicForm):
         parameters = _get_parameters(self.step)
         return [name for name, value in parameters.items() if not _is_form_editable(value)]
 
-    def get_changes(self) -> dict[str, Any]:
+    def get_changes(self) -> dict[str, object]:
         """Return the field updates for `update_step`. None removes a field that was cleared."""
         cleaned_data = self.cleaned_data
-        changes: dict[str, Any] = {"name": cleaned_data["name"], "on_failure": cleaned_data["on_failure"]}
-        if cleaned_data["on_failure"] == self.step.on_failure:
-            del changes["on_failure"]
+        changes: dict[str, object] = {"name": cleaned_data["name"]}
+        if cleaned_data["on_failure"] != self.step.on_failure:
+            changes["on_failure"] = cleaned_data["on_failure"]
         changes["gives_up_seconds"] = cleaned_data["gives_up_seconds"]
         if "replaces" in self.changed_data:
             changes["replaces"] = cleaned_data["replaces"] or None
@@ -93,9 +92,8 @@ class StepForm(DynamicForm):
             changes["with"] = parameters
         elif isinstance(self.step, CheckStep):
             check_fields = ("path", "url", "status", "contains", "within_seconds")
-            changes["check"] = {name: cleaned_data[name] or None for name in check_fields if name in cleaned_data}
-            if parameters:
-                changes["check"]["with"] = parameters
+            check = {name: cleaned_data[name] or None for name in check_fields if name in cleaned_data}
+            changes["check"] = {**check, "with": parameters} if parameters else check
         elif isinstance(self.step, HumanStep):
             changes |= {"human": cleaned_data["human"], "evidence": cleaned_data["evidence"] or None}
             changes["restores"] = cleaned_data["restores"] or None
@@ -107,7 +105,7 @@ class StepForm(DynamicForm):
         return changes
 
 
-def _as_replacement(value: Any, old: Any) -> Any:
+def _as_replacement(value: object, old: object) -> object:
     """Return an update that makes `update_step` replace the old value instead of merging into it."""
     if isinstance(value, dict) and isinstance(old, dict):
         return {name: value.get(name) for name in {**old, **value}}
@@ -144,7 +142,7 @@ def _iter_type_fields(step: Step, catalogue: Catalogue) -> Iterator[tuple[str, f
         yield "restores", forms.BooleanField(label="Restores a database", required=False, initial=step.restores)
 
 
-def _get_parameters(step: Step) -> Mapping[str, Any]:
+def _get_parameters(step: Step) -> Mapping[str, object]:
     """Return the parameters that a step passes to its provider."""
     if isinstance(step, ActionStep):
         return step.parameters
@@ -152,7 +150,7 @@ def _get_parameters(step: Step) -> Mapping[str, Any]:
 
 
 def _iter_parameter_fields(
-    accepted: Iterable[Parameter], values: Mapping[str, Any]
+    accepted: Iterable[Parameter], values: Mapping[str, object]
 ) -> Iterator[tuple[str, forms.Field]]:
     declared = {parameter.name: parameter for parameter in accepted}
     for name in dict.fromkeys((*declared, *values)):
@@ -181,13 +179,13 @@ def _build_parameter_field(parameter: Parameter, value: Any) -> forms.Field:
     return forms.CharField(**field_kwargs, widget=forms.Textarea(attrs={"rows": 3}) if len(value or "") > 60 else None)
 
 
-def _is_form_editable(value: Any) -> bool:
+def _is_form_editable(value: object) -> bool:
     if isinstance(value, list):
         return all(isinstance(element, str) for element in value)
     return value is None or isinstance(value, (str, bool, int, float))
 
 
-def _empty_to_none(value: Any) -> Any:
+def _empty_to_none(value: object) -> object:
     """Return None for an empty string or list. Zero and False are kept."""
     return None if value in ("", []) else value
 

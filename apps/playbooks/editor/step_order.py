@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from itertools import pairwise, takewhile
-from typing import Any
 
 from apps.playbooks.editor.edit_text import find_field_ranges
 from apps.playbooks.yaml_text import reader
@@ -38,12 +37,11 @@ def move(content: str, position: int, new_position: int) -> str:
     return split.to_text()
 
 
-def remove(content: str, position: int) -> tuple[str, str]:
-    """Return the YAML without the step, and the step's lines, which `insert` can restore."""
+def remove(content: str, position: int) -> str:
+    """Remove the step at `position`, with its comments."""
     split = _split_playbook(content)
-    removed = split.steps.pop(position - 1)
-    split.gaps.pop(position - 1)
-    return split.to_text(), "\n".join(removed)
+    del split.steps[position - 1], split.gaps[position - 1]
+    return split.to_text()
 
 
 def insert(content: str, position: int, lines: str) -> str:
@@ -85,7 +83,7 @@ def get_comments(content: str, positions: range) -> list[str]:
     return [f"  {line.lstrip()}" for line in comments]
 
 
-def render_step(step: dict[str, Any]) -> str:
+def render_step(step: dict[str, object]) -> str:
     """Return the YAML lines of a new step, for `insert`."""
     return emit({"steps": [step]}).removesuffix("\n").partition("\n")[2]
 

@@ -2,25 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.playbooks.models import AutosavedForm, Playbook
 
-CONTROL_FIELDS = frozenset({"csrfmiddlewaretoken", "form_organisation", "deed", "more", "less"})
+CONTROL_FIELDS = frozenset({"csrfmiddlewaretoken", "form_organisation", "operation", "add_row", "remove_row"})
+RENAMED_FIELDS = {"seen": "digest", "called": "original_name"}  # in autosaves from earlier versions
 
 
-def store(playbook: Playbook | None, page: str, form_data: Mapping[str, Any], *, by: Person) -> AutosavedForm:
+def store(playbook: Playbook | None, page: str, form_data: QueryDict, *, by: Person) -> AutosavedForm:
     """Store the submitted fields of one editor page, replacing any earlier autosave."""
-    lists = (
-        form_data.lists()
-        if isinstance(form_data, QueryDict)
-        else ((name, [value]) for name, value in form_data.items())
-    )
-    fields = {name: _strip_nul(values) for name, values in lists if name not in CONTROL_FIELDS}
+    fields = {name: _strip_nul(values) for name, values in form_data.lists() if name not in CONTROL_FIELDS}
     autosave, _ = AutosavedForm.objects.update_or_create(
         organisation_id=by.organisation_id, playbook=playbook, person=by, page=page, defaults={"fields": fields}
     )
@@ -51,7 +44,7 @@ def to_query_dict(autosave: AutosavedForm) -> QueryDict:
     """Return the autosaved fields as form data."""
     data = QueryDict(mutable=True)
     for name, values in autosave.fields.items():
-        data.setlist(name, values)
+        data.setlist(RENAMED_FIELDS.get(name, name), values)
     return data
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any
+from uuid import UUID
 
 from django.forms import BaseForm
 from django.urls import reverse
@@ -19,12 +19,10 @@ from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.editor import drafts
 from apps.playbooks.editor.forms import DraftForm, PublicationForm
 from apps.playbooks.editor.message_preview import list_placeholders
-from apps.playbooks.editor.new_steps import list_step_choices
 from apps.playbooks.editor.section_form import SectionForm
-from apps.playbooks.editor.sections import SECTIONS, EditorSection
-from apps.playbooks.editor.step_actions import compute_steps_digest
+from apps.playbooks.editor.sections import SECTIONS
 from apps.playbooks.editor.step_form import StepForm
-from apps.playbooks.file_format.difference import diff_playbooks
+from apps.playbooks.file_format.difference import Difference, diff_playbooks
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.review import (
@@ -35,6 +33,7 @@ from apps.playbooks.review import (
     needs_review,
 )
 from apps.playbooks.views import message_previews, presenters, publishing
+from apps.playbooks.views.presenters import FindingRow
 
 LIVE_PREVIEW_ATTRS = {
     "hx-trigger": "input changed delay:400ms",
@@ -44,7 +43,7 @@ LIVE_PREVIEW_ATTRS = {
 }
 
 
-def build_list_context(playbooks: ListPage, person: Person) -> dict[str, Any]:
+def build_list_context(playbooks: ListPage, person: Person) -> dict[str, object]:
     drafts, role_labels = library.find_latest_drafts(playbooks), get_role_names(person.organisation_id)
     reviews = {review.revision.playbook_id: review for review in list_open_reviews(list(playbooks))}
     rows = [
@@ -56,7 +55,7 @@ def build_list_context(playbooks: ListPage, person: Person) -> dict[str, Any]:
 
 def _build_list_row(
     playbook: Playbook, draft: Revision | None, review: OpenReview | None, role_labels: dict[str, str]
-) -> dict[str, Any]:
+) -> dict[str, object]:
     revision = playbook.published or draft
     definition = library.get_definition(revision) if revision else None
     return {
@@ -65,16 +64,17 @@ def _build_list_row(
         "review": review,
         "definition": definition,
         "stale": list(upkeep.list_current_stale_reasons(playbook).values()),
-        "who": presenters.build_approval_rows(definition, role_labels)[0]["who"] if definition else "",
+        "approvers": presenters.build_approval_rows(definition, role_labels)[0].approvers if definition else "",
     }
 
 
-def build_detail_context(playbook: Playbook, revision: Revision | None, person: Person) -> dict[str, Any]:
+def build_detail_context(playbook: Playbook, draft: Revision | None, person: Person) -> dict[str, object]:
     """Return the context of a playbook's page: its steps, approvals, triggers and revisions."""
+    revision = playbook.published or draft
     reviews = list_open_reviews([playbook])
     return {
         "playbook": playbook,
-        "draft": library.find_latest_draft(playbook),
+        "draft": draft,
         "reviews": reviews,
         "numbers_in_review": [review.revision.number for review in reviews],
         "revisions": playbook.revisions.select_related("created_by", "published_by").defer("content"),
@@ -87,9 +87,10 @@ def build_detail_context(playbook: Playbook, revision: Revision | None, person: 
 
 
 def build_revision_context(
-    playbook: Playbook, revision: Revision, person: Person, form: PublicationForm, error: ApplicationError | None = None
-) -> dict[str, Any]:
+    revision: Revision, person: Person, form: PublicationForm, error: ApplicationError | None = None
+) -> dict[str, object]:
     """Return the context of a revision's page: its content, its diff and the publication form."""
+    playbook = revision.playbook
     return {
         "playbook": playbook,
         "revision": revision,
@@ -109,7 +110,7 @@ def build_revision_context(
     }
 
 
-def build_review_section(approval_request: ApprovalRequest, viewer: Person) -> dict[str, Any] | None:
+def build_review_section(approval_request: ApprovalRequest, viewer: Person) -> dict[str, object] | None:
     """Return the diff for a review request's page, or None if the draft was edited or discarded since."""
     revision = find_reviewed_revision(approval_request)
     if revision is None or not permissions.may_read(viewer):
@@ -117,7 +118,7 @@ def build_review_section(approval_request: ApprovalRequest, viewer: Person) -> d
     return {"template": "playbooks/_review_section.html", "revision": revision, **_build_changes_context(revision)}
 
 
-def _build_changes_context(revision: Revision) -> dict[str, Any]:
+def _build_changes_context(revision: Revision) -> dict[str, object]:
     previous = revision.playbook.revisions.filter(number__lt=revision.number, state="published").first()
     diff = None
     if previous is not None:
@@ -127,9 +128,9 @@ def _build_changes_context(revision: Revision) -> dict[str, Any]:
 
 
 def build_editor_context(
-    playbook: Playbook | None, form: DraftForm, content: str, person: Person, error: ApplicationError | None
-) -> dict[str, Any]:
-    """Return the context of the YAML editor, including the preview of `content`."""
+    playbook: Playbook | None, form: DraftForm, person: Person, error: ApplicationError | None
+) -> dict[str, object]:
+    """Return the context of the YAML editor, including the preview."""
     number = form["number"].value()
     preview_url = reverse("playbooks:preview", args=[playbook.slug]) if playbook else reverse("playbooks:preview_new")
     form.fields["content"].widget.attrs |= LIVE_PREVIEW_ATTRS | {"hx-post": preview_url}
@@ -143,76 +144,29 @@ def build_editor_context(
         "autosave_url": preview_url,
         "conflicting_changes": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
         "action": reverse("playbooks:draft", args=[playbook.slug]) if playbook else reverse("playbooks:create"),
-        **build_preview_context(playbook, content, person, form, error),
+        **build_preview_context(playbook, form.text, person, form, error),
     }
 
 
-def build_step_context(
-    playbook: Playbook,
-    form: StepForm,
-    content: str,
-    position: int,
-    person: Person,
-    version_fields: dict[str, Any],
-    error: ApplicationError | None = None,
-    autosave: Any = None,
-    unsaved_content: str = "",
-) -> dict[str, Any]:
-    """Return the context of the step editor: the step list, the form and the preview."""
-    if error and error.code == "changed_meanwhile":
-        form.rebase(version_fields)
-    return {
-        "form": form,
-        "position": position,
-        "steps_digest": compute_steps_digest(content),
-        "step_choices": list_step_choices(playbook.organisation_id),
-        **_build_editor_layout_context(playbook, unsaved_content or content, "steps", person, error, autosave, form),
-    }
-
-
-def build_section_context(
-    playbook: Playbook,
-    section: EditorSection,
-    form: SectionForm,
-    person: Person,
-    error: ApplicationError | None = None,
-    autosave: Any = None,
-    unsaved_content: str = "",
-) -> dict[str, Any]:
-    """Return the context of a section editor: the form and the preview."""
-    content, _ = drafts.get_editor_content(playbook)
-    return {
-        "section": section,
-        "form": form,
-        **_build_editor_layout_context(
-            playbook, unsaved_content or content, section.slug, person, error, autosave, form
-        ),
-    }
-
-
-def build_editor_header_context(playbook: Playbook, active_tab: str, person: Person) -> dict[str, Any]:
+def build_editor_header_context(playbook: Playbook, active_tab: str, person: Person) -> dict[str, object]:
     """Return the editor's header context for a page that belongs to another app."""
-    return _build_editor_layout_context(
-        playbook, drafts.get_editor_content(playbook)[0], active_tab, person, error=None, autosave=None
-    )
+    return build_form_tab_context(playbook, drafts.get_editor_content(playbook).text, active_tab, person)
 
 
-def _build_editor_layout_context(
+def build_form_tab_context(
     playbook: Playbook,
     content: str,
     active_tab: str,
     person: Person,
-    error: ApplicationError | None,
-    autosave: Any,
     form: BaseForm | None = None,
-) -> dict[str, Any]:
-    """Return the context that all editor pages share."""
+    error: ApplicationError | None = None,
+) -> dict[str, object]:
+    """Return the context that the step and section editors share. `content` includes the unsaved input."""
     return {
         "sections": SECTIONS,
         "active_tab": active_tab,
         "save_error": error,
         "conflicting_changes": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
-        "autosave": autosave,
         "draft": library.find_latest_draft(playbook),
         "is_form_tab": True,
         **build_preview_context(playbook, content, person, form, error),
@@ -225,7 +179,7 @@ def build_preview_context(
     person: Person,
     form: BaseForm | None = None,
     error: ApplicationError | None = None,
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Return the context of the live preview: findings, steps and the diff to the published revision.
 
     The errors of `form` and the save `error` are listed too, because rejected input is not part of `content`.
@@ -234,12 +188,17 @@ def build_preview_context(
     review_context = publishing.build_review_context(draft)
     catalogue = library.build_catalogue(person.organisation_id)
     preview = drafts.build_preview(content, playbook.published if playbook else None, catalogue)
-    findings = [_add_line_link(finding, playbook) for finding in presenters.build_finding_rows(preview)]
-    # While the input is invalid, the saved content supplies the steps and the inputs.
-    definition = preview.definition or (parse(drafts.get_editor_content(playbook)[0]) if playbook else None)
-    steps = (
-        presenters.build_step_rows(definition, get_role_names(person.organisation_id), catalogue) if definition else []
-    )
+    editor_url = reverse("playbooks:draft", args=[playbook.slug]) if playbook else ""
+    findings = presenters.build_finding_rows(preview, editor_url)
+    definition = preview.definition
+    if definition is None and playbook:
+        # While the input is invalid, the saved content supplies the steps and the inputs.
+        definition = parse(drafts.get_editor_content(playbook).text)
+    steps = []
+    if definition:
+        steps = presenters.build_step_rows(definition, get_role_names(person.organisation_id), catalogue)
+    for step in steps:
+        step.state = next((finding.state for finding in findings if finding.step == step.position), "")  # errors first
     return {
         "playbook": playbook,
         "preview": preview,
@@ -248,7 +207,7 @@ def build_preview_context(
         **_build_message_context(definition, preview, person, form),
         **review_context,
         "is_in_review": bool(draft and review_context["review"] and draft.content == content.replace("\r\n", "\n")),
-        "steps": _add_step_states(steps, findings),
+        "steps": steps,
         "diff": _build_diff_context(preview.difference),
         "next_number": draft.number if draft else _get_next_revision_number(playbook),
         "may_publish": permissions.may_publish(person),
@@ -258,9 +217,9 @@ def build_preview_context(
 
 def _build_message_context(
     definition: Definition | None, preview: drafts.Preview, person: Person, form: BaseForm | None
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Return the placeholders and message previews."""
-    context: dict[str, Any] = {"placeholders": list_placeholders(definition)}
+    context: dict[str, object] = {"placeholders": list_placeholders(definition)}
     if definition is None:
         return context
     if isinstance(form, SectionForm):
@@ -275,54 +234,43 @@ def _build_message_context(
 def _needs_review(playbook: Playbook | None, valid_content: str | None, person: Person) -> bool:
     """Return True if publishing needs a review. While the input is invalid, the saved content decides."""
     if playbook is not None:
-        return needs_review(valid_content or drafts.get_editor_content(playbook)[0], playbook, by=person)
+        return needs_review(valid_content or drafts.get_editor_content(playbook).text, playbook, by=person)
     if valid_content is None:
         return False
     new_playbook = Playbook(organisation_id=person.organisation_id, slug=parse(valid_content).slug)
     return needs_review(valid_content, new_playbook, by=person)
 
 
-def _list_input_errors(form: BaseForm | None, error: ApplicationError | None) -> list[dict[str, Any]]:
-    """Return the form's errors and the save error in the format of `parts/_finding`."""
-    errors = [(field.label, message) for field in form for message in field.errors] if form else []
-    errors += [("", message) for message in form.non_field_errors()] if form else []
-    errors += [("", error.message)] if error else []
-    return [{"state": "stop", "fact": message, "text": label} for label, message in errors]
+def _list_input_errors(form: BaseForm | None, error: ApplicationError | None) -> list[FindingRow]:
+    """Return the form's errors and the save error."""
+    rows = []
+    if form:
+        rows += [FindingRow("stop", str(message), str(field.label)) for field in form for message in field.errors]
+        rows += [FindingRow("stop", str(message)) for message in form.non_field_errors()]
+    if error:
+        rows.append(FindingRow("stop", error.message))
+    return rows
 
 
-def _add_line_link(finding: dict[str, Any], playbook: Playbook | None) -> dict[str, Any]:
-    """Add a link to the finding's line in the editor."""
-    if not finding["line"]:
-        return finding
-    editor_url = reverse("playbooks:draft", args=[playbook.slug]) if playbook else ""
-    return {**finding, "url": f"{editor_url}#line-{finding['line']}", "link": "Go to line"}
-
-
-def _add_step_states(steps: list[dict[str, Any]], findings: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Mark each step with the level of its worst finding."""
-    worst_by_step = {finding.get("step"): finding["state"] for finding in reversed(findings)}  # errors sort first
-    return [{**step, "state": worst_by_step.get(step["position"], "")} for step in steps]
-
-
-def get_role_names(organisation_id: Any) -> dict[str, str]:
+def get_role_names(organisation_id: UUID) -> dict[str, str]:
     """Return the names of the organisation's roles by slug."""
     return dict(Role.objects.filter(organisation_id=organisation_id).values_list("slug", "name"))
 
 
-def _build_definition_context(playbook: Playbook, revision: Revision) -> dict[str, Any]:
+def _build_definition_context(playbook: Playbook, revision: Revision) -> dict[str, object]:
     definition = library.get_definition(revision)
     role_labels = get_role_names(playbook.organisation_id)
     steps = presenters.build_step_rows(definition, role_labels, library.build_host_catalogue(playbook.organisation_id))
     return {
         "definition": definition,
         "steps": steps,
-        "typical_seconds": sum(step["usual"] or 0 for step in steps),
+        "typical_seconds": sum(step.typical_seconds or 0 for step in steps),
         "rules": presenters.build_approval_rows(definition, role_labels),
         "triggers": [presenters.describe_trigger(trigger) for trigger in definition.triggers],
     }
 
 
-def _build_diff_context(diff: Any) -> dict[str, Any] | None:
+def _build_diff_context(diff: Difference | None) -> dict[str, object] | None:
     if diff is None:
         return None
     sentences, lines = presenters.build_change_rows(diff.sentences), presenters.build_diff_rows(diff)

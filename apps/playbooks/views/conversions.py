@@ -7,7 +7,7 @@ from typing import Any
 
 from django import forms
 from django.contrib import messages
-from django.http import HttpResponse
+from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
@@ -18,6 +18,7 @@ from apps.playbooks import library, permissions
 from apps.playbooks.definition.playbook import HumanStep
 from apps.playbooks.editor import conversion, conversion_choices, drafts
 from apps.playbooks.editor.conversion import Conversion
+from apps.playbooks.editor.forms import ControlForm
 from apps.playbooks.editor.new_steps import list_connections
 from apps.playbooks.editor.step_actions import compute_steps_digest
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
@@ -36,10 +37,11 @@ class ConversionForm(forms.Form):
     name = forms.CharField(
         label="Step name", required=False, max_length=MAX_NAME_LENGTH, help_text="Defaults to the action's name."
     )
-    seen = forms.CharField(required=False)
+    digest = forms.CharField(required=False)
 
-    def __init__(self, data: Any, step_count: int) -> None:
+    def __init__(self, data: QueryDict, step_count: int) -> None:
         super().__init__(data)
+        self.accepted_keys = data.getlist("confirm")  # the replacements whose risk the author has accepted
         self.fields["absorb"] = forms.TypedMultipleChoiceField(
             required=False, coerce=int, choices=[(position, position) for position in range(1, step_count + 1)]
         )
@@ -50,7 +52,7 @@ def convert_step(request: Request, slug: str, position: int) -> HttpResponse:
     """Show the actions that can replace a manual step. A POST converts the step and opens the new one."""
     permissions.may_edit(request.person).raise_if_denied()
     playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
-    content, _ = drafts.get_editor_content(playbook)
+    content = drafts.get_editor_content(playbook).text
     form = ConversionForm(request.POST if request.method == "POST" else request.GET, len(parse(content).steps))
     try:
         if request.method == "GET":
@@ -62,7 +64,7 @@ def convert_step(request: Request, slug: str, position: int) -> HttpResponse:
         except InvalidInputError as error:
             return _render_picker(request, playbook, content, position, form, error, status=422)
     except ApplicationError as error:
-        return _redirect_with_error(request, slug, error)
+        return redirect_with_error(request, slug, error)
 
 
 @require_POST
@@ -72,11 +74,12 @@ def undo_conversion(request: Request, slug: str) -> HttpResponse:
     playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
     latest = _find_latest_conversion(request, playbook)
     if latest is None:
-        return _redirect_with_error(request, slug, ApplicationError("There is no recent conversion to undo."))
+        return redirect_with_error(request, slug, ApplicationError("There is no recent conversion to undo."))
+    digest = ControlForm(request.POST).get("digest")
     try:
-        position = conversion.undo(playbook, latest, by=request.person, expected_digest=request.POST.get("seen", ""))
+        position = conversion.undo(playbook, latest, by=request.person, expected_digest=digest)
     except ApplicationError as error:
-        return _redirect_with_error(request, slug, error)
+        return redirect_with_error(request, slug, error)
     del request.session[SESSION_KEY]
     messages.success(request, f"“{latest.original_name}” is a manual step again.")
     return redirect("playbooks:step", slug, position)
@@ -86,8 +89,8 @@ def add_conversion_context(context: dict[str, Any], request: Request, playbook: 
     """Add each manual step's offers to the step editor's context, and the conversion that this step can undo."""
     steps = parse(content).steps
     for row, step in zip(context["steps"], steps, strict=False):  # there are no rows while the form's input is invalid
-        surroundings = conversion_choices.get_surroundings(steps, row["position"])
-        row["offers"] = conversion_choices.list_offers(step, surroundings) if isinstance(step, HumanStep) else []
+        surroundings = conversion_choices.get_surroundings(steps, row.position)
+        row.offers = conversion_choices.list_offers(step, surroundings) if isinstance(step, HumanStep) else []
     latest = _find_latest_conversion(request, playbook)
     if latest and context["position"] in latest.find_positions(steps):
         context["conversion"] = latest
@@ -100,10 +103,10 @@ def _convert(request: Request, playbook: Playbook, position: int, form: Conversi
         position,
         form.cleaned_data["action"],
         by=request.person,
-        expected_digest=form.cleaned_data["seen"],
+        expected_digest=form.cleaned_data["digest"],
         absorb=form.cleaned_data["absorb"],
         name=form.cleaned_data["name"],
-        accepted_keys=request.POST.getlist("confirm"),
+        accepted_keys=form.accepted_keys,
     )
     request.session[SESSION_KEY] = {"draft": _get_draft_id(playbook), "conversion": asdict(converted)}
     return redirect("playbooks:step", playbook.slug, converted.action_position)
@@ -119,7 +122,8 @@ def _get_draft_id(playbook: Playbook) -> str:
     return str(draft.pk) if draft else ""
 
 
-def _redirect_with_error(request: Request, slug: str, error: ApplicationError) -> HttpResponse:
+def redirect_with_error(request: Request, slug: str, error: ApplicationError) -> HttpResponse:
+    """Flash the error and open the first step. Permission and not-found errors are raised instead."""
     if error.status in (403, 404):
         raise error
     messages.error(request, error.message)
@@ -150,8 +154,8 @@ def _render_picker(
         "steps_digest": compute_steps_digest(content),
         "groups": groups,
         "selected_key": form["action"].value(),
-        "accepted_keys": request.POST.getlist("confirm"),
-        "replaced_steps": [row for row in step_rows if row["position"] in shown_positions],
+        "accepted_keys": form.accepted_keys if request.method == "POST" else [],
+        "replaced_steps": [row for row in step_rows if row.position in shown_positions],
         "absorbed": form["absorb"].value() or [],
     }
     return render(request, "playbooks/convert_step.html", context, status=status)

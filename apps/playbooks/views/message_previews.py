@@ -28,7 +28,7 @@ def add_row_previews(form: SectionForm, organisation: Organisation, definition: 
 
 
 def _read_message(row: LayoutNode) -> Message:
-    values = {child.spec.name: str(child.control.value() or "") for child in row.children}
+    values = {child.spec.name: str(child.control.value() or "") for child in row.children if child.control is not None}
     audience = Audience(values["audience"]) if values["audience"] in tuple(Audience) else Audience.INTERNAL
     return Message(values["name"], audience, values["text"], values["channel"].strip(), values["subject"].strip())
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from urllib.parse import urlencode
 
 from django.contrib import messages
@@ -18,7 +17,7 @@ from apps.core.exceptions import ApplicationError
 from apps.core.list_pages import search_queryset
 from apps.playbooks import library, lifecycle, permissions
 from apps.playbooks.editor import drafts, unsaved
-from apps.playbooks.editor.forms import DraftForm
+from apps.playbooks.editor.forms import ControlForm, DraftForm, Operation
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.git import sources
 from apps.playbooks.models import AutosavedForm, Playbook, Revision
@@ -47,9 +46,10 @@ def playbook_detail(request: Request, slug: str) -> HttpResponse:
     """Show the published revision, or the latest draft if none is published."""
     permissions.may_read(request.person).raise_if_denied()
     playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
-    revision = playbook.published or library.find_latest_draft(playbook)
-    context = contexts.build_detail_context(playbook, revision, request.person)
-    source, latest = sources.find_source(playbook), context["draft"] or playbook.published
+    draft = library.find_latest_draft(playbook)
+    context = contexts.build_detail_context(playbook, draft, request.person)
+    source = sources.find_source(playbook)
+    latest = draft or playbook.published
     is_ahead_of_source = bool(source and latest and sources.has_portal_changes(source, latest))
     return render(request, "playbooks/playbook.html", {**context, "is_ahead_of_source": is_ahead_of_source})
 
@@ -74,14 +74,13 @@ def create_playbook(request: Request) -> HttpResponse:
     """Save the submitted YAML as the first draft of a new playbook, and continue to publishing if requested."""
     permissions.may_edit(request.person).raise_if_denied()
     form = DraftForm(request.POST)
-    content = request.POST.get("content", "")
     if not form.is_valid():
-        return _render_editor(request, None, form, content, status=422)
+        return _render_editor(request, None, form, status=422)
     try:
-        revision = drafts.create(request.organisation, by=request.person, content=content)
+        revision = drafts.create(request.organisation, by=request.person, content=form.text)
     except ApplicationError as error:
-        return _render_save_error(request, None, form, content, error)
-    if request.POST.get("deed") == "publish":
+        return _render_save_error(request, None, form, error)
+    if ControlForm(request.POST).get("operation") == Operation.PUBLISH:
         return _continue_to_publication(request, revision)
     return redirect_after_save(request, revision)
 
@@ -91,13 +90,14 @@ def edit_draft(request: Request, slug: str) -> HttpResponse:
     """Show the editor with the latest draft. A POST saves it, and also publishes it if requested."""
     permissions.may_edit(request.person).raise_if_denied()
     playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
-    if request.POST.get("deed") == "forget":
+    operation = ControlForm(request.POST).get("operation")
+    if operation == Operation.DISCARD:
         unsaved.discard(playbook, "text", by=request.person)
         return redirect("playbooks:draft", slug)
     if request.method == "POST":
-        return _handle_save(request, playbook)
-    content, draft = drafts.get_editor_content(playbook)
-    return _open_editor(request, playbook, {"content": content, **drafts.get_version_fields(playbook, draft)})
+        return _handle_save(request, playbook, operation)
+    content, version = drafts.get_editor_content(playbook)
+    return _open_editor(request, playbook, {"content": content, **version._asdict()})
 
 
 @require_POST
@@ -106,7 +106,7 @@ def preview_draft(request: Request, slug: str = "") -> HttpResponse:
     permissions.may_edit(request.person).raise_if_denied()
     playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug) if slug else None
     autosave = unsaved.store(playbook, "text", request.POST, by=request.person)
-    context = contexts.build_preview_context(playbook, request.POST.get("content", ""), request.person)
+    context = contexts.build_preview_context(playbook, DraftForm(request.POST).text, request.person)
     return render(request, "playbooks/_preview.html", {**context, "autosave": autosave})
 
 
@@ -137,36 +137,35 @@ def _get_revision(request: Request, slug: str, number: int) -> Revision:
     return get_or_404(revisions, request, playbook__slug=slug, number=number)
 
 
-def _open_editor(request: Request, playbook: Playbook | None, initial: dict[str, Any]) -> HttpResponse:
+def _open_editor(request: Request, playbook: Playbook | None, initial: dict[str, object]) -> HttpResponse:
     """Render the editor with the user's autosave if there is one, otherwise with `initial`."""
     autosave = unsaved.find(playbook, "text", by=request.person)
     initial |= unsaved.to_query_dict(autosave).dict() if autosave else {}
-    return _render_editor(request, playbook, DraftForm(initial=initial), str(initial["content"]), autosave=autosave)
+    return _render_editor(request, playbook, DraftForm(initial=initial), autosave=autosave)
 
 
-def _handle_save(request: Request, playbook: Playbook) -> HttpResponse:
+def _handle_save(request: Request, playbook: Playbook, operation: str) -> HttpResponse:
     form = DraftForm(request.POST)
-    content = request.POST.get("content", "")
     if not form.is_valid():
-        return _render_editor(request, playbook, form, content, status=422)
-    version_fields = {"number": form.cleaned_data["number"], "edits": form.cleaned_data["edits"]}
-    wants_dry_run = request.POST.get("deed") == "dry_run"
-    if wants_dry_run and content.replace("\r\n", "\n").strip() == drafts.get_editor_content(playbook)[0].strip():
-        return redirect_to_dry_run(request, playbook.slug)
-    wants_publication, comment = request.POST.get("deed") == "publish", form.cleaned_data["comment"]
+        return _render_editor(request, playbook, form, status=422)
+    if operation == Operation.DRY_RUN:
+        saved_text = drafts.get_editor_content(playbook).text
+        if form.text.replace("\r\n", "\n").strip() == saved_text.strip():
+            return redirect_to_dry_run(request, playbook.slug)
+    comment = form.cleaned_data["comment"]
     try:
-        if wants_publication and comment:
+        if operation == Operation.PUBLISH and comment:
             revision = drafts.save_and_publish(
-                playbook, by=request.person, content=content, comment=comment, **version_fields
+                playbook, by=request.person, content=form.text, version=form.get_version(), comment=comment
             )
         else:
-            revision = drafts.save(playbook, by=request.person, content=content, **version_fields)
+            revision = drafts.save(playbook, by=request.person, content=form.text, version=form.get_version())
     except ApplicationError as error:
-        return _render_save_error(request, playbook, form, content, error)
-    if wants_dry_run:
+        return _render_save_error(request, playbook, form, error)
+    if operation == Operation.DRY_RUN:
         _discard_yaml_autosaves(request, playbook)
         return redirect_to_dry_run(request, playbook.slug)
-    if wants_publication and _describe_outcome(revision) == SAVED_AS_DRAFT:
+    if operation == Operation.PUBLISH and _describe_outcome(revision) == SAVED_AS_DRAFT:
         return _continue_to_publication(request, revision, comment)
     return redirect_after_save(request, revision)
 
@@ -196,28 +195,27 @@ def redirect_to_dry_run(request: Request, slug: str) -> HttpResponse:
 
 
 def _render_save_error(
-    request: Request, playbook: Playbook | None, form: DraftForm, content: str, error: ApplicationError
+    request: Request, playbook: Playbook | None, form: DraftForm, error: ApplicationError
 ) -> HttpResponse:
     """Re-render the user's text with the error. After a conflict, resubmitting overwrites the current draft."""
     if error.status in (403, 404):
         raise error
     if error.code == "changed_meanwhile" and playbook is not None:
-        current_version = drafts.get_version_fields(playbook, library.find_latest_draft(playbook))
-        form = DraftForm({**request.POST.dict(), **current_version})
-    return _render_editor(request, playbook, form, content, error=error, status=error.status)
+        current_version = drafts.get_editor_content(playbook).version
+        form = DraftForm({**request.POST.dict(), **current_version._asdict()})
+    return _render_editor(request, playbook, form, error=error, status=error.status)
 
 
 def _render_editor(
     request: Request,
     playbook: Playbook | None,
     form: DraftForm,
-    content: str,
     *,
     error: ApplicationError | None = None,
     status: int = 200,
     autosave: AutosavedForm | None = None,
 ) -> HttpResponse:
-    context: dict[str, Any] = contexts.build_editor_context(playbook, form, content, request.person, error)
+    context = contexts.build_editor_context(playbook, form, request.person, error)
     return render(request, "playbooks/draft.html", {**context, "autosave": autosave}, status=status)
 
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping
-from typing import Any
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from apps.playbooks.definition.catalogue import Catalogue, get_installed_catalogue
 from apps.playbooks.definition.durations import estimate_step_seconds, get_step_timeout_seconds
@@ -21,6 +21,7 @@ from apps.playbooks.definition.playbook import (
     Step,
     Trigger,
 )
+from apps.playbooks.editor.conversion_choices import Replacement
 from apps.playbooks.editor.drafts import Preview
 from apps.playbooks.editor.labels import ON_FAILURE_LABELS
 from apps.playbooks.file_format.difference import Difference
@@ -31,9 +32,50 @@ from apps.playbooks.linter.findings import ERROR
 CHANGE_SEPARATOR_RE = re.compile(r"(?<=:) |(?:(?<=changed|renamed)|(?<=increased|decreased)) (?=from )")
 
 
+@dataclass
+class StepRow:
+    """A step in a list. The editor adds `state`, the level of its worst finding, and the `offers` to automate it."""
+
+    position: int
+    name: str
+    line: int | None
+    description: str
+    instructions: str
+    details: list[tuple[str, str]]
+    typical_seconds: float | None
+    is_duration_assumed: bool
+    timeout_seconds: float | None
+    on_failure: str
+    destructive: bool
+    state: str = ""
+    offers: Sequence[Replacement] = ()
+
+
+@dataclass(frozen=True)
+class ApprovalRow:
+    """An approval rule, with labels for the severities that it applies to and for its approvers."""
+
+    severities: str
+    approvers: str
+    rule: Approvals
+
+
+@dataclass(frozen=True)
+class FindingRow:
+    """The input of `parts/_finding`. `step` is the position of the step that the finding is about."""
+
+    state: str
+    fact: str
+    text: str = ""
+    line: int | None = None
+    step: int | None = None
+    url: str = ""
+    link: str = ""
+
+
 def build_step_rows(
     definition: Definition, role_names: Mapping[str, str] | None = None, catalogue: Catalogue | None = None
-) -> list[dict[str, Any]]:
+) -> list[StepRow]:
     """Return a row for each step. With the organisation's `catalogue`, hosting steps reflect its own providers."""
     catalogue = catalogue or get_installed_catalogue()
     hosts = catalogue.get_hosts(definition)
@@ -45,26 +87,26 @@ def build_step_rows(
 
 def _build_step_row(
     position: int, step: Step, catalogue: Catalogue, hosts: Collection[str], role_names: Mapping[str, str]
-) -> dict[str, Any]:
+) -> StepRow:
     hold_seconds = step.check.holds_minutes * 60 if isinstance(step, CheckStep) else 0
     details = [*_get_step_details(step), *(("Data loss", loss.text) for loss in step.losses)]
-    return {
-        "position": position,
-        "name": step.name,
-        "line": step.line,
-        "what": _describe_step(step, catalogue, hosts),
-        "instructions": format_template(step.instructions) if isinstance(step, HumanStep) else "",
-        "details": [
+    return StepRow(
+        position=position,
+        name=step.name,
+        line=step.line,
+        description=_describe_step(step, catalogue, hosts),
+        instructions=format_template(step.instructions) if isinstance(step, HumanStep) else "",
+        details=[
             *((label, format_template(text)) for label, text in details if text),
             *(("Only if", condition.describe()) for condition in step.only_if),
             *_get_approval_details(step, role_names),
         ],
-        "usual": estimate_step_seconds(step, catalogue, hosts) or None,
-        "is_duration_assumed": isinstance(step, HumanStep | GateStep) and not step.usual_seconds,
-        "limit": get_step_timeout_seconds(step, catalogue, hosts) + hold_seconds or None,
-        "reaction": ON_FAILURE_LABELS[step.on_failure],
-        "destructive": is_destructive(step, catalogue),
-    }
+        typical_seconds=estimate_step_seconds(step, catalogue, hosts) or None,
+        is_duration_assumed=isinstance(step, HumanStep | GateStep) and not step.usual_seconds,
+        timeout_seconds=get_step_timeout_seconds(step, catalogue, hosts) + hold_seconds or None,
+        on_failure=ON_FAILURE_LABELS[step.on_failure],
+        destructive=is_destructive(step, catalogue),
+    )
 
 
 def format_template(template: str) -> str:
@@ -74,15 +116,19 @@ def format_template(template: str) -> str:
 
 def _describe_step(step: Step, catalogue: Catalogue, hosts: Collection[str]) -> str:
     """Describe which provider the step uses and what it does there."""
+    if isinstance(step, ActionStep):
+        return _describe_action(step, catalogue, hosts)
     if isinstance(step, CheckStep):
         return _describe_provider_check(step.check, catalogue) if step.check.use else "HTTP check"
     if isinstance(step, HumanStep):
         return "Manual step, evidence required" if step.evidence else "Manual step"
-    if isinstance(step, GateStep):
-        return "Approval gate"
-    provider_actions = catalogue.get_actions_on(step.use, hosts) if isinstance(step, ActionStep) else ()
-    if not provider_actions or not isinstance(step, ActionStep):
-        return getattr(step, "use", "")
+    return "Approval gate"
+
+
+def _describe_action(step: ActionStep, catalogue: Catalogue, hosts: Collection[str]) -> str:
+    provider_actions = catalogue.get_actions_on(step.use, hosts)
+    if not provider_actions:
+        return step.use
     compatible = [
         provider_action
         for provider_action in provider_actions
@@ -108,7 +154,7 @@ def _get_step_details(step: Step) -> list[tuple[str, str]]:
     return [(name.replace("_", " ").capitalize(), _format_parameter(value)) for name, value in parameters.items()]
 
 
-def _format_parameter(value: Any) -> str:
+def _format_parameter(value: object) -> str:
     """Format a parameter value for display: "task: rollback, migration: {inputs.migration}"."""
     if isinstance(value, Mapping):
         return ", ".join(f"{name}: {_format_parameter(child)}" for name, child in value.items())
@@ -118,9 +164,8 @@ def _format_parameter(value: Any) -> str:
 def _get_approval_details(step: Step, role_names: Mapping[str, str]) -> list[tuple[str, str]]:
     if step.approvals is None:
         return []
-    rule = _build_approval_row(step.approvals, role_names)
-    deadline = f", due within {rule['due']} min" if rule["due"] else ""
-    return [("Required approvers", f"{rule['who']}{deadline}")]
+    deadline = f", due within {step.approvals.due_minutes} min" if step.approvals.due_minutes else ""
+    return [("Required approvers", _describe_approvers(step.approvals, role_names) + deadline)]
 
 
 def describe_check(check: Check) -> str:
@@ -142,32 +187,21 @@ def describe_check(check: Check) -> str:
     return f"{check.path or check.url}, expects {', '.join(expectations)} within {check.within_seconds}s"
 
 
-def build_approval_rows(definition: Definition, role_names: dict[str, str]) -> list[dict[str, Any]]:
+def build_approval_rows(definition: Definition, role_names: dict[str, str]) -> list[ApprovalRow]:
     """Return a row for the default approval rule, and one for each severity override."""
-    rows = [{"when": "All severities" if not definition.approvals_by_severity else "Default"}]
-    rows[0] |= _build_approval_row(definition.approvals, role_names)
-    for severity in SEVERITIES:
-        if severity in definition.approvals_by_severity:
-            rows.append(
-                {"when": severity} | _build_approval_row(definition.approvals_by_severity[severity], role_names)
-            )
-    return rows
+    overrides = definition.approvals_by_severity
+    rules = {"Default" if overrides else "All severities": definition.approvals}
+    rules |= {severity: overrides[severity] for severity in SEVERITIES if severity in overrides}
+    return [ApprovalRow(label, _describe_approvers(rule, role_names), rule) for label, rule in rules.items()]
 
 
-def _build_approval_row(rule: Approvals, role_names: Mapping[str, str]) -> dict[str, Any]:
+def _describe_approvers(rule: Approvals, role_names: Mapping[str, str]) -> str:
     roles = [role_names.get(slug, slug) for slug in rule.roles]
     if rule.needs_no_approval:
-        approvers = "No approval required"
-    elif rule.all_of:
-        approvers = " and ".join(roles)
-    else:
-        approvers = " or ".join(roles) if rule.needed == 1 else f"{rule.needed} of {', '.join(roles)}"
-    return {
-        "who": approvers,
-        "asks": not rule.needs_no_approval,
-        "due": rule.due_minutes,
-        "expires": rule.expires_minutes,
-    }
+        return "No approval required"
+    if rule.all_of:
+        return " and ".join(roles)
+    return " or ".join(roles) if rule.needed == 1 else f"{rule.needed} of {', '.join(roles)}"
 
 
 def describe_trigger(trigger: Trigger) -> str:
@@ -181,32 +215,17 @@ def describe_trigger(trigger: Trigger) -> str:
     return f"{trigger.text} ({condition})" if trigger.text and condition else trigger.text or condition
 
 
-def build_finding_rows(preview: Preview) -> list[dict[str, Any]]:
-    """Return parse problems and lint findings in the format of `parts/_finding`."""
-    problem_rows = [
-        {
-            "state": "stop",
-            "fact": _prefix_line_number(problem.line, problem.message),
-            "text": problem.field_label,
-            "line": problem.line,
-        }
-        for problem in preview.problems
-    ]
-    finding_rows = [
-        {
-            "state": "stop" if finding.level == ERROR else "warn",
-            "fact": _prefix_line_number(finding.line, finding.message),
-            "text": finding.advice,
-            "line": finding.line,
-            "step": finding.step,
-        }
-        for finding in preview.report.findings
-    ]
-    return problem_rows + finding_rows
+def build_finding_rows(preview: Preview, editor_url: str) -> list[FindingRow]:
+    """Return parse problems and lint findings, each with a link to its line in the editor."""
+    rows = [FindingRow("stop", problem.message, problem.field_label, problem.line) for problem in preview.problems]
+    for finding in preview.report.findings:
+        state = "stop" if finding.level == ERROR else "warn"
+        rows.append(FindingRow(state, finding.message, finding.advice, finding.line, finding.step))
+    return [_link_to_line(row, editor_url) if row.line else row for row in rows]
 
 
-def _prefix_line_number(line: int | None, message: str) -> str:
-    return f"Line {line}: {message}" if line else message
+def _link_to_line(row: FindingRow, editor_url: str) -> FindingRow:
+    return replace(row, fact=f"Line {row.line}: {row.fact}", url=f"{editor_url}#line-{row.line}", link="Go to line")
 
 
 def build_change_rows(changes: Iterable[str]) -> list[dict[str, str]]:
@@ -219,21 +238,13 @@ def build_change_rows(changes: Iterable[str]) -> list[dict[str, str]]:
     return rows
 
 
-def build_diff_rows(diff: Difference) -> list[dict[str, Any]]:
+def build_diff_rows(diff: Difference) -> list[dict[str, object]]:
     """Return the lines of a diff in the format of `parts/_difference`."""
     return [
         {
             "sign": " " if line.kind == "…" else line.kind,
-            "number": _get_line_number(line),
-            "text": line.text or _get_omission_marker(line),
+            "number": line.old_number if line.kind == "-" else line.new_number,
+            "text": "…" if line.kind == "…" else line.text,
         }
         for line in diff.lines
     ]
-
-
-def _get_line_number(line: Any) -> int | None:
-    return line.old_number if line.kind == "-" else line.new_number
-
-
-def _get_omission_marker(line: Any) -> str:
-    return "…" if line.kind == "…" else ""

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.urls import reverse
 from django.utils.text import Truncator
 
@@ -17,7 +15,7 @@ from apps.playbooks.models import Revision
 MAX_SUGGESTED_DESCRIPTION_LENGTH = 300
 
 
-def build_review_context(revision: Revision | None) -> dict[str, Any]:
+def build_review_context(revision: Revision | None) -> dict[str, object]:
     """Return a draft's open review, or else how its last review request ended."""
     if revision is None or revision.state != "draft":
         return {"review": None}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Mapping
 
 from django.contrib import messages
 from django.http import HttpResponse
@@ -14,7 +14,7 @@ from apps.accounts.rest_api import get_or_404
 from apps.approvals.views.approval_requests import build_decision_context, may_view_request
 from apps.core.exceptions import ApplicationError
 from apps.playbooks import lifecycle, permissions, publication, review, upkeep
-from apps.playbooks.editor.forms import PublicationForm
+from apps.playbooks.editor.forms import PublicationForm, RetirementForm
 from apps.playbooks.linter.linter import LintReport
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import contexts, publishing
@@ -26,8 +26,8 @@ def revision_detail(request: Request, slug: str, number: int) -> HttpResponse:
     """Show a revision and its diff to the previous published one, with the form to publish or review it."""
     permissions.may_read(request.person).raise_if_denied()
     revision = _get_revision(request, slug, number)
-    initial = {"edits": revision.edits, "comment": request.GET.get("comment") or revision.comment}
-    form = _build_publication_form(revision, initial=initial)
+    form = _build_publication_form(revision)
+    form.initial = {"edits": revision.edits, "comment": request.GET.get("comment") or revision.comment}
     # The description also justifies warnings, which a generated summary must not do.
     if revision.state == "draft" and not form.initial["comment"] and not form.open_findings:
         form.initial["comment"] = publishing.suggest_change_description(revision)
@@ -65,14 +65,13 @@ def _get_revision(request: Request, slug: str, number: int) -> Revision:
     return revision
 
 
-def _build_publication_form(revision: Revision, data: Any = None, **kwargs: Any) -> PublicationForm:
+def _build_publication_form(revision: Revision, data: Mapping[str, object] | None = None) -> PublicationForm:
     """Return the publication form. Only a draft is linted, so a published revision needs no justifications."""
     lint_report = publication.lint_revision(revision) if revision.state == "draft" else LintReport((), 0)
     return PublicationForm(
         data,
         lint_report=lint_report,
         earlier_reasons=publication.get_previous_justifications(revision.playbook),
-        **kwargs,
     )
 
 
@@ -83,9 +82,9 @@ def _render_revision(
     error: ApplicationError | None = None,
     status: int = 200,
 ) -> HttpResponse:
-    context = contexts.build_revision_context(revision.playbook, revision, request.person, form, error)
+    context = contexts.build_revision_context(revision, request.person, form, error)
     open_review = context["review"]
-    if open_review:
+    if isinstance(open_review, review.OpenReview):
         approval_request = open_review.approval_request
         context["may_view_review"] = may_view_request(request, approval_request)
         # The request is read after the revision, so it may be about a later edit than the one that this page shows.
@@ -105,7 +104,8 @@ def confirm_review(request: Request, slug: str) -> HttpResponse:
 @require_POST
 def retire_playbook(request: Request, slug: str) -> HttpResponse:
     """Retire the playbook, so that it is no longer offered for new runs."""
-    reason = request.POST.get("reason", "")
+    form = RetirementForm(request.POST)
+    reason = form.cleaned_data["reason"] if form.is_valid() else ""
     playbook = upkeep.retire(get_or_404(Playbook.objects.all(), request, slug=slug), by=request.person, reason=reason)
     messages.success(request, f"{playbook.name} retired. Runs in progress are not affected.")
     return redirect("playbooks:playbook", slug)

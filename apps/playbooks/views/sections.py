@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.contrib import messages
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
@@ -14,6 +12,7 @@ from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.playbooks import permissions
 from apps.playbooks.editor import drafts, sections, unsaved
+from apps.playbooks.editor.forms import ControlForm, Operation
 from apps.playbooks.editor.section_form import SectionForm
 from apps.playbooks.editor.sections import EditorSection
 from apps.playbooks.models import AutosavedForm, Playbook
@@ -28,32 +27,29 @@ PLAYBOOK_QUERYSET = Playbook.objects.select_related("organisation", "published")
 def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     """Show a section's form with any autosaved input. A POST saves, autosaves, previews or discards the input."""
     permissions.may_edit(request.person).raise_if_denied()
-    playbook, section = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug), sections.SECTIONS_BY_SLUG.get(part)
+    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
+    section = sections.SECTIONS_BY_SLUG.get(part)
     if section is None:
         raise NotFoundError("Editor section not found.")
-    autosave_key, action = f"parts/{part}", request.POST.get("deed", "")
-    if action == "forget":
+    autosave_key = f"parts/{part}"
+    operation = ControlForm(request.POST).get("operation")
+    if operation == Operation.DISCARD:
         unsaved.discard(playbook, autosave_key, by=request.person)
         return redirect("playbooks:part", slug, part)
     if request.method == "GET":
         autosave = unsaved.find(playbook, autosave_key, by=request.person)
-        return _render_section(
-            request,
-            playbook,
-            section,
-            _build_form(playbook, section, unsaved.to_query_dict(autosave) if autosave else None),
-            autosave=autosave,
-        )
+        form = _build_form(playbook, section, unsaved.to_query_dict(autosave) if autosave else None)
+        return _render_section(request, playbook, section, form, autosave=autosave)
     form = _build_form(playbook, section, request.POST)
     autosave = unsaved.store(playbook, autosave_key, request.POST, by=request.person)
-    if action == "keep":  # autosave only
+    if operation == Operation.AUTOSAVE:
         return _render_preview(request, playbook, section, form, autosave)
-    if form.is_row_change or action == "preview":
+    if form.is_row_change or operation == Operation.PREVIEW:
         return _render_section(request, playbook, section, form)
     if not form.is_valid():
         return _render_section(request, playbook, section, form, status=422)
-    if action == "dry_run" and drafts.has_same_definition(
-        drafts.get_editor_content(playbook)[0], _apply_form_input(playbook, section, form)
+    if operation == Operation.DRY_RUN and drafts.has_same_definition(
+        drafts.get_editor_content(playbook).text, _apply_form_input(playbook, section, form)
     ):
         unsaved.discard(playbook, autosave_key, by=request.person)
         return redirect_to_dry_run(request, slug)
@@ -63,29 +59,25 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
             section,
             by=request.person,
             values=form.to_playbook_fields(),
-            expected_digest=form.cleaned_data["seen"],
+            expected_digest=form.cleaned_data["digest"],
         )
     except ApplicationError as error:
         return _render_save_error(request, playbook, section, form, error)
     unsaved.discard(playbook, autosave_key, by=request.person)
-    if action == "dry_run":
+    if operation == Operation.DRY_RUN:
         return redirect_to_dry_run(request, slug)
-    if action == "publish":
+    if operation == Operation.PUBLISH:
         return redirect_to_publication(draft)
     messages.success(request, f"“{section.title}” saved to the draft.")
     return redirect("playbooks:part", slug, part)
 
 
 def _build_form(playbook: Playbook, section: EditorSection, data: QueryDict | None) -> SectionForm:
-    content, _ = drafts.get_editor_content(playbook)
+    content = drafts.get_editor_content(playbook).text
     available = sections.get_available_choices(playbook.organisation_id, exclude_slug=playbook.slug)
-    return SectionForm(
-        section.specs,
-        sections.read_values(section, content),
-        available,
-        data,
-        initial={"seen": sections.compute_digest(section, content)},
-    )
+    form = SectionForm(section.specs, sections.read_values(section, content), available, data)
+    form.initial = {"digest": sections.compute_digest(section, content)}
+    return form
 
 
 def _render_preview(
@@ -102,12 +94,8 @@ def _render_preview(
 
 def _apply_form_input(playbook: Playbook, section: EditorSection, form: SectionForm) -> str:
     """Return the draft's YAML with the form input applied, or unchanged if the form is unbound or invalid."""
-    content, _ = drafts.get_editor_content(playbook)
-    return (
-        sections.apply_values(section, content, form.to_playbook_fields())
-        if form.is_bound and form.is_valid()
-        else content
-    )
+    content = drafts.get_editor_content(playbook).text
+    return sections.apply_values(section, content, form.to_playbook_fields()) if form.is_valid() else content
 
 
 def _render_save_error(
@@ -117,17 +105,25 @@ def _render_save_error(
     if error.status in (403, 404):
         raise error
     if error.code == "changed_meanwhile":
-        content, _ = drafts.get_editor_content(playbook)
-        form.rebase({"seen": sections.compute_digest(section, content)})
+        content = drafts.get_editor_content(playbook).text
+        form.initial = {"digest": sections.compute_digest(section, content)}
+        form.rebase()
     problems = error.extra.get("problems", ())
     form.add_problems(tuple(Problem(**problem) for problem in problems))
     return _render_section(request, playbook, section, form, error=None if problems else error, status=error.status)
 
 
 def _render_section(
-    request: Request, playbook: Playbook, section: EditorSection, form: SectionForm, *, status: int = 200, **kwargs: Any
+    request: Request,
+    playbook: Playbook,
+    section: EditorSection,
+    form: SectionForm,
+    *,
+    error: ApplicationError | None = None,
+    autosave: AutosavedForm | None = None,
+    status: int = 200,
 ) -> HttpResponse:
-    context = contexts.build_section_context(
-        playbook, section, form, request.person, unsaved_content=_apply_form_input(playbook, section, form), **kwargs
-    )
+    content = _apply_form_input(playbook, section, form)
+    context = contexts.build_form_tab_context(playbook, content, section.slug, request.person, form, error)
+    context |= {"section": section, "form": form, "autosave": autosave}
     return render(request, "playbooks/section.html", context, status=status)

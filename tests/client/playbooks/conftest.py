@@ -83,8 +83,8 @@ def commit(text: str | None = None, name: str = "web.yaml") -> str:
 def edit_in_browser(content: str, by: Person) -> Revision:
     """Save the playbook `web` as the editor does."""
     playbook = Playbook.objects.get(slug="web")
-    _, draft = drafts.get_editor_content(playbook)
-    return drafts.save(playbook, by=by, content=content, **drafts.get_version_fields(playbook, draft))
+    version = drafts.get_editor_content(playbook).version
+    return drafts.save(playbook, by=by, content=content, version=version)
 
 
 def list_contents() -> list[str]:

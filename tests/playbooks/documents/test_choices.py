@@ -128,7 +128,9 @@ def test_rollback_step_is_automated_with_one_click(rae, document, key, line):
     assert f'value="{line} hosting.rollback"'.encode() in page.content
     row = next(row for row in page.context["step_rows"] if row.step.line == line)
     assert (row.console_offer or row.offers[0]).missing_connection
-    page = post_form(rae, document, {"wish": f"{line} hosting.rollback"}, f"corrections/?draft={slug}", follow=True)
+    page = post_form(
+        rae, document, {"correction": f"{line} hosting.rollback"}, f"corrections/?draft={slug}", follow=True
+    )
     assert (page.context["selected"].key, page.context["selected"].is_rollback_automated) == (key, True)
     stored_steps = parse(get_revisions(document)[key].content).steps
     assert stored_steps[-1].use == "hosting.rollback"

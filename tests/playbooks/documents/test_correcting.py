@@ -57,16 +57,16 @@ def test_destructive_action_is_opt_in_and_can_be_undone(rae, document):
     client = browser_for(rae)
     assert 'value="5 cache.flush"' in client.get(f"{url}?tab=playbooks").content.decode()
     # Accept the suggested automation for line 5. The value is "<line> <correction>".
-    unconfirmed = client.post(f"{url}corrections/", {"wish": "5 cache.flush"})
+    unconfirmed = client.post(f"{url}corrections/", {"correction": "5 cache.flush"})
     assert (unconfirmed.status_code, unconfirmed.context["error"].extra["field"]) == (422, "confirm")
     assert Revision.objects.get(document=document).content == draft.content
-    response = client.post(f"{url}corrections/", {"wish": "5 cache.flush", "confirm": "on"})
+    response = client.post(f"{url}corrections/", {"correction": "5 cache.flush", "confirm": "on"})
     assert (response.status_code, response["Location"]) == (302, f"{url}?tab=lines#line-5")
     draft.refresh_from_db()
     assert "use: cache.flush" in draft.content
     assert 'value="5 person"' in client.get(f"{url}?tab=playbooks").content.decode()
     # Convert it back to a manual step.
-    client.post(f"{url}corrections/", {"wish": "5 person"})
+    client.post(f"{url}corrections/", {"correction": "5 person"})
     draft.refresh_from_db()
     assert "use:" not in draft.content
 
@@ -120,7 +120,7 @@ def test_covered_step_is_shown_and_can_be_kept(rae):
     assert len(parse(Revision.objects.get(document=document).content).steps) == 2
     url = f"/playbooks/documents/{document.pk}/"
     assert 'value="4 person"' in browser_for(rae).get(f"{url}?tab=playbooks").content.decode()
-    browser_for(rae).post(f"{url}corrections/", {"wish": "4 person"})
+    browser_for(rae).post(f"{url}corrections/", {"correction": "4 person"})
     assert parse(Revision.objects.get(document=document).content).steps[2].instructions == "Run `git push`"
 
 
@@ -162,7 +162,9 @@ def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, docum
     # The form expects "<line> <correction>". No block starts at line 8, and line 7 has no command to replace.
     for correction in ("", "7", "x step", "99999999 step", "7 step step", "8 step", "7 cache.flush"):
         assert (
-            browser_for(rae).post(f"/playbooks/documents/{document.pk}/corrections/", {"wish": correction}).status_code
+            browser_for(rae)
+            .post(f"/playbooks/documents/{document.pk}/corrections/", {"correction": correction})
+            .status_code
             == 422
         )
     # Another organisation cannot see the document, while an editor can correct it.

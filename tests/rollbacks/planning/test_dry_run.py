@@ -103,7 +103,7 @@ def test_environment_dry_run_needs_no_incident_and_agrees_with_the_playbook_page
     page_rows = client.get(f"/playbooks/{draft.playbook.slug}/revisions/{draft.number}/").context["steps"]
     planned = {row["name"]: (row["usual"], row["limit"] or None) for row in result.rows}
     for row in (page_rows[1], page_rows[-1]):
-        assert planned[row["name"]] == (row["usual"], row["limit"])
+        assert planned[row.name] == (row.typical_seconds, row.timeout_seconds)
     assert (Incident.objects.count(), Plan.objects.count(), Attempt.objects.count()) == (incident_count, 0, 0)
     before, after = (
         [
@@ -154,7 +154,7 @@ def test_dry_run_button_saves_unsaved_changes_only(scenario: Any) -> None:
     dry_run_url = f"/rollbacks/dry-runs/{playbook.slug}/{query}"
     assert f"{dry_run_url}&amp;revision=1" in compact_html(client.get(f"/playbooks/{playbook.slug}/revisions/1/"))
     for text, draft_count in ((PLAYBOOK, 0), (PLAYBOOK.replace("share:", "links:"), 1)):
-        response = client.post(editor_url + query, {"deed": "dry_run", "number": 1, "content": text})
+        response = client.post(editor_url + query, {"operation": "dry_run", "number": 1, "content": text})
         assert response.headers["Location"] == dry_run_url
         assert playbook.revisions.filter(state="draft").count() == draft_count
     assert "prefix links:" in compact_html(client.get(dry_run_url))
