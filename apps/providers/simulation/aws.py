@@ -12,8 +12,8 @@ import html
 import re
 from urllib.parse import quote, urlsplit
 
-from .hosted_app import format_time
 from .messages import Request, Response, json_response
+from .timestamps import format_iso_millis
 from .world import ErrorDetails, World
 
 ACCOUNT_ID, REGION = "123456789012", "us-east-1"
@@ -97,7 +97,7 @@ def serve_sts(world: World, request: Request) -> Response:
         action,
         f"<Credentials><AccessKeyId>{SESSION_KEY_ID}</AccessKeyId><SecretAccessKey>{SESSION_SECRET}</SecretAccessKey>"
         f"<SessionToken>{SESSION_TOKEN}</SessionToken>"
-        f"<Expiration>{format_time(world.now() + SESSION_SECONDS)}</Expiration></Credentials>",
+        f"<Expiration>{format_iso_millis(world.now() + SESSION_SECONDS)}</Expiration></Credentials>",
     )
 
 

@@ -14,9 +14,9 @@ from typing import Any
 
 from .hosted_app import HostedApp, Record, RolloutStatus, add_release, add_rollout
 from .messages import MalformedRequestError, Request, Response, json_response
-from .organisations import DAY, MINUTE, ORGANISATIONS
+from .organisations import DAY, MINUTE, Organisation
 from .routing import Routes
-from .world import ErrorDetails, Simulator, State, World, default_settings
+from .world import ConnectionDetails, ErrorDetails, Simulator, State, World, default_settings
 
 SITE_PATH = "/_site"
 GOOD_VERSION, BAD_VERSION = "v1.1.0", "v1.2.0"
@@ -53,7 +53,7 @@ class HostSimulator:
     slug: str
     routes: Routes
     settings: Mapping[str, str]
-    credentials: Mapping[str, Any]
+    credentials: Mapping[str, object]
     get_reference: Callable[[HostedApp, Record], str]
     authorize: Callable[[World, Request], Response | None]
     error_response: Callable[[ErrorDetails], Response]
@@ -87,7 +87,7 @@ class HostSimulator:
             slug=self.slug,
             routes=site.merge(self.routes),
             build_initial_state=self._build_initial_state,
-            describe=self._describe,
+            describe_connection=self._describe_connection,
             error_response=self.error_response,
             control_actions={**shared_actions, **self.control_actions},
             authorize=self._authorize,
@@ -107,10 +107,12 @@ class HostSimulator:
         self.seed(state)
         return state
 
-    def _describe(self, state: State) -> dict[str, object]:
-        objects = {"site": SITE_PATH, "serving": {"path": "/", "header": "x-version"}}
-        account = {"settings": dict(self.settings), "credentials": dict(self.credentials), "objects": objects}
-        return {**account, "organisations": {organisation.slug: account for organisation in ORGANISATIONS}}
+    def _describe_connection(self, state: State, organisation: Organisation) -> ConnectionDetails:
+        return {
+            "settings": dict(self.settings),
+            "credentials": self.credentials,
+            "objects": {"site": SITE_PATH, "serving": {"path": "/", "header": "x-version"}},
+        }
 
     def _is_mutating(self, request: Request) -> bool:
         if self.mutates and not request.path.startswith(SITE_PATH):

@@ -1,7 +1,6 @@
 """The simulators' index page, and their connection details in the format of `POST /connections`."""
 
 from html import escape
-from typing import Any
 
 from .organisations import ORGANISATIONS
 from .world import World
@@ -54,15 +53,20 @@ def render_index(world: World) -> str:
     )
 
 
-def describe_simulators(world: World, base_url: str, only_slug: str | None = None) -> dict[str, dict[str, Any]]:
+def describe_simulators(world: World, base_url: str, only_slug: str | None = None) -> dict[str, dict[str, object]]:
     """Return `{slug: {base_url, settings, credentials, objects}}` with the keys of `POST /connections`."""
-    descriptions: dict[str, dict[str, Any]] = {
-        slug: {"base_url": f"{base_url}/{slug}", **simulator.describe(world.state(slug))}
-        for slug, simulator in world.simulators.items()
-        if only_slug in (None, slug)
+    slugs = [slug for slug in world.simulators if only_slug in (None, slug)]
+    return {slug: _describe_simulator(world, slug, f"{base_url}/{slug}") for slug in slugs}
+
+
+def _describe_simulator(world: World, slug: str, url: str) -> dict[str, object]:
+    """Return every organisation's connection details, with the default organisation's also at the top level."""
+    simulator = world.simulators[slug]
+    connections = {
+        organisation.slug: simulator.describe_connection(world.state(slug), organisation)
+        for organisation in ORGANISATIONS
     }
-    for slug, description in descriptions.items():
-        if url_setting := world.simulators[slug].secondary_url_setting:
-            for connection in (description, *description["organisations"].values()):
-                connection["settings"][url_setting] = description["base_url"]
-    return descriptions
+    if simulator.secondary_url_setting:
+        for connection in connections.values():
+            connection["settings"][simulator.secondary_url_setting] = url
+    return {"base_url": url, **connections[simulator.default_organisation.slug], "organisations": connections}

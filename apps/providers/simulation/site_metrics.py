@@ -8,11 +8,11 @@ errors. The site's control actions (`rise`, `fall`, `silence`, `speak`) override
 import zlib
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Any
 
 from . import traffic
 from .organisations import ORGANISATIONS, Organisation
+from .timestamps import format_iso_seconds
 from .world import World
 
 MINUTE, HOUR = 60, 3600
@@ -90,10 +90,10 @@ def build_error_rate_alert(world: World, slug: str) -> dict[str, Any]:
         "status": "firing" if firing else "resolved",
         "labels": labels,
         "annotations": {"summary": "Error rate above 5%"},
-        "startsAt": _format_timestamp(_find_streak_start(failing_minutes) if failing_minutes else now - HOUR),
+        "startsAt": format_iso_seconds(_find_streak_start(failing_minutes) if failing_minutes else now - HOUR),
         "endsAt": "0001-01-01T00:00:00Z"
         if firing
-        else _format_timestamp(failing_minutes[-1] + MINUTE if failing_minutes else now - HOUR),
+        else format_iso_seconds(failing_minutes[-1] + MINUTE if failing_minutes else now - HOUR),
         "generatorURL": "http://prometheus.example:9090/graph",
         "fingerprint": f"{zlib.crc32(slug.encode()):08x}{zlib.crc32(labels['service'].encode()):08x}",
     }
@@ -105,10 +105,6 @@ def _find_streak_start(failing_minutes: list[int]) -> int:
     while streak_start - MINUTE in failing_minutes:
         streak_start -= MINUTE
     return streak_start
-
-
-def _format_timestamp(epoch_seconds: float) -> str:
-    return datetime.fromtimestamp(epoch_seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def get_broken_fraction(world: World, organisation: Organisation, timestamp: float) -> float:

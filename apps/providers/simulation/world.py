@@ -2,11 +2,12 @@
 
 import json
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, TypedDict
 
-from .messages import Request, Response
+from .messages import Request, Response, json_response
+from .organisations import ORGANISATIONS, Organisation
 from .routing import Routes
 from .storage import Storage
 from .websocket import WebSocketConnection
@@ -19,6 +20,14 @@ def default_settings(**specific_settings: object) -> State:
     return {"require_attempt_id": False, "latency_ms": 0, **specific_settings}
 
 
+class ConnectionDetails(TypedDict):
+    """What an organisation enters to connect to a simulator, and the IDs of the objects that it finds there."""
+
+    settings: dict[str, str]
+    credentials: Mapping[str, object]
+    objects: dict[str, object]
+
+
 @dataclass(frozen=True)
 class ErrorDetails:
     """A provider-independent error, which each simulator renders in its own format."""
@@ -26,6 +35,11 @@ class ErrorDetails:
     status: int
     message: str
     retry_after: str | None = None
+
+    def to_response(self, body: object) -> Response:
+        """Return a JSON response with this error's status and `Retry-After` header."""
+        headers = {"retry_after": self.retry_after} if self.retry_after else {}
+        return json_response(self.status, body, **headers)
 
 
 @dataclass(frozen=True)
@@ -35,7 +49,7 @@ class Simulator:
     slug: str
     routes: Routes
     build_initial_state: Callable[[float], State]  # epoch in seconds → state
-    describe: Callable[[State], dict[str, object]]  # → settings, credentials, objects
+    describe_connection: Callable[[State, Organisation], ConnectionDetails]
     error_response: Callable[[ErrorDetails], Response]
     control_actions: dict[str, Callable[["World", dict[str, Any]], object]] = field(default_factory=dict)
     normalise_path: Callable[[str], str] = lambda path: path
@@ -45,6 +59,7 @@ class Simulator:
     accept_websocket: Callable[["World", Request], State | None] | None = None  # → {name, hello}, or None to reject
     on_websocket_message: Callable[["World", WebSocketConnection, State], None] | None = None
     secondary_url_setting: str = ""  # the setting that holds the URL of a second system that it also simulates
+    default_organisation: Organisation = ORGANISATIONS[0]  # its connection details are described at the top level
 
 
 class LazyStates(dict[str, State]):

@@ -17,9 +17,12 @@ since_minutes?}, `fall` {organisation}, `silence` {organisation, since_minutes?}
 
 from collections.abc import Callable
 
+from apps.providers.simulation.organisations import Organisation
+from apps.providers.simulation.world import ConnectionDetails
+
 from ..simulation import site_metrics, traffic
 from ..simulation.messages import Request, Response, html_response, json_response
-from ..simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS
+from ..simulation.organisations import MOTION_MAVERICKS
 from ..simulation.routing import Routes
 from ..simulation.world import ErrorDetails, Simulator, State, World, default_settings
 from . import pages
@@ -36,29 +39,24 @@ def build_initial_state(epoch: float) -> State:
     return {"simulation": default_settings(latency_ms=15, slow_ms=320), "probes": 0}
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return the paths to check for each organisation, relative to the base URL."""
-    by_organisation = {}
-    for organisation in ORGANISATIONS:
-        smoke_paths = SMOKE_PATHS if organisation is MOTION_MAVERICKS else ("/",)
-        by_organisation[organisation.slug] = {
-            "settings": {},
-            "credentials": {},
-            "objects": {
-                "path": f"/{organisation.slug}",
-                "serving": {"path": "/api/health", "header": "x-deployment-id", "json": "deployment"},
-                "health": "/api/health",
-                "smoke": list(smoke_paths),
-                "addresses": dict(zip(organisation.domains, ("/", "/share/demo", "/api/health"), strict=False)),
-            },
-        }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    smoke_paths = SMOKE_PATHS if organisation is MOTION_MAVERICKS else ("/",)
+    return {
+        "settings": {},
+        "credentials": {},
+        "objects": {
+            "path": f"/{organisation.slug}",
+            "serving": {"path": "/api/health", "header": "x-deployment-id", "json": "deployment"},
+            "health": "/api/health",
+            "smoke": list(smoke_paths),
+            "addresses": dict(zip(organisation.domains, ("/", "/share/demo", "/api/health"), strict=False)),
+        },
+    }
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build a plain JSON error response."""
-    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return json_response(refusal.status, {"error": refusal.message}, **headers)
+    return error.to_response({"error": error.message})
 
 
 def site_route(*paths: str, alias_index: int) -> Callable[[SiteHandler], SiteHandler]:
@@ -192,7 +190,7 @@ SIMULATOR = Simulator(
     "site",
     ROUTES,
     build_initial_state,
-    describe_connections,
+    describe_connection,
     error_response,
     control_actions={"join": add_site, **site_metrics.CONTROL_ACTIONS},
 )

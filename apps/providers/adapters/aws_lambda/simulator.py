@@ -7,10 +7,11 @@ Settings: `page_size` (50). Control action: `set_version_state` {version, state,
 from __future__ import annotations
 
 from apps.providers.simulation import aws
-from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, format_time
+from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus
 from apps.providers.simulation.hosts import HostSimulator
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import ErrorDetails, State, World
 
 SLUG, ALIAS = "aws_lambda", "live"
@@ -138,7 +139,7 @@ def _render_version(release: Record, qualifier: str = "") -> Record:
         "FunctionArn": f"{FUNCTION_ARN}:{version}",
         "Version": version,
         "Description": f"{release['version']} ({release['commit']})",
-        "LastModified": format_time(release["created"]).replace("Z", "+0000"),
+        "LastModified": format_iso_millis(release["created"]).replace("Z", "+0000"),
         "Runtime": "python3.13",
         "Role": f"arn:aws:iam::{aws.ACCOUNT_ID}:role/{APP_NAME}",
         "Environment": {"Variables": release["variables"]},

@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, add_release, format_time
+from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, add_release
 from apps.providers.simulation.hosts import HostSimulator
 from apps.providers.simulation.messages import HttpError, Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import ErrorDetails, State, World
 
 SLUG = "azure_app_service"
@@ -53,7 +54,7 @@ def get_image(app: HostedApp, release: Record) -> str:
 def build_error(error: ErrorDetails) -> Response:
     """Render an error in Resource Manager's format."""
     body = {"error": {"code": ERROR_CODES.get(error.status, "BadRequest"), "message": error.message}}
-    return json_response(error.status, body, **({"retry_after": error.retry_after} if error.retry_after else {}))
+    return error.to_response(body)
 
 
 def authorize(world: World, request: Request) -> Response | None:
@@ -130,7 +131,7 @@ def list_deployments(world: World, request: Request) -> Response:
     release = _get_release(app, is_slot=_is_slot(request))
     if not release or not app.settings["lists_deployments"]:
         return _render_list()
-    properties = {"active": True, "status": 4, "author": "CI", "end_time": format_time(release["created"])}
+    properties = {"active": True, "status": 4, "author": "CI", "end_time": format_iso_millis(release["created"])}
     return _render_list({"id": f"{request.path}/{release['commit']}", "properties": properties})
 
 
@@ -245,9 +246,9 @@ def _render_site(app: HostedApp, *, is_slot: bool) -> dict[str, object]:
         "enabled": True,
         "resourceGroup": RESOURCE_GROUP,
         "defaultHostName": _get_host_name(is_slot=is_slot),
-        "lastModifiedTimeUtc": format_time(modified_at).removesuffix("Z"),
+        "lastModifiedTimeUtc": format_iso_millis(modified_at).removesuffix("Z"),
         "slotSwapStatus": {
-            "timestampUtc": format_time(swapped_at),
+            "timestampUtc": format_iso_millis(swapped_at),
             "sourceSlotName": SLOT,
             "destinationSlotName": "Production",
         },

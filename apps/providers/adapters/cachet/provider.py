@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from apps.providers.adapters.cachet import outcomes, preflight
-from apps.providers.adapters.cachet.actions import COMPONENT_STATUS, CREATE, RESOLVE, UPDATE
 from apps.providers.adapters.cachet.client import API, COMPONENT_STATES, INCIDENT_STATES, get_component, get_state_name
 from apps.providers.adapters.cachet.search import (
     append_marker,
@@ -31,7 +30,13 @@ from rollback_portal.sdk.outcomes import (
     rejected_outcome,
     sanitise_text,
 )
-from rollback_portal.sdk.shared.status_pages import StatusPageProvider, read_status_page_prerequisite
+from rollback_portal.sdk.shared.status_pages import (
+    COMPONENTS,
+    NOTIFY,
+    StatusPageProvider,
+    build_status_page_actions,
+    read_status_page_prerequisite,
+)
 
 
 class Cachet(StatusPageProvider):
@@ -48,7 +53,7 @@ class Cachet(StatusPageProvider):
             scope="incidents.manage, incident-updates.manage and components.manage.",
         ),
     )
-    actions = (CREATE, UPDATE, RESOLVE, COMPONENT_STATUS)
+    actions = build_status_page_actions(name, COMPONENT_STATES, create_options=(COMPONENTS, NOTIFY))
     roles = ("status",)
     component_states = COMPONENT_STATES
     support = "https://github.com/cachethq/cachet/discussions"

@@ -11,10 +11,10 @@ from collections.abc import Callable, Sequence
 
 from apps.providers.simulation import aws
 from apps.providers.simulation.messages import Request, Response, json_response
-from apps.providers.simulation.organisations import ORGANISATIONS
+from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.site_metrics import MINUTE, MinuteStats, build_error_rate_alert, iter_minutes
-from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
+from apps.providers.simulation.world import ConnectionDetails, ErrorDetails, Simulator, State, World, default_settings
 
 SLUG = "cloudwatch"
 TARGET_PREFIX = "GraniteServiceVersion20100801."
@@ -30,17 +30,12 @@ STATISTICS: dict[tuple[str, str], Callable[[Sequence[MinuteStats]], float]] = {
 ROUTES = Routes()
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return each organisation's connection details, with the first organisation's at the top level."""
-    accounts = {
-        organisation.slug: {
-            "settings": {"region": aws.REGION, "dimensions": f"FunctionName={organisation.slug}"},
-            "credentials": {**aws.CREDENTIALS, "webhook_secret": f"cloudwatch-simulated-{organisation.slug}"},
-            "objects": {"alarm": "HighErrorRate"},
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {"region": aws.REGION, "dimensions": f"FunctionName={organisation.slug}"},
+        "credentials": {**aws.CREDENTIALS, "webhook_secret": f"cloudwatch-simulated-{organisation.slug}"},
+        "objects": {"alarm": "HighErrorRate"},
     }
-    return {**accounts[ORGANISATIONS[0].slug], "organisations": accounts}
 
 
 @ROUTES.add("POST", "/", mutates=False)
@@ -99,7 +94,7 @@ SIMULATOR = Simulator(
     SLUG,
     ROUTES,
     lambda epoch: {"simulation": default_settings(denied_operations=[], result_status="Complete")},
-    describe,
+    describe_connection,
     aws.render_error,
     authorize=lambda world, request: aws.authorize(request, "monitoring"),
 )

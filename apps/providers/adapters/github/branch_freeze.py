@@ -39,7 +39,7 @@ def _observe_unfrozen(access: ConnectionConfig, call: ActionCall, attempt: Attem
 
 
 def _observe_freeze(access: ConnectionConfig, call: ActionCall, *, want_frozen: bool) -> Observation:
-    branch = _get_target_branch(access, call)
+    branch = refs.get_target_branch(access, call)
     rulesets = _list_freeze_rulesets(access, branch)
     is_frozen = any(dig(ruleset, "enforcement") == "active" for ruleset in rulesets)
     is_absent = not rulesets
@@ -56,7 +56,7 @@ def _observe_freeze(access: ConnectionConfig, call: ActionCall, *, want_frozen: 
 
 def _freeze_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Create the ruleset, or re-enable the existing one."""
-    branch = read_prerequisite(partial(_get_target_branch, access, call))
+    branch = read_prerequisite(partial(refs.get_target_branch, access, call))
     rulesets = read_prerequisite(partial(_list_freeze_rulesets, access, branch))
     path, body = f"{get_repository_path(access)}/rulesets", _build_ruleset(access, branch)
     if rulesets:
@@ -76,7 +76,7 @@ def _freeze_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
 
 def _unfreeze_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Delete the portal's ruleset, including duplicates created by concurrent freezes."""
-    branch = read_prerequisite(partial(_get_target_branch, access, call))
+    branch = read_prerequisite(partial(refs.get_target_branch, access, call))
     rulesets = read_prerequisite(partial(_list_freeze_rulesets, access, branch))
     if not rulesets:
         return outcomes.already_applied(f"{branch} has no freeze created by the portal.", {})
@@ -146,10 +146,6 @@ def _list_freeze_rulesets(access: ConnectionConfig, branch: str) -> list[object]
         for ruleset in matches
     ]
     return sorted(detailed, key=lambda ruleset: dig(ruleset, "enforcement") != "active")
-
-
-def _get_target_branch(access: ConnectionConfig, call: ActionCall) -> str:
-    return str(call.parameters.get("branch") or refs.get_production_branch(access))
 
 
 FREEZE_HANDLER = ActionHandler(_observe_frozen, _freeze_branch)

@@ -7,7 +7,6 @@ from functools import partial
 from urllib.parse import quote
 
 from apps.providers.adapters.github import outcomes, refs
-from apps.providers.adapters.github.branches import get_backup_branch_name
 from apps.providers.adapters.github.client import API, get_json, get_json_or_none, get_repository_path, paginate
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import (
@@ -22,6 +21,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.outcomes import dig, rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.code_host_branches import get_backup_branch_name
 
 BLOCKING_RULES = {
     "non_fast_forward": "blocks force pushes",
@@ -36,7 +36,7 @@ def _observe_reset(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
 
     Any other move of the branch is drift, because the approvers accepted one specific loss.
     """
-    branch, commit = _get_target_branch(access, call), refs.resolve_commit(access, call.parameters["commit"])
+    branch, commit = refs.get_target_branch(access, call), refs.resolve_commit(access, call.parameters["commit"])
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
         raise AccessDeniedError(f"Branch {branch} not found.")
@@ -47,7 +47,7 @@ def _observe_reset(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
 
 def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Force-move the branch, but only if a backup branch points to its current head."""
-    branch = read_prerequisite(partial(_get_target_branch, access, call))
+    branch = read_prerequisite(partial(refs.get_target_branch, access, call))
     commit = read_prerequisite(partial(refs.resolve_commit, access, call.parameters["commit"]))
     head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
     if not head_sha:
@@ -73,7 +73,7 @@ def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 
 def preview_reset(access: ConnectionConfig, call: ActionCall) -> DestructivePreview:
     """Preview the commits that would be lost, the backup branch and any blockers. Raises ProviderError."""
-    branch = _get_target_branch(access, call)
+    branch = refs.get_target_branch(access, call)
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
         return DestructivePreview(loses="", safety_copy="", refusals=(f"Branch {branch} not found on GitHub.",))
@@ -150,10 +150,6 @@ def _describe_loss(branch: str, commit: str, head_sha: str, comparison: refs.Com
         "the branch."
     )
     return f"{message} The reset also adds {comparison.behind} other commits." if comparison.behind else message
-
-
-def _get_target_branch(access: ConnectionConfig, call: ActionCall) -> str:
-    return str(call.parameters.get("branch") or refs.get_production_branch(access))
 
 
 RESET_HANDLER = ActionHandler(_observe_reset, _reset_branch)

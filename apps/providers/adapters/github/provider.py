@@ -51,12 +51,10 @@ from rollback_portal.sdk.shared.trackers import TRACKER_ROLE, IssueStatus
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 
 HANDLERS = {
-    "create_branch": branches.FROM_SOURCE_HANDLER,
+    **branches.HANDLERS,
     "revert_pull_request": pull_requests.REVERT_HANDLER,
-    "restore_branch": branches.RESTORE_HANDLER,
     "open_pull_request": pull_requests.OPEN_HANDLER,
     "merge_pull_request": pull_requests.MERGE_HANDLER,
-    "keep_branch": branches.BACKUP_HANDLER,
     "reset_branch": branch_reset.RESET_HANDLER,
     "dispatch_workflow": workflow_run.DISPATCH_HANDLER,
     "dispatch_unmarked": unmarked_workflow.UNMARKED_DISPATCH_HANDLER,

@@ -14,7 +14,7 @@ from apps.providers.adapters.github.client import (
     require_text,
 )
 from rollback_portal.sdk.api_client import AccessDeniedError
-from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, ProviderError
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
 
@@ -36,6 +36,11 @@ def get_production_branch(access: ConnectionConfig) -> str:
     if branch := access.settings.get("branch", "").strip():
         return validate_ref_name(branch)
     return require_text(get_json(access, "", subject="The repository"), "default_branch", expected="a repository")
+
+
+def get_target_branch(access: ConnectionConfig, call: ActionCall) -> str:
+    """Return the call's branch, or the production branch. Raises ProviderError."""
+    return str(call.parameters.get("branch") or get_production_branch(access))
 
 
 def validate_ref_name(name: str) -> str:

@@ -11,7 +11,6 @@ from functools import partial
 from urllib.parse import quote
 
 from apps.providers.adapters.gitlab import outcomes, refs, revert_actions
-from apps.providers.adapters.gitlab.branches import get_backup_branch_name
 from apps.providers.adapters.gitlab.client import get_json_or_none, paginate, require_text, send_write
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import (
@@ -26,6 +25,7 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.code_host_branches import get_backup_branch_name
 from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
 
 REGULAR_FILE_MODES = ("100644", "100755")

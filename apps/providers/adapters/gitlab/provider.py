@@ -54,12 +54,10 @@ from rollback_portal.sdk.shared.code_hosts import CODE_ROLE
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SharedSecretScheme
 
 ACTION_HANDLERS = {
-    "create_branch": branches.FROM_SOURCE_HANDLER,
+    **branches.HANDLERS,
     "revert_pull_request": merge_requests.REVERT_HANDLER,
-    "restore_branch": branches.RESTORE_HANDLER,
     "open_pull_request": merge_requests.OPEN_HANDLER,
     "merge_pull_request": merging.MERGE_HANDLER,
-    "keep_branch": branches.BACKUP_HANDLER,
     "reset_branch": branch_reset.RESET_HANDLER,
     "dispatch_workflow": pipelines.DISPATCH_HANDLER,
     "dispatch_unmarked": pipelines.DISPATCH_HANDLER,  # a pipeline ignores unknown variables

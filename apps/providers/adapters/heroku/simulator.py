@@ -10,10 +10,11 @@ import re
 from typing import Any
 from uuid import UUID
 
-from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, add_release, format_time
+from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, add_release
 from apps.providers.simulation.hosts import SITE_PATH, HostSimulator
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import ErrorDetails, State, World
 
 SLUG = "heroku"
@@ -89,7 +90,7 @@ def get_slug(world: World, request: Request, name: str, slug_id: str) -> Respons
     app = _get_app(world, name)
     build = _find_build(app, slug_id)
     process_types = {"web": "make serve"} | ({"release": "make migrate"} if app.settings["has_release_phase"] else {})
-    deleted_at = None if build["available"] else format_time(app.now)
+    deleted_at = None if build["available"] else format_iso_millis(app.now)
     slug = {"id": slug_id, "commit": build["commit"], "process_types": process_types, "deleted_at": deleted_at}
     return json_response(200, slug)
 
@@ -180,7 +181,7 @@ def _serialize_release(app: HostedApp, rollout: Record) -> Record:
         "slug": {"id": slug_id},
         "artifacts": [{"type": "slug", "id": slug_id}],
         "addon_plan_names": ["heroku-postgresql:essential-0"],
-        "created_at": format_time(rollout["started"]),
+        "created_at": format_iso_millis(rollout["started"]),
         "output_stream_url": None,
         "user": {"id": _build_id(APP, 2), "email": "deploy@example.com"},
     }
@@ -211,9 +212,8 @@ def _authorize(world: World, request: Request) -> Response | None:
 
 
 def _build_error(error: ErrorDetails) -> Response:
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
     body = {"id": ERROR_ID_BY_STATUS.get(error.status, "error"), "message": error.message}
-    return json_response(error.status, body, **headers)
+    return error.to_response(body)
 
 
 SIMULATOR = HostSimulator(

@@ -9,17 +9,16 @@ from typing import Any
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation, organisation_from_params
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
+from apps.providers.simulation.world import ConnectionDetails, ErrorDetails, Simulator, State, World, default_settings
 
 ROUTES = Routes()
 PUBLIC_PATHS = frozenset({"/health", "/"})
 DEFAULT_FLAGS = {"splitViewLayout": True, "aiSummarization": True, "smartReplies": False}
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build a plain JSON error response."""
-    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return json_response(refusal.status, {"error": refusal.message}, **headers)
+    return error.to_response({"error": error.message})
 
 
 def get_admin_token(organisation: Organisation) -> str:
@@ -38,21 +37,15 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {organisation.slug: _describe_organisation(state, organisation) for organisation in ORGANISATIONS}
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
-
-
-def add_organisation(world: World, params: dict[str, object]) -> dict[str, object]:
+def add_organisation(world: World, params: dict[str, object]) -> ConnectionDetails:
     """Control action: add an organisation with default flags and return its connection details."""
     state, organisation = world.state("http"), organisation_from_params(params)
     state["tokens"][get_admin_token(organisation)] = organisation.slug
     state["flags"][organisation.slug] = {name: {"enabled": enabled} for name, enabled in DEFAULT_FLAGS.items()}
-    return _describe_organisation(state, organisation)
+    return describe_connection(state, organisation)
 
 
-def _describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     return {
         "settings": {},
         "credentials": {"headers": {"Authorization": f"Bearer {get_admin_token(organisation)}"}},
@@ -116,7 +109,7 @@ SIMULATOR = Simulator(
     "http",
     ROUTES,
     build_initial_state,
-    describe_connections,
+    describe_connection,
     error_response,
     control_actions={"join": add_organisation},
     authorize=authorize_request,

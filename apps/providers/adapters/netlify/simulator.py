@@ -10,10 +10,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, add_release, format_time
+from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, add_release
 from apps.providers.simulation.hosts import ExpectedRequests, HostSimulator
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import ErrorDetails, World
 
 SLUG = "netlify"
@@ -29,8 +30,7 @@ def get_reference(app: HostedApp, release: Record) -> str:
 
 def error_response(error: ErrorDetails) -> Response:
     """Build an error response in Netlify's format."""
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"code": error.status, "message": error.message}, **headers)
+    return error.to_response({"code": error.status, "message": error.message})
 
 
 def authorize(world: World, request: Request) -> Response | None:
@@ -143,8 +143,8 @@ def _render_deploy(app: HostedApp, release: Record) -> Record:
         "title": release["version"],
         "branch": "main",
         "commit_ref": release["commit"],
-        "created_at": format_time(release["created"]),
-        "published_at": format_time(rollout["started"]) if rollout else None,
+        "created_at": format_iso_millis(release["created"]),
+        "published_at": format_iso_millis(rollout["started"]) if rollout else None,
         "locked": (app.state["held"] and release["number"] in app.serving) or None,
     }
 

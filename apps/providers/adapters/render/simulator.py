@@ -9,10 +9,11 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, format_time
+from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus
 from apps.providers.simulation.hosts import SITE_PATH, ExpectedRequests, HostSimulator
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import ErrorDetails, State, World
 
 SLUG = "render"
@@ -80,7 +81,7 @@ def list_events(world: World, request: Request, service_id: str) -> Response:
     }.get(event_type, [])
     common_fields = {"serviceId": SERVICE_ID, "type": event_type}
     matches = [
-        {"id": f"evt-{timestamp * 1000:020.0f}", "timestamp": format_time(timestamp), "details": details}
+        {"id": f"evt-{timestamp * 1000:020.0f}", "timestamp": format_iso_millis(timestamp), "details": details}
         | common_fields
         for timestamp, details in events
         if timestamp >= since
@@ -108,7 +109,7 @@ def _get_deploy_id(rollout: Record) -> str:
 
 
 def _serialize_service(app: HostedApp, request: Request) -> Record:
-    is_image, created_at = bool(app.settings["image_tag"]), format_time(app.releases[-1]["created"])
+    is_image, created_at = bool(app.settings["image_tag"]), format_iso_millis(app.releases[-1]["created"])
     runtime = "image" if is_image else "python"
     source = {"imagePath": f"docker.io/example/{APP_NAME}"} if is_image else {"branch": "main"}
     return source | {
@@ -147,7 +148,7 @@ def _serialize_deploy(app: HostedApp, rollout: Record) -> Record:
         "id": _get_deploy_id(rollout),
         "status": "live" if rollout is app.serving_rollout else STATUS_BY_ROLLOUT[app.get_status(rollout)],
         "trigger": "new_commit" if rollout["trigger"] == "deploy" else rollout["trigger"],
-        "createdAt": format_time(rollout["started"]),
+        "createdAt": format_iso_millis(rollout["started"]),
     }
     if not (tag := app.settings["image_tag"]):
         return deploy | {"commit": {"id": release["commit"], "message": f"Release {release['version']}"}}
@@ -198,8 +199,7 @@ def _authorize(world: World, request: Request) -> Response | None:
 
 
 def _build_error(error: ErrorDetails) -> Response:
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"message": error.message}, **headers)
+    return error.to_response({"message": error.message})
 
 
 SIMULATOR = HostSimulator(

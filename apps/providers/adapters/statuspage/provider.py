@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 from apps.providers.adapters.statuspage import outcomes, preflight
-from apps.providers.adapters.statuspage.actions import COMPONENT_STATUS, CREATE, RESOLVE, UPDATE
 from apps.providers.adapters.statuspage.client import (
     API,
     COMPONENT_STATES,
@@ -29,6 +28,7 @@ from rollback_portal.sdk.contract import (
     Observation,
     ObservedState,
     Outcome,
+    Parameter,
 )
 from rollback_portal.sdk.outcomes import (
     always_returns_observation,
@@ -37,9 +37,16 @@ from rollback_portal.sdk.outcomes import (
     rejected_outcome,
     sanitise_text,
 )
-from rollback_portal.sdk.shared.status_pages import StatusPageProvider, read_status_page_prerequisite
+from rollback_portal.sdk.shared.status_pages import (
+    COMPONENTS,
+    NOTIFY,
+    StatusPageProvider,
+    build_status_page_actions,
+    read_status_page_prerequisite,
+)
 
 CLOSED_STATUSES = ("resolved", "postmortem", "completed")
+IMPACT = Parameter("impact", "Impact", kind="choice", choices=("none", "minor", "major", "critical"), required=False)
 
 
 class Statuspage(StatusPageProvider):
@@ -57,7 +64,13 @@ class Statuspage(StatusPageProvider):
             scope="Keys have no scopes. Create a separate user for the portal who manages the page.",
         ),
     )
-    actions = (CREATE, UPDATE, RESOLVE, COMPONENT_STATUS)
+    actions = build_status_page_actions(
+        name,
+        COMPONENT_STATES,
+        create_options=(IMPACT, COMPONENTS, NOTIFY),
+        update_options=(COMPONENTS, NOTIFY),
+        resolve_options=(NOTIFY,),
+    )
     roles = ("status",)
     component_states = COMPONENT_STATES
     support = "https://support.atlassian.com/contact"

@@ -8,10 +8,10 @@ import json
 from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, json_response
-from apps.providers.simulation.organisations import ORGANISATIONS
+from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.site_metrics import build_error_rate_alert
-from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
+from apps.providers.simulation.world import ConnectionDetails, ErrorDetails, Simulator, State, World, default_settings
 
 ROUTES = Routes()
 
@@ -20,23 +20,17 @@ def build_initial_state(epoch: float) -> State:
     return {"simulation": default_settings(cluster="ready")}
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {},
-            "credentials": {"webhook_secret": f"alertmanager-simulated-{organisation.slug}"},
-            "objects": {"alert": "HighErrorRate"},
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {},
+        "credentials": {"webhook_secret": f"alertmanager-simulated-{organisation.slug}"},
+        "objects": {"alert": "HighErrorRate"},
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def build_error_response(refusal: ErrorDetails) -> Response:
+def build_error_response(error: ErrorDetails) -> Response:
     """Return the error message as a JSON string."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return json_response(refusal.status, refusal.message, **extra)
+    return error.to_response(error.message)
 
 
 @ROUTES.add("GET", "/api/v2/status")
@@ -94,7 +88,7 @@ SIMULATOR = Simulator(
     "alertmanager",
     ROUTES,
     build_initial_state,
-    describe,
+    describe_connection,
     build_error_response,
     control_actions={"notification": build_notification},
 )

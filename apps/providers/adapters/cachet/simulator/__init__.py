@@ -12,7 +12,7 @@ from apps.providers.simulation.world import Simulator, World
 
 from . import components, incidents
 from .account import build_error_response
-from .seed import build_initial_state, describe
+from .seed import build_initial_state, describe_connection
 
 RATE_LIMIT = 300  # requests per minute
 
@@ -35,7 +35,7 @@ SIMULATOR = Simulator(
     slug="cachet",
     routes=Routes().merge(incidents.ROUTES, components.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe,
+    describe_connection=describe_connection,
     error_response=build_error_response,
     control_actions={"look": inspect_page},
     finalize_response=add_rate_limit_headers,

@@ -13,10 +13,9 @@ COMPONENT_LABELS = {1: "Operational", 2: "Performance issues", 3: "Partial outag
                     6: "Under maintenance"}  # fmt: skip
 
 
-def build_error_response(refusal: ErrorDetails) -> Response:
+def build_error_response(error: ErrorDetails) -> Response:
     """Return an error in Laravel's format."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return json_response(refusal.status, {"message": refusal.message}, **extra)
+    return error.to_response({"message": error.message})
 
 
 def validation_error(field: str, message: str) -> HttpError:

@@ -1,7 +1,7 @@
 """Seed data and connection details of the Cachet simulator."""
 
 from apps.providers.simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 COMPONENT_NAMES = ("App", "API", "Share links")
 ABILITIES = ["incidents.manage", "incident-updates.manage", "components.manage"]
@@ -21,22 +21,17 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {},
-            "credentials": {"token": get_api_token(organisation)},
-            "objects": {
-                "components": {
-                    component["name"]: component["id"]
-                    for component in state["pages"][organisation.slug]["components"].values()
-                }
-            },
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {},
+        "credentials": {"token": get_api_token(organisation)},
+        "objects": {
+            "components": {
+                component["name"]: component["id"]
+                for component in state["pages"][organisation.slug]["components"].values()
+            }
+        },
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
 def _build_page(organisation: Organisation, epoch: float) -> dict[str, object]:

@@ -7,7 +7,7 @@ from apps.providers.simulation.messages import Request, Response
 from apps.providers.simulation.world import Simulator, World
 
 from .instance import ROUTES, authenticate, build_error_response
-from .seed import build_initial_state, describe
+from .seed import build_initial_state, describe_connection
 
 
 def set_json_content_type(world: World, request: Request, response: Response) -> Response:
@@ -19,7 +19,7 @@ SIMULATOR = Simulator(
     slug="clerk",
     routes=ROUTES,
     build_initial_state=build_initial_state,
-    describe=describe,
+    describe_connection=describe_connection,
     error_response=build_error_response,
     authorize=authenticate,
     finalize_response=set_json_content_type,

@@ -17,13 +17,13 @@ ERROR_CODES = {
 TRACE_ID = "0123456789abcdef0123456789abcdef"
 
 
-def build_error_response(refusal: ErrorDetails) -> Response:
+def build_error_response(details: ErrorDetails) -> Response:
     """Return an error in Clerk's format. A 429 includes Retry-After."""
-    code = ERROR_CODES.get(refusal.status, "internal_clerk_error")
-    error = {"message": refusal.message, "long_message": refusal.message, "code": code}
-    retry_after = refusal.retry_after or ("10" if refusal.status == 429 else None)
+    code = ERROR_CODES.get(details.status, "internal_clerk_error")
+    error = {"message": details.message, "long_message": details.message, "code": code}
+    retry_after = details.retry_after or ("10" if details.status == 429 else None)
     extra = {"retry_after": retry_after} if retry_after else {}
-    return json_response(refusal.status, {"errors": [error], "clerk_trace_id": TRACE_ID}, **extra)
+    return json_response(details.status, {"errors": [error], "clerk_trace_id": TRACE_ID}, **extra)
 
 
 def authenticate(world: World, request: Request) -> Response | None:

@@ -1,7 +1,7 @@
 """Seed data and connection details of the Clerk simulator."""
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 USER_COUNT = 40
 
@@ -23,17 +23,12 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {"instance": "production"},
-            "credentials": {"secret_key": get_secret_key(organisation)},
-            "objects": {"users": len(state["instances"][organisation.slug])},
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {"instance": "production"},
+        "credentials": {"secret_key": get_secret_key(organisation)},
+        "objects": {"users": len(state["instances"][organisation.slug])},
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
 def _build_user(organisation: Organisation, number: int, timestamp_ms: int) -> dict[str, object]:

@@ -31,8 +31,7 @@ routes = Routes()
 
 def build_error_response(error: ErrorDetails) -> Response:
     body = {"code": error.status, "message": error.message, "status": STATUS_NAMES.get(error.status, "INTERNAL")}
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"error": body}, **headers)
+    return error.to_response({"error": body})
 
 
 def _reject(status: int, message: str) -> HttpError:

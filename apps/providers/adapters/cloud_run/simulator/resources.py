@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from uuid import NAMESPACE_URL, uuid5
 
-from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, format_time
+from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus
+from apps.providers.simulation.timestamps import format_iso_millis
 
 from .auth import PROJECT
 
@@ -52,7 +53,7 @@ def render_revision(app: HostedApp, release: Record) -> dict[str, object]:
     return {
         "name": name,
         "uid": str(uuid5(NAMESPACE_URL, name)),
-        "createTime": format_time(release["created"]),
+        "createTime": format_iso_millis(release["created"]),
         "labels": {"commit-sha": release["commit"]},
         "containers": [_render_container(release)],
         "conditions": [

@@ -39,7 +39,7 @@ def verify_token(world: World, request: Request) -> Response:
     settings = world.settings(SLUG)
     if request.path.startswith(ACCOUNT_PATH) != (settings["owner"] == "account"):
         return error_response(ErrorDetails(401, "Invalid API Token"), code=1000)
-    expires_on = hosted_app.format_time(world.now() + settings["token_days"] * DAY)
+    expires_on = hosted_app.format_iso_millis(world.now() + settings["token_days"] * DAY)
     token = {"id": "ed17574386854bf78a67040be0a770b0", "status": "active", "expires_on": expires_on}
     return result_response(token, ratelimit=f'"default";r={settings["remaining_requests"]};t=300')
 

@@ -22,8 +22,7 @@ def result_response(result: object, **headers: str) -> Response:
 def error_response(error: ErrorDetails, code: int = 0) -> Response:
     """Build an error response in Cloudflare's format."""
     errors = [{"code": code or ERROR_CODES.get(error.status, 10013), "message": error.message}]
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"success": False, "errors": errors, "messages": [], "result": None}, **headers)
+    return error.to_response({"success": False, "errors": errors, "messages": [], "result": None})
 
 
 def get_reference(app: HostedApp, release: Record) -> str:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, format_time
+from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record
 from apps.providers.simulation.messages import MalformedRequestError, Request, Response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import World
 
 from .api import ACCOUNT_PATH, get_app, get_reference, get_release, result_response
@@ -62,7 +63,7 @@ def _render_project(app: HostedApp, request: Request) -> Record:
 
 
 def _render_deployment(app: HostedApp, release: Record, request: Request) -> Record:
-    reference, created = get_reference(app, release), format_time(release["created"])
+    reference, created = get_reference(app, release), format_iso_millis(release["created"])
     source = {"branch": "main", "commit_hash": release["commit"], "commit_message": f"Release {release['version']}"}
     variables = {key: {"type": "plain_text", "value": value} for key, value in release["variables"].items()}
     secrets = {release["secret"]: {"type": "secret_text", "value": ""}} if "secret" in release else {}

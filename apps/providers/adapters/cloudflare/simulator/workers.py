@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, format_time
+from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record
 from apps.providers.simulation.messages import MalformedRequestError, Request, Response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import ErrorDetails, World
 
 from .api import ACCOUNT_PATH, error_response, get_app, get_reference, get_release, result_response
@@ -88,7 +89,7 @@ def _render_version(app: HostedApp, release: Record) -> Record:
     return {
         "id": get_reference(app, release),
         "number": release["number"],
-        "metadata": {"created_on": format_time(release["created"]), "source": "wrangler"},
+        "metadata": {"created_on": format_iso_millis(release["created"]), "source": "wrangler"},
         "annotations": {
             "workers/tag": release["version"],
             "workers/message": f"Deploy {release['commit']}",
@@ -100,7 +101,7 @@ def _render_version(app: HostedApp, release: Record) -> Record:
 def _render_deployment(app: HostedApp, rollout: Record) -> Record:
     return {
         "id": str(UUID(int=rollout["number"], version=4)),
-        "created_on": format_time(rollout["started"]),
+        "created_on": format_iso_millis(rollout["started"]),
         "source": "api",
         "strategy": "percentage",
         "versions": [

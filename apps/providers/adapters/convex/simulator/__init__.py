@@ -17,13 +17,14 @@ Control actions:
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.messages import Request, Response
+from apps.providers.simulation.organisations import DERRIMUT
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import ErrorDetails, Simulator, World
 
 from . import functions, pipeline, snapshots, sync_protocol
 from .account import apply_due_changes, authenticate, get_deployment
-from .seed import build_document, build_initial_state, describe
+from .seed import build_document, build_initial_state, describe_connection
 
 NON_MUTATING_PATHS = ("/api/query", "/api/import/")  # no visible effect
 
@@ -33,10 +34,9 @@ def is_mutation(request: Request) -> bool:
     return request.method == "POST" and not request.path.startswith(NON_MUTATING_PATHS)
 
 
-def build_error_response(refusal: ErrorDetails) -> Response:
+def build_error_response(error: ErrorDetails) -> Response:
     """Return an error in Convex's format."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return json_response(refusal.status, {"code": "Simulated", "message": refusal.message}, **extra)
+    return error.to_response({"code": "Simulated", "message": error.message})
 
 
 def add_documents(world: World, params: dict[str, Any]) -> dict[str, object]:
@@ -70,7 +70,8 @@ SIMULATOR = Simulator(
     slug="convex",
     routes=Routes().merge(functions.ROUTES, snapshots.ROUTES, pipeline.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe,
+    describe_connection=describe_connection,
+    default_organisation=DERRIMUT,
     error_response=build_error_response,
     control_actions={
         "write": add_documents,

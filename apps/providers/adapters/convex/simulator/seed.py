@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from apps.providers.simulation.organisations import DERRIMUT, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 NANOSECONDS_PER_SECOND = 1_000_000_000
 OLD_SNAPSHOT_NS = 1_772_330_400 * NANOSECONDS_PER_SECOND  # 2026-03-01 02:00 UTC, before the bad release; a fixed ID
@@ -52,16 +52,8 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with Derrimut's also at the top level."""
-    by_organisation = {
-        organisation.slug: _describe_deployment(state["deployments"][organisation.slug], organisation)
-        for organisation in ORGANISATIONS
-    }
-    return {**by_organisation[DERRIMUT.slug], "organisations": by_organisation}
-
-
-def _describe_deployment(deployment: dict[str, Any], organisation: Organisation) -> dict[str, object]:
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    deployment = state["deployments"][organisation.slug]
     return {
         "settings": {
             "deployment": get_deployment_name(organisation),

@@ -9,7 +9,7 @@ Metrics follow the shared traffic simulation: the live release, and the site's c
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
+from apps.providers.simulation.world import ConnectionDetails, ErrorDetails, Simulator, State, World, default_settings
 
 from . import events, metrics
 
@@ -31,25 +31,20 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {"service": organisation.project_name, "env": "production", "operation": "http.request"},
-            "credentials": get_keys(organisation),
-            "objects": {"monitor": metrics.MONITOR_ID, "metrics": list(metrics.METRICS)},
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {"service": organisation.project_name, "env": "production", "operation": "http.request"},
+        "credentials": get_keys(organisation),
+        "objects": {"monitor": metrics.MONITOR_ID, "metrics": list(metrics.METRICS)},
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def build_error_response(refusal: ErrorDetails) -> Response:
+def build_error_response(error: ErrorDetails) -> Response:
     """Return an error in Datadog's format. A 429 has X-RateLimit-Reset instead of Retry-After."""
-    if refusal.status != 429:
-        return json_response(refusal.status, {"errors": [refusal.message]})
+    if error.status != 429:
+        return json_response(error.status, {"errors": [error.message]})
     limit_headers = {"x_ratelimit_limit": "600", "x_ratelimit_period": "60", "x_ratelimit_remaining": "0"}
-    reset_seconds = refusal.retry_after or RATE_LIMIT_RESET_SECONDS
+    reset_seconds = error.retry_after or RATE_LIMIT_RESET_SECONDS
     return json_response(429, {"errors": ["Rate limit exceeded"]}, **limit_headers, x_ratelimit_reset=reset_seconds)
 
 
@@ -76,7 +71,7 @@ SIMULATOR = Simulator(
     slug="datadog",
     routes=metrics.ROUTES.merge(events.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe,
+    describe_connection=describe_connection,
     error_response=build_error_response,
     authorize=authenticate,
 )

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, format_time
+from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import State
 
 REGISTRY = "registry.fly.io"
@@ -80,7 +81,7 @@ class Fleet:
             "instance_id": f"{machine['id']}-{machine['instance']}",
             "region": "ams",
             "state": state,
-            "updated_at": format_time(min(machine["ready_at"], self.app.now)),
+            "updated_at": format_iso_millis(min(machine["ready_at"], self.app.now)),
             "config": machine["config"],
             "image_ref": {
                 "registry": REGISTRY,

@@ -9,10 +9,11 @@ from __future__ import annotations
 from typing import Any
 
 from apps.providers.simulation.graphql import FieldError, InvalidQueryError, execute_request, load_schema
-from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, format_time
+from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record
 from apps.providers.simulation.hosts import ExpectedRequests, HostSimulator
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import ErrorDetails, State, World
 
 from .fleet import Fleet, add_machine, format_image
@@ -30,8 +31,7 @@ def _get_reference(app: HostedApp, release: Record) -> str:
 
 
 def _build_error_response(error: ErrorDetails) -> Response:
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"error": error.message}, **headers)
+    return error.to_response({"error": error.message})
 
 
 def _build_error(status: int, message: str) -> HttpError:
@@ -118,7 +118,7 @@ def _serialize_app(fleet: Fleet) -> Record:
             "version": release["number"],
             "status": "complete",
             "description": "Release",
-            "createdAt": format_time(release["created"]),
+            "createdAt": format_iso_millis(release["created"]),
             "imageRef": format_image(release),
             "image": {"digest": release["digest"]},
         }

@@ -35,7 +35,7 @@ from . import actions, apps, branches, commits, deployments, graph, issues, pull
 from .access import add_standard_headers, error_response
 from .access import authenticate_token as authenticate_by_token
 from .control_actions import CONTROL_ACTIONS
-from .seed import build_initial_state, describe
+from .seed import build_initial_state, describe_connection
 
 
 def strip_enterprise_prefix(path: str) -> str:
@@ -43,15 +43,15 @@ def strip_enterprise_prefix(path: str) -> str:
     return re.sub(r"^/api(/v3(?=/|$)|(?=/graphql$))", "", path) or "/"
 
 
-def build_error_response(refusal: ErrorDetails) -> Response:
+def build_error_response(error: ErrorDetails) -> Response:
     """Return an error in GitHub's format. A 429 is a secondary rate limit with Retry-After."""
-    if refusal.status == 429:
+    if error.status == 429:
         message = "You have exceeded a secondary rate limit. Please wait a few minutes before you try again."
-        return error_response(429, message, retry_after=refusal.retry_after or "60")
-    message = "Problems parsing JSON" if refusal.message.startswith("Invalid JSON") else refusal.message
-    if refusal.retry_after:
-        return error_response(refusal.status, message, retry_after=refusal.retry_after)
-    return error_response(refusal.status, message)
+        return error_response(429, message, retry_after=error.retry_after or "60")
+    message = "Problems parsing JSON" if error.message.startswith("Invalid JSON") else error.message
+    if error.retry_after:
+        return error_response(error.status, message, retry_after=error.retry_after)
+    return error_response(error.status, message)
 
 
 def authenticate(world: World, request: Request) -> Response | None:
@@ -89,7 +89,7 @@ SIMULATOR = Simulator(
         issues.ROUTES,
     ),
     build_initial_state=build_initial_state,
-    describe=describe,
+    describe_connection=describe_connection,
     error_response=build_error_response,
     control_actions=CONTROL_ACTIONS,
     authorize=authenticate,

@@ -1,13 +1,14 @@
 """The simulated GitHub App's private key, in the format that GitHub issues."""
 
 from functools import cache
-from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
+from apps.providers.simulation.world import State
 
-def get_app_key(state: dict[str, Any]) -> str:
+
+def get_app_key(state: State) -> str:
     """Return the world's app key, creating it on first use so that older saved worlds get one too."""
     key: str = state.setdefault("app_key", _generate_key())
     return key

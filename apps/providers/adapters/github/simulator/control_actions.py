@@ -5,7 +5,7 @@ from typing import Any
 
 from apps.providers.simulation.messages import Request
 from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import ConnectionDetails, World
 
 from . import history, issues, pulls, seed, workflow_runs
 
@@ -78,11 +78,11 @@ def rename_repository(world: World, params: Payload) -> Payload:
     return {"id": repository["id"]}
 
 
-def add_customer(world: World, params: Payload) -> Payload:
+def add_customer(world: World, params: Payload) -> ConnectionDetails:
     """Add a customer organisation with its repository."""
     organisation = organisation_from_params(params)
     seed.add_organisation(world.state("github"), organisation, world.now())
-    return seed.describe_organisation(world.state("github"), organisation)
+    return seed.describe_connection(world.state("github"), organisation)
 
 
 CONTROL_ACTIONS: dict[str, Callable[[World, Payload], object]] = {

@@ -4,7 +4,7 @@ from typing import Any
 
 from apps.providers.simulation import git
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation, Release
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 from . import history
 from .app_key import get_app_key
@@ -164,18 +164,7 @@ def get_release_sha(release: Release) -> str:
     return release.commit + history.compute_sha(release.commit)[len(release.commit) :]
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
-    by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
-    description = {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
-    description["objects"] = {
-        **description["objects"],
-        "app": {"app_id": str(APP_ID), "private_key": get_app_key(state)},
-    }
-    return description
-
-
-def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     """Return one organisation's settings, credentials and objects."""
     repository = state["repositories"][get_full_name(organisation).lower()]
     tags = {
@@ -191,6 +180,7 @@ def describe_organisation(state: State, organisation: Organisation) -> dict[str,
             "issues": {str(issue["number"]): issue["title"] for issue in repository.get("issues", [])},
             "pull_requests": {str(pull["number"]): pull["title"] for pull in repository["pulls"]},
             "workflows": [workflow["path"].rpartition("/")[2] for workflow in repository["workflows"]],
+            "app": {"app_id": str(APP_ID), "private_key": get_app_key(state)},
         },
     }
 

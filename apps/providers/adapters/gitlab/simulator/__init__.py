@@ -17,27 +17,26 @@ environment}, `play` {project, sha} (start a manual deploy job), `freeze` {proje
 cron_timezone}, `protect` {project, branch, force?}, `rename` {project, path}, `join` {organisation, versions}.
 """
 
-from apps.providers.simulation.messages import Response, json_response
+from apps.providers.simulation.messages import Response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import ErrorDetails, Simulator
 
 from . import ci_routes, merge_requests, repository
 from .access import authenticate
 from .control_actions import CONTROL_ACTIONS
-from .seed import build_initial_state, describe
+from .seed import build_initial_state, describe_connection
 
 
 def build_error_response(error: ErrorDetails) -> Response:
     """Return an error response in GitLab's format."""
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"message": f"{error.status} {error.message}"}, **headers)
+    return error.to_response({"message": f"{error.status} {error.message}"})
 
 
 SIMULATOR = Simulator(
     slug="gitlab",
     routes=Routes().merge(ci_routes.ROUTES, merge_requests.ROUTES, repository.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe,
+    describe_connection=describe_connection,
     error_response=build_error_response,
     control_actions=CONTROL_ACTIONS,
     authorize=authenticate,

@@ -5,7 +5,7 @@ from typing import Any
 
 from apps.providers.simulation import git
 from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import ConnectionDetails, World
 
 from . import merge_requests, pipelines, seed
 
@@ -92,11 +92,11 @@ def rename_project(world: World, params: Params) -> Params:
     return {"id": project["id"]}
 
 
-def add_organisation(world: World, params: Params) -> Params:
+def add_organisation(world: World, params: Params) -> ConnectionDetails:
     """Add an organisation with its own project."""
     organisation = organisation_from_params(params)
     seed.add_organisation(world.state("gitlab"), organisation, world.now())
-    return seed.describe_organisation(world.state("gitlab"), organisation)
+    return seed.describe_connection(world.state("gitlab"), organisation)
 
 
 def _get_project(world: World, params: Params) -> Params:

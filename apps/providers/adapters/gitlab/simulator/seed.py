@@ -4,7 +4,7 @@ from typing import Any
 
 from apps.providers.simulation import git
 from apps.providers.simulation.organisations import DAY, ORGANISATIONS, Organisation, Release
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 FIRST_MERGE_REQUEST_IID = 41
 
@@ -74,13 +74,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
             _seed_release(state, project, release, epoch)
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return each organisation's connection details, with the first organisation's at the top level."""
-    by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
-
-
-def describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     """Return one organisation's settings, credentials and seeded objects."""
     project = state["projects"][get_project_path(organisation)]
     return {

@@ -14,10 +14,10 @@ import time
 from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, json_response
-from apps.providers.simulation.organisations import ORGANISATIONS
+from apps.providers.simulation.organisations import Organisation
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.site_metrics import build_error_rate_alert
-from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
+from apps.providers.simulation.world import ConnectionDetails, ErrorDetails, Simulator, State, World, default_settings
 
 ROUTES = Routes()
 
@@ -27,23 +27,17 @@ def build_initial_state(epoch: float) -> State:
     return {"simulation": default_settings(database="ok")}
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return each organisation's connection details, with the first organisation's at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {},
-            "credentials": {"webhook_secret": f"grafana-simulated-{organisation.slug}"},
-            "objects": {"alert": "HighErrorRate"},
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {},
+        "credentials": {"webhook_secret": f"grafana-simulated-{organisation.slug}"},
+        "objects": {"alert": "HighErrorRate"},
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
 def build_error_response(error: ErrorDetails) -> Response:
     """Return an error response in Grafana's format."""
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"message": error.message, "traceID": ""}, **headers)
+    return error.to_response({"message": error.message, "traceID": ""})
 
 
 @ROUTES.add("GET", "/api/health")
@@ -92,7 +86,7 @@ SIMULATOR = Simulator(
     "grafana",
     ROUTES,
     build_initial_state,
-    describe,
+    describe_connection,
     build_error_response,
     control_actions={"notification": build_notification},
 )

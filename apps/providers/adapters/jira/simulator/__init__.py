@@ -15,13 +15,13 @@ from apps.providers.simulation.world import Simulator
 from .access import authenticate, build_error_response
 from .control_actions import CONTROL_ACTIONS
 from .routes import ROUTES
-from .seed import build_initial_state, describe
+from .seed import build_initial_state, describe_connection
 
 SIMULATOR = Simulator(
     slug="jira",
     routes=ROUTES,
     build_initial_state=build_initial_state,
-    describe=describe,
+    describe_connection=describe_connection,
     error_response=build_error_response,
     control_actions=CONTROL_ACTIONS,
     authorize=authenticate,

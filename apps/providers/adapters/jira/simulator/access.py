@@ -21,8 +21,7 @@ class JiraApiError(messages.HttpError):
 
 def build_error_response(error: ErrorDetails) -> Response:
     """Return a request-level error response in Jira's format."""
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"errorMessages": [error.message], "errors": {}}, **headers)
+    return error.to_response({"errorMessages": [error.message], "errors": {}})
 
 
 def get_token_owner(world: World, request: Request) -> dict[str, Any] | None:

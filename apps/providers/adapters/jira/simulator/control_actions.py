@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import ConnectionDetails, World
 
 from . import routes, seed
 
@@ -21,11 +21,11 @@ def move_issue(world: World, params: Params) -> Params:
     return {"status": status_id}
 
 
-def add_organisation(world: World, params: Params) -> Params:
+def add_organisation(world: World, params: Params) -> ConnectionDetails:
     """Add an organisation with its own project."""
     organisation = organisation_from_params(params)
     seed.add_organisation(world.state("jira"), organisation, world.now())
-    return seed.describe_organisation(world.state("jira"), organisation)
+    return seed.describe_connection(world.state("jira"), organisation)
 
 
 CONTROL_ACTIONS: dict[str, Callable[[World, Params], object]] = {"move": move_issue, "join": add_organisation}

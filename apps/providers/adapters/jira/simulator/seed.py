@@ -1,7 +1,7 @@
 """Seed data and connection details for the Jira simulator."""
 
 from apps.providers.simulation.organisations import DAY, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 # (ID, names by language, category)
 STATUSES = (
@@ -70,13 +70,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
         state["projects"][key]["issues"][str(number)] = {**core_fields, **details, **activity}
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return each organisation's connection details, with the first organisation's at the top level."""
-    by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
-
-
-def describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     """Return one organisation's settings, credentials and seeded objects."""
     project = state["projects"][organisation.id_fragment[:3]]
     issues = {f"{project['key']}-{number}": issue["summary"] for number, issue in project["issues"].items()}

@@ -20,7 +20,7 @@ from apps.providers.simulation.world import Simulator, World
 from . import approvals, flags, projects, sdk
 from .account import authenticate, build_error_response
 from .control_actions import CONTROL_ACTIONS
-from .seed import build_initial_state, describe
+from .seed import build_initial_state, describe_connection
 
 RATE_LIMIT_WINDOW_MS = 10_000
 RATE_LIMIT_HEADERS = ("x-ratelimit-global-remaining", "x-ratelimit-route-remaining", "x-ratelimit-reset")
@@ -39,7 +39,7 @@ SIMULATOR = Simulator(
     slug="launchdarkly",
     routes=Routes().merge(projects.ROUTES, flags.ROUTES, approvals.ROUTES, sdk.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe,
+    describe_connection=describe_connection,
     error_response=build_error_response,
     control_actions=CONTROL_ACTIONS,
     authorize=authenticate,

@@ -3,7 +3,7 @@
 import uuid
 from typing import Any
 
-from apps.providers.simulation.messages import HttpError, Request, Response, json_response
+from apps.providers.simulation.messages import HttpError, Request, Response
 from apps.providers.simulation.world import ErrorDetails, World
 
 SDK_PATH_PREFIXES = ("/sdk/", "/bulk", "/diagnostic")
@@ -23,8 +23,7 @@ def build_error_response(error: ErrorDetails) -> Response:
     """Return an error response in LaunchDarkly's format. A 429 has `Retry-After` only if the fault script sets it."""
     code = ERROR_CODES.get(error.status, "internal_server_error")
     body = {"code": code, "message": error.message, "id": str(uuid.uuid4())}
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, body, **headers)
+    return error.to_response(body)
 
 
 def build_api_error(status: int, message: str) -> HttpError:

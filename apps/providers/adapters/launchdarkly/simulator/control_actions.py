@@ -4,10 +4,10 @@ from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import ConnectionDetails, World
 
 from .flags import change_settings
-from .seed import add_organisation, describe_organisation
+from .seed import add_organisation, describe_connection
 
 
 def change_flag(world: World, params: dict[str, Any]) -> dict[str, object]:
@@ -27,11 +27,11 @@ def review_request(world: World, params: dict[str, object]) -> dict[str, object]
     return approval
 
 
-def join_organisation(world: World, params: dict[str, object]) -> dict[str, object]:
+def join_organisation(world: World, params: dict[str, object]) -> ConnectionDetails:
     """Add an organisation with its own project, and return its connection details."""
     state, organisation = world.state("launchdarkly"), organisation_from_params(params)
     add_organisation(state, organisation, world.now_ms())
-    return describe_organisation(state, organisation)
+    return describe_connection(state, organisation)
 
 
 def get_flag_states(world: World, params: dict[str, object]) -> dict[str, object]:

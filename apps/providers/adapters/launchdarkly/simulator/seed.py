@@ -1,7 +1,7 @@
 """Seed data and connection details for the LaunchDarkly simulator."""
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 ENVIRONMENTS = ("production", "staging")
 
@@ -38,13 +38,7 @@ def get_sdk_key(project: str, environment: str) -> str:
     return f"sdk-simulated-{project}-{environment}"
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return each organisation's connection details, with the first organisation's at the top level."""
-    by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
-
-
-def describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     """Return one organisation's settings, credentials and flags."""
     flags = state["accounts"][organisation.slug]["flags"]
     return {

@@ -12,14 +12,14 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import Simulator
 
 from . import projects, uploads
-from .seed import build_initial_state, describe
+from .seed import build_initial_state, describe_connection
 from .server import authenticate, build_error_response
 
 SIMULATOR = Simulator(
     slug="lighthouse",
     routes=Routes().merge(uploads.ROUTES, projects.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe,
+    describe_connection=describe_connection,
     error_response=build_error_response,
     control_actions={"measure": uploads.add_sealed_build},
     authorize=authenticate,

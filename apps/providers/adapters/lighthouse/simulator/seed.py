@@ -1,7 +1,7 @@
 """Seed data and connection details for the Lighthouse CI simulator."""
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 HEALTHY_SCORES = {"performance": 0.94, "accessibility": 0.97, "best-practices": 1.0, "seo": 0.92, "pwa": 0.5}
 BROKEN_SCORES = {**HEALTHY_SCORES, "performance": 0.61, "best-practices": 0.83}
@@ -28,21 +28,16 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return each organisation's connection details, with the first organisation's at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {"project": organisation.project_name},
-            "credentials": {},
-            "objects": {
-                "project": state["projects"][organisation.slug]["id"],
-                "build_token": state["projects"][organisation.slug]["token"],
-                "builds": [build["hash"] for build in state["projects"][organisation.slug]["builds"]],
-            },
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {"project": organisation.project_name},
+        "credentials": {},
+        "objects": {
+            "project": state["projects"][organisation.slug]["id"],
+            "build_token": state["projects"][organisation.slug]["token"],
+            "builds": [build["hash"] for build in state["projects"][organisation.slug]["builds"]],
+        },
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
 def create_runs(host: str, scores: dict[str, float]) -> list[dict[str, object]]:

@@ -1,10 +1,10 @@
 """Authentication, errors, lookups and serializers for the Lighthouse CI simulator."""
 
 import base64
-from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import ErrorDetails, World
 
 PLAIN_TEXT_HEADERS = {"content-type": "text/plain; charset=utf-8"}
@@ -14,8 +14,7 @@ def build_error_response(error: ErrorDetails) -> Response:
     """Return an error response as Express does: plain text for 404, otherwise a JSON message."""
     if error.status == 404:
         return Response(404, b"Not Found", PLAIN_TEXT_HEADERS)
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"message": error.message}, **headers)
+    return error.to_response({"message": error.message})
 
 
 def build_not_found_error() -> HttpError:
@@ -67,7 +66,7 @@ def serialize_project(project: dict[str, Any], *, include_token: bool = False) -
 
 
 def serialize_build(project: dict[str, Any], build: dict[str, Any]) -> dict[str, object]:
-    timestamp = format_timestamp(build["at"])
+    timestamp = format_iso_millis(build["at"])
     return {
         "id": build["id"],
         "projectId": project["id"],
@@ -85,8 +84,3 @@ def serialize_build(project: dict[str, Any], build: dict[str, Any]) -> dict[str,
         "createdAt": timestamp,
         "updatedAt": timestamp,
     }
-
-
-def format_timestamp(epoch: float) -> str:
-    """Format a timestamp like JavaScript's `toISOString`."""
-    return datetime.fromtimestamp(epoch, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")

@@ -17,7 +17,7 @@ from apps.providers.simulation.world import Simulator
 from .access import add_rate_limit_headers, authenticate, build_error_response
 from .control_actions import CONTROL_ACTIONS
 from .routes import ROUTES
-from .seed import build_initial_state, describe
+from .seed import build_initial_state, describe_connection
 
 
 def is_mutation(request: Request) -> bool:
@@ -32,7 +32,7 @@ SIMULATOR = Simulator(
     slug="linear",
     routes=ROUTES,
     build_initial_state=build_initial_state,
-    describe=describe,
+    describe_connection=describe_connection,
     error_response=build_error_response,
     control_actions=CONTROL_ACTIONS,
     authorize=authenticate,

@@ -45,8 +45,7 @@ def build_field_error(error_type: str, message: str, user_message: str = "") -> 
 def build_error_response(error: ErrorDetails) -> Response:
     """Return a request-level error response in Linear's format."""
     error_type = ERROR_TYPES_BY_STATUS.get(error.status, "internal error" if error.status >= 500 else "invalid input")
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"errors": [build_error(error_type, error.message)]}, **headers)
+    return error.to_response({"errors": [build_error(error_type, error.message)]})
 
 
 def authenticate(world: World, request: Request) -> Response | None:

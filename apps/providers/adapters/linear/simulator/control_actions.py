@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import ConnectionDetails, World
 
 from . import seed
 
@@ -26,11 +26,11 @@ def delete_issue(world: World, params: Params) -> Params:
     return {}
 
 
-def add_organisation(world: World, params: Params) -> Params:
+def add_organisation(world: World, params: Params) -> ConnectionDetails:
     """Add an organisation with its own workspace."""
     organisation = organisation_from_params(params)
     seed.add_organisation(world.state("linear"), organisation, world.now())
-    return seed.describe_organisation(world.state("linear"), organisation)
+    return seed.describe_connection(world.state("linear"), organisation)
 
 
 def _find_issue(world: World, identifier: str) -> tuple[dict[str, Any], dict[str, Any]]:

@@ -2,11 +2,10 @@
 
 import hashlib
 import uuid
-from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.simulation.organisations import DAY, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 WORKFLOW_STATES = (
     ("Backlog", "backlog"),
@@ -18,10 +17,6 @@ WORKFLOW_STATES = (
 )
 LABELS = ("incident", "migration")
 FIRST_ISSUE_NUMBER = 11
-
-
-def format_timestamp(epoch: float) -> str:
-    return datetime.fromtimestamp(epoch, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def derive_uuid(*parts: object) -> str:
@@ -108,13 +103,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
         workspace["issues"][core_fields["id"]] = {**core_fields, **details, "at": epoch - DAY, "changed": epoch - DAY}
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return each organisation's connection details, with the first organisation's at the top level."""
-    by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
-
-
-def describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     """Return one organisation's settings, credentials and seeded objects."""
     workspace = state["workspaces"][organisation.slug]
     issues = {f"{workspace['team']['key']}-{issue['number']}": issue["title"] for issue in workspace["issues"].values()}

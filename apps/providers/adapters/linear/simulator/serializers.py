@@ -3,10 +3,10 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import World
 
 from .access import Workspace, build_field_error
-from .seed import format_timestamp
 
 Arguments = dict[str, Any]
 JsonObject = dict[str, Any]
@@ -16,7 +16,7 @@ SHARED_ACCESS_DEFAULTS = {"viewerHasOnlySharedAccess": False, "disallowedIssueFi
 
 def serialize_issue(world: World, workspace: Workspace, issue: JsonObject) -> JsonObject:
     identifier = f"{workspace['team']['key']}-{issue['number']}"
-    timestamps = {"createdAt": format_timestamp(issue["at"]), "updatedAt": format_timestamp(issue["changed"])}
+    timestamps = {"createdAt": format_iso_millis(issue["at"]), "updatedAt": format_iso_millis(issue["changed"])}
     list_fields = {"labelIds": issue["labels"], "previousIdentifiers": [], "reactions": [], "reactionData": []}
     numeric_fields = {"number": issue["number"], "priority": issue["priority"], "boardOrder": 0, "sortOrder": 0}
     priority_labels = ("No priority", "Urgent", "High", "Medium", "Low")
@@ -32,7 +32,7 @@ def serialize_issue(world: World, workspace: Workspace, issue: JsonObject) -> Js
         "customerTicketCount": 0,
         "inheritsSharedAccess": False,
         "sharedAccess": {"isShared": False, "sharedWithCount": 0, "sharedWithUsers": [], **SHARED_ACCESS_DEFAULTS},
-        "archivedAt": format_timestamp(issue["archived"]) if issue["archived"] else None,
+        "archivedAt": format_iso_millis(issue["archived"]) if issue["archived"] else None,
         "completedAt": timestamps["updatedAt"] if workspace["states"][issue["state"]]["type"] == "completed" else None,
         "canceledAt": timestamps["updatedAt"] if workspace["states"][issue["state"]]["type"] == "canceled" else None,
         **timestamps,
@@ -65,7 +65,7 @@ def serialize_issue(world: World, workspace: Workspace, issue: JsonObject) -> Js
 
 
 def serialize_comment(world: World, workspace: Workspace, comment: JsonObject) -> JsonObject:
-    timestamps = {"createdAt": format_timestamp(comment["at"]), "updatedAt": format_timestamp(comment["at"])}
+    timestamps = {"createdAt": format_iso_millis(comment["at"]), "updatedAt": format_iso_millis(comment["at"])}
     url = f"{workspace['url']}/issue/{workspace['team']['key']}#comment-{comment['id'][:8]}"
     core_fields = {"id": comment["id"], "body": comment["body"], "url": url, "issueId": comment["issue"]}
     issue = workspace["issues"][comment["issue"]]
@@ -74,7 +74,7 @@ def serialize_comment(world: World, workspace: Workspace, comment: JsonObject) -
 
 
 def serialize_attachment(world: World, workspace: Workspace, attachment: JsonObject) -> JsonObject:
-    timestamps = {"createdAt": format_timestamp(attachment["at"]), "updatedAt": format_timestamp(attachment["at"])}
+    timestamps = {"createdAt": format_iso_millis(attachment["at"]), "updatedAt": format_iso_millis(attachment["at"])}
     core_fields = {"id": attachment["id"], "title": attachment["title"], "url": attachment["url"]}
     extra_fields = {
         "subtitle": attachment["subtitle"],
@@ -91,7 +91,7 @@ def serialize_attachment(world: World, workspace: Workspace, attachment: JsonObj
 
 
 def serialize_state(world: World, workspace: Workspace, state: JsonObject) -> JsonObject:
-    timestamps = {"createdAt": format_timestamp(workspace["at"]), "updatedAt": format_timestamp(workspace["at"])}
+    timestamps = {"createdAt": format_iso_millis(workspace["at"]), "updatedAt": format_iso_millis(workspace["at"])}
     default_fields = {"color": "#95a2b3", "archivedAt": None, "description": None}
     return {**state, **default_fields, **timestamps, "team": lambda _: serialize_team(world, workspace)}
 
@@ -99,7 +99,7 @@ def serialize_state(world: World, workspace: Workspace, state: JsonObject) -> Js
 def serialize_team(world: World, workspace: Workspace) -> JsonObject:
     """Serialize the workspace's single team."""
     team = workspace["team"]
-    timestamps = {"createdAt": format_timestamp(workspace["at"]), "updatedAt": format_timestamp(workspace["at"])}
+    timestamps = {"createdAt": format_iso_millis(workspace["at"]), "updatedAt": format_iso_millis(workspace["at"])}
     states = [serialize_state(world, workspace, state) for state in workspace["states"].values()]
     return {
         **team,
@@ -114,7 +114,7 @@ def serialize_team(world: World, workspace: Workspace) -> JsonObject:
 
 
 def serialize_user(world: World, workspace: Workspace, user: JsonObject) -> JsonObject:
-    timestamps = {"createdAt": format_timestamp(workspace["at"]), "updatedAt": format_timestamp(workspace["at"])}
+    timestamps = {"createdAt": format_iso_millis(workspace["at"]), "updatedAt": format_iso_millis(workspace["at"])}
     flags = {"active": True, "guest": False, "isMe": user is workspace["users"][0], "app": False, "owner": False}
     profile_fields = {"displayName": user["name"], "url": workspace["url"], "archivedAt": None}
     return {
@@ -128,8 +128,8 @@ def serialize_user(world: World, workspace: Workspace, user: JsonObject) -> Json
 
 def serialize_label(world: World, workspace: Workspace, label: JsonObject) -> JsonObject:
     timestamps = {
-        "createdAt": format_timestamp(workspace["at"]),
-        "updatedAt": format_timestamp(workspace["at"]),
+        "createdAt": format_iso_millis(workspace["at"]),
+        "updatedAt": format_iso_millis(workspace["at"]),
         "archivedAt": None,
     }
     return {**label, **timestamps, "organization": lambda _: serialize_organization(world, workspace)}
@@ -138,7 +138,7 @@ def serialize_label(world: World, workspace: Workspace, label: JsonObject) -> Js
 def serialize_organization(world: World, workspace: Workspace) -> JsonObject:
     """Serialize the workspace, which Linear's schema calls an organization."""
     is_free_plan = world.settings("linear")["issue_limit"] is not None
-    timestamps = {"createdAt": format_timestamp(workspace["at"]), "updatedAt": format_timestamp(workspace["at"])}
+    timestamps = {"createdAt": format_iso_millis(workspace["at"]), "updatedAt": format_iso_millis(workspace["at"])}
     subscription = {"id": workspace["id"], "type": "standard", "seats": 12, **timestamps}
     core_fields = {"id": workspace["id"], "name": workspace["name"], "urlKey": workspace["slug"]}
     plan_fields = {

@@ -12,7 +12,7 @@ from apps.providers.simulation.world import Simulator, World
 
 from . import assets, stream
 from .access import build_error_response
-from .seed import build_initial_state, describe
+from .seed import build_initial_state, describe_connection
 
 
 def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
@@ -27,7 +27,7 @@ SIMULATOR = Simulator(
     slug="mux",
     routes=Routes().merge(assets.ROUTES, stream.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe,
+    describe_connection=describe_connection,
     error_response=build_error_response,
     finalize_response=add_rate_limit_headers,
 )

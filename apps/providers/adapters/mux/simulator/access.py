@@ -4,7 +4,7 @@ import base64
 import binascii
 from typing import Any
 
-from apps.providers.simulation.messages import HttpError, Request, Response, json_response
+from apps.providers.simulation.messages import HttpError, Request, Response
 from apps.providers.simulation.world import ErrorDetails, World
 
 ERROR_TYPES = {
@@ -20,8 +20,7 @@ ERROR_TYPES = {
 def build_error_response(error: ErrorDetails) -> Response:
     """Return an error response in Mux's format."""
     error_type = ERROR_TYPES.get(error.status, "internal_server_error")
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"error": {"type": error_type, "messages": [error.message]}}, **headers)
+    return error.to_response({"error": {"type": error_type, "messages": [error.message]}})
 
 
 def build_api_error(status: int, message: str) -> HttpError:

@@ -1,7 +1,7 @@
 """Seed data and connection details for the Mux simulator."""
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 
 def get_token(organisation: Organisation) -> tuple[str, str]:
@@ -23,24 +23,18 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe(state: State) -> dict[str, object]:
-    """Return each organisation's connection details, with the first organisation's at the top level."""
-    by_organisation = {}
-    for organisation in ORGANISATIONS:
-        environment = state["environments"][organisation.slug]
-        playback_ids = {
-            key: entry["id"] for key, asset in environment["assets"].items() for entry in asset["playback_ids"]
-        }
-        by_organisation[organisation.slug] = {
-            "settings": {},
-            "credentials": dict(zip(("token_id", "token_secret"), get_token(organisation), strict=True)),
-            "objects": {
-                "assets": playback_ids,
-                "live": environment["live"]["playback_id"],
-                "signing_key_id": get_signing_key_id(organisation),
-            },
-        }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    environment = state["environments"][organisation.slug]
+    playback_ids = {key: entry["id"] for key, asset in environment["assets"].items() for entry in asset["playback_ids"]}
+    return {
+        "settings": {},
+        "credentials": dict(zip(("token_id", "token_secret"), get_token(organisation), strict=True)),
+        "objects": {
+            "assets": playback_ids,
+            "live": environment["live"]["playback_id"],
+            "signing_key_id": get_signing_key_id(organisation),
+        },
+    }
 
 
 def _build_environment(organisation: Organisation, epoch: float) -> dict[str, object]:

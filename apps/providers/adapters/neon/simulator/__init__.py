@@ -31,7 +31,7 @@ from apps.providers.simulation.world import Simulator
 from . import branches, computes, operations, projects, restore, snapshots
 from .account import add_request_id, authorize_request, error_response, strip_api_root
 from .control_actions import CONTROL_ACTIONS
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 SIMULATOR = Simulator(
     slug="neon",
@@ -39,7 +39,7 @@ SIMULATOR = Simulator(
         projects.ROUTES, operations.ROUTES, branches.ROUTES, restore.ROUTES, snapshots.ROUTES, computes.ROUTES
     ),
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     control_actions=CONTROL_ACTIONS,
     normalise_path=strip_api_root,

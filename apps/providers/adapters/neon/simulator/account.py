@@ -16,10 +16,9 @@ def strip_api_root(path: str) -> str:
     return path.removeprefix(API_ROOT) if path.startswith(f"{API_ROOT}/") else f"/elsewhere{path}"
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in Neon's format. Most errors have an empty `code`."""
-    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return json_response(refusal.status, {"request_id": "", "code": "", "message": refusal.message}, **headers)
+    return error.to_response({"request_id": "", "code": "", "message": error.message})
 
 
 def api_error(status: int, message: str, code: str = "") -> HttpError:

@@ -3,7 +3,7 @@
 from typing import Any
 
 from apps.providers.simulation.organisations import DAY, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 PROJECT_AGE = 400 * DAY
 INITIAL_SCHEMA_SQL = "CREATE TABLE public.projects (\n    id bigint NOT NULL,\n    name text NOT NULL\n);\n"
@@ -45,12 +45,6 @@ def get_main_branch_id(organisation: Organisation) -> str:
     return f"br-main-{organisation.slug}"
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {organisation.slug: _describe_organisation(state, organisation) for organisation in ORGANISATIONS}
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
-
-
 def build_branch(name: str, *, at_ms: int, history: list[dict[str, Any]], **overrides: object) -> dict[str, object]:
     """Build a stored branch record. `history` lists its writes, oldest first."""
     return {
@@ -71,7 +65,7 @@ def build_branch(name: str, *, at_ms: int, history: list[dict[str, Any]], **over
     }
 
 
-def _describe_organisation(state: State, organisation: Organisation) -> dict[str, object]:
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     project = state["projects"][get_project_id(organisation)]
     return {
         "settings": {"project_id": project["id"], "branch_id": get_main_branch_id(organisation)},

@@ -21,17 +21,17 @@ from apps.providers.simulation.world import ErrorDetails, Simulator, World
 from . import directory, events, incidents, notes, subscriptions, view
 from .account import ERROR_CODE_BY_STATUS, RATE_LIMIT_HEADERS, authorize_request, build_error_response
 from .control_actions import CONTROL_ACTIONS
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in PagerDuty's format. A 429 has `ratelimit-reset` instead of `Retry-After`."""
-    if refusal.status == 429:
+    if error.status == 429:
         body = {"error": {"message": "Rate Limit Exceeded", "code": 2020}}
-        reset_seconds = refusal.retry_after or "30"
+        reset_seconds = error.retry_after or "30"
         headers = {"ratelimit_limit": "960", "ratelimit_remaining": "0", "ratelimit_reset": reset_seconds}
         return json_response(429, body, **headers)
-    return build_error_response(refusal.status, ERROR_CODE_BY_STATUS.get(refusal.status, 2000), refusal.message)
+    return build_error_response(error.status, ERROR_CODE_BY_STATUS.get(error.status, 2000), error.message)
 
 
 def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
@@ -48,7 +48,7 @@ SIMULATOR = Simulator(
         incidents.ROUTES, notes.ROUTES, directory.ROUTES, events.ROUTES, subscriptions.ROUTES, view.ROUTES
     ),
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     control_actions=CONTROL_ACTIONS,
     authorize=authorize_request,

@@ -4,10 +4,10 @@ from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import ConnectionDetails, World
 
 from .factories import add_incident, change_status
-from .seed import add_organisation, describe_organisation
+from .seed import add_organisation, describe_connection
 
 
 def resolve_incident(world: World, params: dict[str, object]) -> dict[str, object]:
@@ -26,11 +26,11 @@ def open_incident(world: World, params: dict[str, Any]) -> dict[str, object]:
     return {"incident": new_incident["id"]}
 
 
-def create_account(world: World, params: dict[str, object]) -> dict[str, object]:
+def create_account(world: World, params: dict[str, object]) -> ConnectionDetails:
     """Create an account for a new organisation and return its connection details."""
     state, organisation = world.state("pagerduty"), organisation_from_params(params)
     add_organisation(state, organisation)
-    return describe_organisation(state, organisation)
+    return describe_connection(state, organisation)
 
 
 def archive_incidents(world: World, params: dict[str, Any]) -> dict[str, object]:

@@ -2,10 +2,10 @@
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_seconds
 from apps.providers.simulation.world import World
 
 from .account import PagerDutyApiError, get_account
-from .factories import format_timestamp
 
 ROUTES = Routes()
 PAGINATION_FIELDS = {"limit": 25, "offset": 0, "more": False, "total": None}
@@ -69,7 +69,7 @@ def list_on_calls(world: World, request: Request) -> Response:
     if request.query_param("escalation_policy_ids[]") not in ("", account["policy"]["id"]):
         return json_response(200, {"oncalls": [], **PAGINATION_FIELDS})
     primary, secondary = list(account["users"].values())[1:3]
-    start, end = format_timestamp(world.now() - 3600), format_timestamp(world.now() + 8 * 3600)
+    start, end = format_iso_seconds(world.now() - 3600), format_iso_seconds(world.now() + 8 * 3600)
     shifts = [
         (1, primary, start, end, {"type": "schedule_reference", "summary": "Weekly"}),
         (2, secondary, None, None, None),

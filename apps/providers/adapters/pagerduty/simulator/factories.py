@@ -1,14 +1,9 @@
 """Incident record helpers shared by the seed data, the REST routes and event processing."""
 
-from datetime import UTC, datetime
 from typing import Any
 
+from apps.providers.simulation.timestamps import format_iso_seconds
 from apps.providers.simulation.world import State
-
-
-def format_timestamp(epoch_seconds: float) -> str:
-    """Format epoch seconds as PagerDuty does: RFC 3339 in UTC, with second precision."""
-    return datetime.fromtimestamp(epoch_seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def add_incident(
@@ -28,10 +23,10 @@ def add_incident(
         "status": "triggered",
         "urgency": "high",
         "incident_key": incident_key or incident_id.lower(),
-        "created_at": format_timestamp(timestamp),
-        "updated_at": format_timestamp(timestamp),
+        "created_at": format_iso_seconds(timestamp),
+        "updated_at": format_iso_seconds(timestamp),
         "resolved_at": None,
-        "last_status_change_at": format_timestamp(timestamp),
+        "last_status_change_at": format_iso_seconds(timestamp),
         "service": {**account["service"], "type": "service_reference"},
         "assignments": [],
         "acknowledgements": [],
@@ -47,7 +42,7 @@ def add_incident(
         "responder_requests": [],
         "incidents_responders": [],
         "by_event": by_event,
-        "log": [{"type": "trigger_log_entry", "created_at": format_timestamp(timestamp), "summary": "Triggered"}],
+        "log": [{"type": "trigger_log_entry", "created_at": format_iso_seconds(timestamp), "summary": "Triggered"}],
     }
     account["incidents"][incident_id] = record
     return record
@@ -56,14 +51,14 @@ def add_incident(
 def change_status(record: dict[str, Any], status: str, timestamp: float, by: str) -> None:
     """Set the incident's status and append a log entry. Any status other than resolved reopens it."""
     record.update(
-        status=status, updated_at=format_timestamp(timestamp), last_status_change_at=format_timestamp(timestamp)
+        status=status, updated_at=format_iso_seconds(timestamp), last_status_change_at=format_iso_seconds(timestamp)
     )
-    record["resolved_at"] = format_timestamp(timestamp) if status == "resolved" else None
+    record["resolved_at"] = format_iso_seconds(timestamp) if status == "resolved" else None
     log_entry_kind = {"acknowledged": "acknowledge", "resolved": "resolve", "triggered": "unacknowledge"}[status]
     record["log"].append(
         {
             "type": f"{log_entry_kind}_log_entry",
-            "created_at": format_timestamp(timestamp),
+            "created_at": format_iso_seconds(timestamp),
             "summary": f"{status} by {by}",
         }
     )

@@ -5,10 +5,10 @@ from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_seconds
 from apps.providers.simulation.world import World
 
 from .account import PagerDutyApiError, get_account, get_acting_user, get_incident_or_404
-from .factories import format_timestamp
 
 ROUTES = Routes()
 MAX_NOTES = 2000
@@ -33,7 +33,7 @@ def create_note(world: World, request: Request, name: str) -> Response:
     note = {
         "id": f"N{record['id'][1:]}{len(record['notes']) + 1:04d}",
         "content": content,
-        "created_at": format_timestamp(world.now()),
+        "created_at": format_iso_seconds(world.now()),
         "user": _build_user_reference(user),
         "channel": {"summary": "The PagerDuty website or APIs"},
     }
@@ -68,7 +68,7 @@ def create_status_update(world: World, request: Request, name: str) -> Response:
     status_update = {
         "id": f"S{record['id'][1:]}{len(record['status_updates']) + 1:04d}",
         **fields,
-        "created_at": format_timestamp(world.now()),
+        "created_at": format_iso_seconds(world.now()),
         "sender": _build_user_reference(user),
     }
     record["status_updates"].append(status_update)
@@ -90,7 +90,7 @@ def create_responder_request(world: World, request: Request, name: str) -> Respo
         "id": uuid.uuid5(uuid.NAMESPACE_URL, f"{record['id']}{world.now_ms()}").hex[:14].upper(),
         "incident": {"id": record["id"], "type": "incident_reference", "summary": record["summary"]},
         "requester": _build_user_reference(user),
-        "requested_at": format_timestamp(world.now()),
+        "requested_at": format_iso_seconds(world.now()),
         "message": payload.get("message", ""),
         "responder_request_targets": payload.get("responder_request_targets", []),
     }

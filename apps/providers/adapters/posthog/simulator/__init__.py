@@ -17,7 +17,7 @@ from apps.providers.simulation.world import ErrorDetails, Simulator
 from . import annotations, capture, flags, queries
 from .account import ROUTES as ACCOUNT_ROUTES
 from .account import authorize_request, build_error_body
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 ROUTES = ACCOUNT_ROUTES.merge(queries.ROUTES, annotations.ROUTES, flags.ROUTES, capture.ROUTES)
 ERROR_TYPE_BY_STATUS = {
@@ -29,13 +29,12 @@ ERROR_TYPE_BY_STATUS = {
 }
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in PostHog's format: type, code, detail and attr."""
-    error_type, code = ERROR_TYPE_BY_STATUS.get(refusal.status, ("server_error", "error"))
-    if refusal.status != 429:
-        headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-        return json_response(refusal.status, build_error_body(error_type, code, refusal.message), **headers)
-    retry_seconds = refusal.retry_after or "59"
+    error_type, code = ERROR_TYPE_BY_STATUS.get(error.status, ("server_error", "error"))
+    if error.status != 429:
+        return error.to_response(build_error_body(error_type, code, error.message))
+    retry_seconds = error.retry_after or "59"
     detail = f"Request was throttled. Expected available in {retry_seconds} seconds."
     return json_response(429, build_error_body(error_type, code, detail), retry_after=retry_seconds)
 
@@ -44,7 +43,7 @@ SIMULATOR = Simulator(
     slug="posthog",
     routes=ROUTES,
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     authorize=authorize_request,
 )

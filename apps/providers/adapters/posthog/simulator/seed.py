@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 FIRST_PROJECT_ID = 41001
 SCOPES = ["query:read", "annotation:read", "annotation:write", "feature_flag:read", "feature_flag:write"]
@@ -51,24 +51,19 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {"project_id": state["keys"][get_api_key(organisation)]},
-            "credentials": {"api_key": get_api_key(organisation)},
-            "objects": {
-                "project_token": get_project_token(organisation),
-                "annotations": [
-                    annotation["content"]
-                    for annotation in state["projects"][state["keys"][get_api_key(organisation)]]["annotations"]
-                ],
-                "flags": list(organisation.flags),
-            },
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {"project_id": state["keys"][get_api_key(organisation)]},
+        "credentials": {"api_key": get_api_key(organisation)},
+        "objects": {
+            "project_token": get_project_token(organisation),
+            "annotations": [
+                annotation["content"]
+                for annotation in state["projects"][state["keys"][get_api_key(organisation)]]["annotations"]
+            ],
+            "flags": list(organisation.flags),
+        },
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
 def format_timestamp(epoch_seconds: float) -> str:

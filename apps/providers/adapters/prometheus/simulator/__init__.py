@@ -7,9 +7,9 @@ Metrics come from the shared traffic model: the release that hosting serves, and
 `fall` and `silence`.
 """
 
-from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.messages import Request, Response
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
+from apps.providers.simulation.world import ConnectionDetails, ErrorDetails, Simulator, State, World, default_settings
 
 from .metadata_routes import ROUTES
 
@@ -27,26 +27,18 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {"selector": f'service="{organisation.project_name}"'},
-            "credentials": {"token": get_token(organisation)},
-            "objects": {"metrics": ["http_requests_total", "http_request_duration_seconds"]},
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {"selector": f'service="{organisation.project_name}"'},
+        "credentials": {"token": get_token(organisation)},
+        "objects": {"metrics": ["http_requests_total", "http_request_duration_seconds"]},
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in Prometheus' format."""
-    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    error_type = {400: "bad_data", 422: "execution", 503: "timeout"}.get(refusal.status, "internal")
-    return json_response(
-        refusal.status, {"status": "error", "errorType": error_type, "error": refusal.message}, **headers
-    )
+    error_type = {400: "bad_data", 422: "execution", 503: "timeout"}.get(error.status, "internal")
+    return error.to_response({"status": "error", "errorType": error_type, "error": error.message})
 
 
 def authorize_request(world: World, request: Request) -> Response | None:
@@ -60,7 +52,7 @@ SIMULATOR = Simulator(
     slug="prometheus",
     routes=ROUTES,
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     authorize=authorize_request,
 )

@@ -16,10 +16,11 @@ from apps.providers.simulation.graphql import (
     get_operation_type,
     load_schema,
 )
-from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, add_release, format_time
+from apps.providers.simulation.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus, add_release
 from apps.providers.simulation.hosts import HostSimulator
 from apps.providers.simulation.messages import MalformedRequestError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import ErrorDetails, State, World
 
 SLUG = "railway"
@@ -120,8 +121,8 @@ class Resolvers:
         return {
             "id": _format_id(rollout["number"]),
             "status": app.settings["active_status"] if is_active else STATUSES.get(status, "REMOVED"),
-            "createdAt": format_time(rollout["started"]),
-            "statusUpdatedAt": format_time(min(successors, default=rollout["started"])),
+            "createdAt": format_iso_millis(rollout["started"]),
+            "statusUpdatedAt": format_iso_millis(min(successors, default=rollout["started"])),
             "canRollback": status is RolloutStatus.SUCCEEDED and release["available"],
             "deploymentStopped": not is_active,
             "snapshotId": f"snapshot-{rollout['number']}",
@@ -156,8 +157,7 @@ def execute(world: World, request: Request) -> Response:
 def _build_error_response(error: ErrorDetails) -> Response:
     if error.status in (401, 403):
         return json_response(200, {"data": None, "errors": [{"message": NOT_AUTHORIZED}]})
-    headers = {"retry_after": error.retry_after} if error.retry_after else {}
-    return json_response(error.status, {"errors": [{"message": error.message}]}, **headers)
+    return error.to_response({"errors": [{"message": error.message}]})
 
 
 def _authorize(world: World, request: Request) -> Response | None:

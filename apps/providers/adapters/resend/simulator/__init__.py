@@ -17,7 +17,7 @@ from apps.providers.simulation.world import Simulator, World
 
 from . import directory, sending
 from .account import authorize_request, error_response
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 
 def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
@@ -34,7 +34,7 @@ SIMULATOR = Simulator(
     slug="resend",
     routes=Routes().merge(sending.ROUTES, directory.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     authorize=authorize_request,
     finalize_response=add_rate_limit_headers,

@@ -17,13 +17,13 @@ ERROR_NAME_BY_STATUS = {
 SEND_PATHS = ("/emails", "/emails/batch")
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in Resend's format, with the default error name for the status."""
     return build_error_response(
-        refusal.status,
-        ERROR_NAME_BY_STATUS.get(refusal.status, "application_error"),
-        refusal.message,
-        refusal.retry_after,
+        error.status,
+        ERROR_NAME_BY_STATUS.get(error.status, "application_error"),
+        error.message,
+        error.retry_after,
     )
 
 

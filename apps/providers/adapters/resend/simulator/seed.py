@@ -1,7 +1,7 @@
 """Seed data and connection details for the Resend simulator."""
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 
 def get_api_key(organisation: Organisation, *, full: bool = False) -> str:
@@ -35,20 +35,15 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {
-                "sender": f"{organisation.name} <status@{get_sending_domain(organisation)}>",
-                "reply_to": f"support@{get_sending_domain(organisation)}",
-            },
-            "credentials": {"api_key": get_api_key(organisation)},
-            "objects": {
-                "domain": state["domains"][organisation.slug]["id"],
-                "full_key": get_api_key(organisation, full=True),
-            },
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {
+            "sender": f"{organisation.name} <status@{get_sending_domain(organisation)}>",
+            "reply_to": f"support@{get_sending_domain(organisation)}",
+        },
+        "credentials": {"api_key": get_api_key(organisation)},
+        "objects": {
+            "domain": state["domains"][organisation.slug]["id"],
+            "full_key": get_api_key(organisation, full=True),
+        },
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}

@@ -21,17 +21,17 @@ from apps.providers.simulation.world import ErrorDetails, Simulator, World
 from . import envelopes, metrics, releases, sessions
 from .account import ROUTES as ACCOUNT_ROUTES
 from .account import authorize_request
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 RATE_LIMIT_WINDOW_SECONDS = 1
 ROUTES = ACCOUNT_ROUTES.merge(metrics.ROUTES, sessions.ROUTES, releases.ROUTES, envelopes.ROUTES)
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in Sentry's format. A 429 has a reset time in epoch seconds, no Retry-After."""
-    if refusal.status != 429:
-        return json_response(refusal.status, {"detail": refusal.message})
-    retry_seconds = float(refusal.retry_after or RATE_LIMIT_WINDOW_SECONDS)
+    if error.status != 429:
+        return json_response(error.status, {"detail": error.message})
+    retry_seconds = float(error.retry_after or RATE_LIMIT_WINDOW_SECONDS)
     detail = (
         "You are attempting to use this endpoint too frequently. "
         f"Limit is 40 requests in {RATE_LIMIT_WINDOW_SECONDS} seconds"
@@ -57,7 +57,7 @@ SIMULATOR = Simulator(
     slug="sentry",
     routes=ROUTES,
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     authorize=authorize_request,
     finalize_response=add_rate_limit_headers,

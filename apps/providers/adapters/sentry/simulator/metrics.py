@@ -3,11 +3,11 @@
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.site_metrics import MinuteStats, iter_minutes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import World
 
 from .account import READ_SCOPES, matches_query_filters, require_organisation, require_scope
 from .envelopes import count_ingested_errors
-from .seed import format_timestamp
 from .windows import bad_request, count_accepted_errors, iter_buckets, parse_window, validate_search
 
 ROUTES = Routes()
@@ -92,9 +92,9 @@ def get_outcome_stats(world: World, request: Request, organization: str) -> Resp
     return json_response(
         200,
         {
-            "start": format_timestamp(since),
-            "end": format_timestamp(until),
-            "intervals": [format_timestamp(since)],
+            "start": format_iso_millis(since),
+            "end": format_iso_millis(until),
+            "intervals": [format_iso_millis(since)],
             "groups": groups,
         },
     )

@@ -1,10 +1,10 @@
 """Seed data for the Sentry simulator: an organisation and project per customer, with promoted releases."""
 
-from datetime import UTC, datetime
 from zlib import crc32
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.timestamps import format_iso_millis
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 from .envelopes import get_public_key
 
@@ -27,30 +27,20 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {
-                "organization": organisation.slug,
-                "project": organisation.project_name,
-                "environment": "production",
-            },
-            "credentials": {"token": get_token(organisation)},
-            "objects": {
-                "releases": list(state["releases"][organisation.slug]),
-                "public_key": get_public_key(organisation.slug),
-                "project_number": str(project_id),
-            },
-        }
-        for project_id, organisation in enumerate(ORGANISATIONS, start=1)
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {
+            "organization": organisation.slug,
+            "project": organisation.project_name,
+            "environment": "production",
+        },
+        "credentials": {"token": get_token(organisation)},
+        "objects": {
+            "releases": list(state["releases"][organisation.slug]),
+            "public_key": get_public_key(organisation.slug),
+            "project_number": str(ORGANISATIONS.index(organisation) + 1),
+        },
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
-
-
-def format_timestamp(epoch_seconds: float) -> str:
-    """Format epoch seconds as Sentry does: ISO 8601 in UTC, with milliseconds."""
-    return datetime.fromtimestamp(epoch_seconds, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def build_release(version: str, project_slug: str, timestamp: float, **overrides: object) -> dict[str, object]:
@@ -62,7 +52,7 @@ def build_release(version: str, project_slug: str, timestamp: float, **overrides
         "ref": None,
         "url": None,
         "status": "open",
-        "dateCreated": format_timestamp(timestamp),
+        "dateCreated": format_iso_millis(timestamp),
         "dateReleased": None,
         "deploys": [],
         **overrides,
@@ -77,7 +67,7 @@ def build_deploy(deploy_id: int, environment: str, timestamp: float, **overrides
         "name": None,
         "url": None,
         "dateStarted": None,
-        "dateFinished": format_timestamp(timestamp),
+        "dateFinished": format_iso_millis(timestamp),
         **overrides,
     }
 
@@ -90,7 +80,7 @@ def _seed_releases(organisation: Organisation, epoch: float) -> dict[str, dict[s
         version, timestamp = f"{organisation.project_name}@{release.version.removeprefix('v')}", epoch - release.age
         release_fields = {
             "ref": release.commit,
-            "dateReleased": format_timestamp(timestamp),
+            "dateReleased": format_iso_millis(timestamp),
             "deploys": [build_deploy(deploy_id, "production", timestamp)],
         }
         releases[version] = build_release(version, organisation.project_name, timestamp, **release_fields)

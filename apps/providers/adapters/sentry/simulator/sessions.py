@@ -3,10 +3,10 @@
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.site_metrics import iter_minutes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import World
 
 from .account import READ_SCOPES, matches_query_filters, require_organisation, require_scope
-from .seed import format_timestamp
 from .windows import bad_request, parse_period, parse_window
 
 ROUTES = Routes()
@@ -34,13 +34,13 @@ def get_session_stats(world: World, request: Request, organization: str) -> Resp
     groups = [{"by": {}, "totals": _compute_totals(world, organization, fields, since, until, request)}]
     if request.query_param("includeSeries") != "0":
         groups[0]["series"] = {name: [groups[0]["totals"][name]] for name in fields}
-    intervals = [format_timestamp(start) for start in range(int(since), int(until), SECONDS_PER_HOUR)]
+    intervals = [format_iso_millis(start) for start in range(int(since), int(until), SECONDS_PER_HOUR)]
     return json_response(
         200,
         {
             "groups": groups,
-            "start": format_timestamp(since),
-            "end": format_timestamp(until),
+            "start": format_iso_millis(since),
+            "end": format_iso_millis(until),
             "intervals": intervals,
             "query": "",
         },

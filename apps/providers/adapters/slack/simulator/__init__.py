@@ -29,22 +29,21 @@ from apps.providers.simulation.world import ErrorDetails, Simulator, World
 
 from . import conversations, interactions, messages, modals, socket_mode, users, view
 from .control_actions import CONTROL_ACTIONS
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 from .workspace import METHODS, WRITE_METHODS, api_error, get_token, parse_arguments
 
 ROUTES = Routes()
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in Slack's format: 429 with `Retry-After`, and HTTP 200 for unknown methods."""
-    if refusal.status == 429:
-        return json_response(429, {"ok": False, "error": "ratelimited"}, retry_after=refusal.retry_after or "1")
-    if refusal.status in (404, 405):
+    if error.status == 429:
+        return json_response(429, {"ok": False, "error": "ratelimited"}, retry_after=error.retry_after or "1")
+    if error.status in (404, 405):
         return json_response(200, {"ok": False, "error": "unknown_method"})
-    if refusal.status == 400:
+    if error.status == 400:
         return json_response(200, {"ok": False, "error": "invalid_json"})
-    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return json_response(refusal.status, {"ok": False, "error": "internal_error"}, **headers)
+    return error.to_response({"ok": False, "error": "internal_error"})
 
 
 @ROUTES.add("POST", "/api/{method}")
@@ -89,7 +88,7 @@ SIMULATOR = Simulator(
     slug="slack",
     routes=ROUTES.merge(view.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     control_actions=CONTROL_ACTIONS,
     mutates=is_mutating,

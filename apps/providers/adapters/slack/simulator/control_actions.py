@@ -4,11 +4,11 @@ from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import ConnectionDetails, World
 
 from . import interactions, socket_mode
 from .messages import next_ts
-from .seed import add_organisation, describe_organisation
+from .seed import add_organisation, describe_connection
 
 
 def archive_channel(world: World, params: dict[str, object]) -> dict[str, object]:
@@ -47,11 +47,11 @@ def _get_channel(world: World, params: dict[str, object]) -> dict[str, Any]:
     raise LookupError(f"Channel {params['channel']!r} not found.")
 
 
-def create_workspace(world: World, params: dict[str, object]) -> dict[str, object]:
+def create_workspace(world: World, params: dict[str, object]) -> ConnectionDetails:
     """Create a workspace for a new organisation and return its connection details."""
     state, organisation = world.state("slack"), organisation_from_params(params)
     add_organisation(state, organisation, world.now())
-    return describe_organisation(state, organisation)
+    return describe_connection(state, organisation)
 
 
 def expire_messages(world: World, params: dict[str, Any]) -> dict[str, object]:

@@ -15,7 +15,7 @@ from apps.providers.simulation.world import Simulator, World
 
 from . import components, incidents
 from .account import check_request, error_response
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 
 def inspect_page(world: World, params: dict[str, object]) -> dict[str, object]:
@@ -28,7 +28,7 @@ SIMULATOR = Simulator(
     slug="statuspage",
     routes=Routes().merge(incidents.ROUTES, components.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     control_actions={"look": inspect_page},
     normalise_path=lambda path: path.removeprefix("/v1").removesuffix(".json"),

@@ -11,10 +11,9 @@ from apps.providers.simulation.world import ErrorDetails, World
 RATE_LIMIT_WINDOW_SECONDS = 60
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in Statuspage's format."""
-    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return json_response(refusal.status, {"message": refusal.message}, **headers)
+    return error.to_response({"message": error.message})
 
 
 def api_error(world: World, status: int, message: str) -> HttpError:

@@ -1,10 +1,10 @@
 """Simulated incident endpoints. Each new incident and each update emails the subscribers."""
 
-from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import World
 
 from .account import api_error, parse_body_object, require_page
@@ -32,7 +32,7 @@ def create_incident(world: World, request: Request, page: str) -> Response:
     _validate_payload(world, status_page, payload)
     status_page["made"] = status_page.get("made", len(status_page["incidents"])) + 1
     incident_id = f"inc{status_page['made']:09d}"
-    now = _format_now(world)
+    now = format_iso_millis(world.now())
     incident = {
         "id": incident_id,
         "page_id": page,
@@ -146,7 +146,7 @@ def _apply_changes(
         status_page["components"][component_id]["status"] = status
     component_ids = [*incident["component_ids"], *(payload.get("component_ids") or []), *old_statuses]
     incident["component_ids"] = list(dict.fromkeys(component_ids))
-    incident["updated_at"] = now = _format_now(world)
+    incident["updated_at"] = now = format_iso_millis(world.now())
     if "body" not in payload and "status" not in payload:
         return
     incident["status"] = payload.get("status", incident["status"])
@@ -212,7 +212,3 @@ def _require_incident(world: World, status_page: dict[str, Any], incident_id: st
         raise api_error(world, 404, "Incident not found")
     incident: dict[str, Any] = status_page["incidents"][incident_id]
     return incident
-
-
-def _format_now(world: World) -> str:
-    return datetime.fromtimestamp(world.now(), UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")

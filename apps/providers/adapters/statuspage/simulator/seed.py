@@ -1,9 +1,8 @@
 """Seed data and connection details for the Statuspage simulator."""
 
-from datetime import UTC, datetime
-
 from apps.providers.simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.timestamps import format_iso_millis
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 OPEN_INCIDENT_ID = "inc000000001"
 COMPONENT_NAMES = ("App", "API", "Share links")
@@ -28,22 +27,17 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {"page_id": get_page_id(organisation)},
-            "credentials": {"api_key": get_api_key(organisation)},
-            "objects": {
-                "components": {
-                    component["name"]: component["id"]
-                    for component in state["pages"][organisation.slug]["components"].values()
-                }
-            },
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {"page_id": get_page_id(organisation)},
+        "credentials": {"api_key": get_api_key(organisation)},
+        "objects": {
+            "components": {
+                component["name"]: component["id"]
+                for component in state["pages"][organisation.slug]["components"].values()
+            }
+        },
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
 def _build_page(organisation: Organisation, epoch: float) -> dict[str, object]:
@@ -76,7 +70,7 @@ def _build_open_incidents(organisation: Organisation, component_id: str, epoch: 
     """Seed Motion Mavericks with an open incident that carries another integration's metadata."""
     if organisation is not MOTION_MAVERICKS:
         return {}
-    timestamp = datetime.fromtimestamp(epoch - 3600, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    timestamp = format_iso_millis(epoch - 3600)
     update = {
         "id": f"{OPEN_INCIDENT_ID}u1",
         "incident_id": OPEN_INCIDENT_ID,

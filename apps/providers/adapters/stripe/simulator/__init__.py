@@ -9,7 +9,7 @@ from apps.providers.simulation.messages import Request, Response
 from apps.providers.simulation.world import Simulator, World
 
 from .account import ROUTES, check_request, error_response
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 
 def add_response_headers(world: World, request: Request, response: Response) -> Response:
@@ -22,7 +22,7 @@ SIMULATOR = Simulator(
     slug="stripe",
     routes=ROUTES,
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     authorize=check_request,
     finalize_response=add_response_headers,

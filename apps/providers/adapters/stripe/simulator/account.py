@@ -13,14 +13,13 @@ ERROR_TYPES = {429: "invalid_request_error", 500: "api_error"}
 ERROR_CODES = {429: "rate_limit", 403: "more_permissions_required"}
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(details: ErrorDetails) -> Response:
     """Build an error response in Stripe's format."""
-    error_type = ERROR_TYPES.get(refusal.status, "api_error" if refusal.status >= 500 else "invalid_request_error")
-    error: dict[str, object] = {"message": refusal.message, "type": error_type}
-    if code := ERROR_CODES.get(refusal.status):
+    error_type = ERROR_TYPES.get(details.status, "api_error" if details.status >= 500 else "invalid_request_error")
+    error: dict[str, object] = {"message": details.message, "type": error_type}
+    if code := ERROR_CODES.get(details.status):
         error["code"] = code
-    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return json_response(refusal.status, {"error": error}, **headers)
+    return details.to_response({"error": error})
 
 
 def check_request(world: World, request: Request) -> Response | None:

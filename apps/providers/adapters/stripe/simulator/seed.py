@@ -1,7 +1,7 @@
 """Seed data and connection details for the Stripe simulator."""
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 
 def get_api_key(organisation: Organisation, kind: str = "rk") -> str:
@@ -25,17 +25,12 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {"mode": "live"},
-            "credentials": {"api_key": get_api_key(organisation)},
-            "objects": {"account": state["accounts"][organisation.slug]["id"]},
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {"mode": "live"},
+        "credentials": {"api_key": get_api_key(organisation)},
+        "objects": {"account": state["accounts"][organisation.slug]["id"]},
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
 def _build_account(organisation: Organisation, number: int) -> dict[str, object]:

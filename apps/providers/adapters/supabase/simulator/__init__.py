@@ -32,13 +32,13 @@ from apps.providers.simulation.world import Simulator
 from . import backups, points, projects
 from .account import add_rate_limit_headers, check_request, error_response
 from .control_actions import CONTROL_ACTIONS
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 SIMULATOR = Simulator(
     slug="supabase",
     routes=Routes().merge(projects.ROUTES, backups.ROUTES, points.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     control_actions=CONTROL_ACTIONS,
     authorize=check_request,

@@ -3,7 +3,7 @@
 import re
 from typing import Any
 
-from apps.providers.simulation.messages import HttpError, Request, Response, json_response
+from apps.providers.simulation.messages import HttpError, Request, Response
 from apps.providers.simulation.world import ErrorDetails, World
 
 from .restoring import Project, apply_finished_restore
@@ -12,10 +12,9 @@ MINUTE = 60
 DEFAULT_RATE_LIMIT = 120
 
 
-def error_response(refusal: ErrorDetails) -> Response:
-    """Build an error response in Supabase's format, with `Retry-After` only if the refusal sets it."""
-    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return json_response(refusal.status, {"message": refusal.message}, **headers)
+def error_response(error: ErrorDetails) -> Response:
+    """Build an error response in Supabase's format."""
+    return error.to_response({"message": error.message})
 
 
 def api_error(status: int, message: str) -> HttpError:

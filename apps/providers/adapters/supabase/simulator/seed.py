@@ -1,7 +1,7 @@
 """Seed data and connection details for the Supabase simulator."""
 
 from apps.providers.simulation.organisations import DAY, MINUTE, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 PROJECT_AGE = 400 * DAY
 FIRST_BACKUP_ID = 4001
@@ -48,13 +48,7 @@ def get_project_ref(organisation: Organisation) -> str:
     return f"{organisation.id_fragment.lower()}abcdefghijklmnopqrst"[:20]
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {organisation.slug: _describe_connection(state, organisation) for organisation in ORGANISATIONS}
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
-
-
-def _describe_connection(state: State, organisation: Organisation) -> dict[str, object]:
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     project = state["projects"][get_project_ref(organisation)]
     return {
         "settings": {"project_ref": project["ref"]},

@@ -7,27 +7,26 @@ secret and can create conversations, reply and update. `/view/<organisation>` sh
 Settings: `switched_on` (true: whether workflows are enabled), `cloud` (`public` or `us_government`).
 """
 
-from apps.providers.simulation.messages import Response, json_response
+from apps.providers.simulation.messages import Response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import ErrorDetails, Simulator
 
 from . import connector, view, workflows
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 ERROR_CODES = {400: "BadArgument", 401: "Unauthorized", 403: "Forbidden", 404: "NotFound", 405: "MethodNotAllowed"}
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in the format shared by the three Microsoft services."""
-    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    code = ERROR_CODES.get(refusal.status, "ServiceError")
-    return json_response(refusal.status, {"error": {"code": code, "message": refusal.message}}, **headers)
+    code = ERROR_CODES.get(error.status, "ServiceError")
+    return error.to_response({"error": {"code": code, "message": error.message}})
 
 
 SIMULATOR = Simulator(
     slug="teams",
     routes=Routes().merge(workflows.ROUTES, connector.ROUTES, view.ROUTES),
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
 )

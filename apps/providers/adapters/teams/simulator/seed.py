@@ -3,7 +3,7 @@
 from hashlib import sha256
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 WORKFLOW_ORIGIN = "https://simulated.environment.api.powerplatform.com"
 INVOKE_PATH = "/powerautomate/automations/direct/workflows/{workflow}/triggers/manual/paths/invoke"
@@ -46,25 +46,20 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {"channel": get_channel_id(organisation)},
-            "credentials": {
-                "webhook_url": _build_webhook_url(organisation),
-                "app_id": _derive_id(organisation, "app"),
-                "tenant": _derive_id(organisation, "tenant"),
-            },
-            "objects": {
-                "app_secret": get_app_secret(organisation),
-                "greeting": GREETING["id"],
-                "view": f"/teams/view/{organisation.slug}",
-            },
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {"channel": get_channel_id(organisation)},
+        "credentials": {
+            "webhook_url": _build_webhook_url(organisation),
+            "app_id": _derive_id(organisation, "app"),
+            "tenant": _derive_id(organisation, "tenant"),
+        },
+        "objects": {
+            "app_secret": get_app_secret(organisation),
+            "greeting": GREETING["id"],
+            "view": f"/teams/view/{organisation.slug}",
+        },
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
 def get_channel_id(organisation: Organisation) -> str:

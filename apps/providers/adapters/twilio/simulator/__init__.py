@@ -10,29 +10,28 @@ Settings: `trial` (false), `verified` (list), `stopped` (list), `countries_off` 
 Control action: `report` {sid, status, address} returns the status callback form for that URL and its signature.
 """
 
-from apps.providers.simulation.messages import Response, json_response
+from apps.providers.simulation.messages import Response
 from apps.providers.simulation.world import ErrorDetails, Simulator
 
 from . import messaging
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 ERROR_CODES = {401: 20003, 403: 20005, 404: 20404, 405: 20004, 429: 20429}
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in Twilio's format."""
-    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    code = ERROR_CODES.get(refusal.status, 20001)
+    code = ERROR_CODES.get(error.status, 20001)
     docs_url = f"https://www.twilio.com/docs/errors/{code}"
-    payload = {"code": code, "message": refusal.message, "more_info": docs_url, "status": refusal.status}
-    return json_response(refusal.status, payload, **headers)
+    payload = {"code": code, "message": error.message, "more_info": docs_url, "status": error.status}
+    return error.to_response(payload)
 
 
 SIMULATOR = Simulator(
     slug="twilio",
     routes=messaging.ROUTES,
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     control_actions={"report": messaging.build_status_callback},
 )

@@ -3,7 +3,7 @@
 from hashlib import md5
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 
 def build_initial_state(epoch: float) -> State:
@@ -24,20 +24,15 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {
-        organisation.slug: {
-            "settings": {
-                "account_sid": _get_account_sid(organisation),
-                "sender": state["accounts"][_get_account_sid(organisation)]["number"],
-            },
-            "credentials": {"auth_token": get_auth_token(organisation)},
-            "objects": {},
-        }
-        for organisation in ORGANISATIONS
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    return {
+        "settings": {
+            "account_sid": _get_account_sid(organisation),
+            "sender": state["accounts"][_get_account_sid(organisation)]["number"],
+        },
+        "credentials": {"auth_token": get_auth_token(organisation)},
+        "objects": {},
     }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
 def get_auth_token(organisation: Organisation) -> str:

@@ -19,19 +19,18 @@ Control action: `fill` {organisation, prefix, count} simulates the customer's si
 
 from typing import Any
 
-from apps.providers.simulation.messages import Response, json_response
+from apps.providers.simulation.messages import Response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import ErrorDetails, Simulator, World
 
 from . import management
 from .rest import ROUTES, check_request, is_write_request
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in Upstash's format."""
-    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return json_response(refusal.status, {"error": f"ERR {refusal.message}"}, **headers)
+    return error.to_response({"error": f"ERR {error.message}"})
 
 
 def fill_cache(world: World, params: dict[str, Any]) -> dict[str, object]:
@@ -46,7 +45,7 @@ SIMULATOR = Simulator(
     slug="upstash",
     routes=Routes().merge(management.ROUTES, ROUTES),  # commands match any path, so these go first
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     control_actions={"fill": fill_cache},
     authorize=check_request,

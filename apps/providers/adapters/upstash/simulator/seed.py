@@ -1,7 +1,7 @@
 """Seed data and connection details for the Upstash simulator."""
 
 from apps.providers.simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 SHARE_LINK_COUNT = 1284
 DIRTY_PERCENT = 12  # cached share pages with a signature only the broken release accepts
@@ -40,28 +40,22 @@ def build_initial_state(epoch: float) -> State:
     }
 
 
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {}
-    for organisation in ORGANISATIONS:
-        keys = state["databases"][organisation.slug]
-        counts_by_prefix: dict[str, int] = {}
-        for key in keys:
-            prefix = key.partition(":")[0] + ":"
-            counts_by_prefix[prefix] = counts_by_prefix.get(prefix, 0) + 1
-        by_organisation[organisation.slug] = {
-            "settings": {},
-            "credentials": {"rest_token": get_rest_token(organisation)},
-            "objects": {
-                "keys": len(keys),
-                "prefixes": counts_by_prefix,
-                "database_id": f"db-{organisation.slug}",
-                "management": dict(
-                    zip(("email", "key"), get_management_credentials(organisation).split(":"), strict=True)
-                ),
-            },
-        }
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    keys = state["databases"][organisation.slug]
+    counts_by_prefix: dict[str, int] = {}
+    for key in keys:
+        prefix = key.partition(":")[0] + ":"
+        counts_by_prefix[prefix] = counts_by_prefix.get(prefix, 0) + 1
+    return {
+        "settings": {},
+        "credentials": {"rest_token": get_rest_token(organisation)},
+        "objects": {
+            "keys": len(keys),
+            "prefixes": counts_by_prefix,
+            "database_id": f"db-{organisation.slug}",
+            "management": dict(zip(("email", "key"), get_management_credentials(organisation).split(":"), strict=True)),
+        },
+    }
 
 
 def _build_keys(organisation: Organisation) -> dict[str, str]:

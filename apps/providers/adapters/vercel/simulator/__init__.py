@@ -57,7 +57,7 @@ from . import (
 )
 from .access import build_error_response, check_request, strip_version_prefix
 from .control_actions import CONTROL_ACTIONS
-from .seed import build_initial_state, describe_connections
+from .seed import build_initial_state, describe_connection
 
 ERROR_CODES = {
     400: "bad_request",
@@ -69,20 +69,20 @@ ERROR_CODES = {
 }
 
 
-def error_response(refusal: ErrorDetails) -> Response:
+def error_response(error: ErrorDetails) -> Response:
     """Build an error response in Vercel's format. A 429 always includes Retry-After."""
-    code = ERROR_CODES.get(refusal.status, "internal_server_error" if refusal.status >= 500 else "bad_request")
-    if refusal.status == 429:
+    code = ERROR_CODES.get(error.status, "internal_server_error" if error.status >= 500 else "bad_request")
+    if error.status == 429:
         headers = {
-            "retry_after": refusal.retry_after or "1",
+            "retry_after": error.retry_after or "1",
             "x_ratelimit_limit": "100",
             "x_ratelimit_remaining": "0",
         }
-        return json_response(429, {"error": {"code": code, "message": refusal.message}}, **headers)
-    if refusal.retry_after:
-        body = {"error": {"code": code, "message": refusal.message}}
-        return json_response(refusal.status, body, retry_after=refusal.retry_after)
-    return build_error_response(refusal.status, code, refusal.message)
+        return json_response(429, {"error": {"code": code, "message": error.message}}, **headers)
+    if error.retry_after:
+        body = {"error": {"code": code, "message": error.message}}
+        return json_response(error.status, body, retry_after=error.retry_after)
+    return build_error_response(error.status, code, error.message)
 
 
 SIMULATOR = Simulator(
@@ -100,7 +100,7 @@ SIMULATOR = Simulator(
         visits.ROUTES,
     ),
     build_initial_state=build_initial_state,
-    describe=describe_connections,
+    describe_connection=describe_connection,
     error_response=error_response,
     control_actions=CONTROL_ACTIONS,
     normalise_path=strip_version_prefix,

@@ -3,7 +3,7 @@
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation, Release
-from apps.providers.simulation.world import State, default_settings
+from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 from . import seed_variables
 
@@ -48,12 +48,6 @@ def build_initial_state(epoch: float) -> State:
 def get_access_token(organisation: Organisation) -> str:
     """Return the team's access token. The Vercel CLI only accepts letters, digits and `_`."""
     return f"vercel_simulated_{organisation.slug.replace('-', '_')}"
-
-
-def describe_connections(state: State) -> dict[str, object]:
-    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
-    by_organisation = {organisation.slug: describe_connection(state, organisation) for organisation in ORGANISATIONS}
-    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
 def build_deployment(
@@ -133,7 +127,7 @@ def _build_project(organisation: Organisation, epoch: float) -> dict[str, Any]:
     }
 
 
-def describe_connection(state: State, organisation: Organisation) -> dict[str, object]:
+def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     """Return one organisation's settings, credentials and objects."""
     project = state["projects"][organisation.project]
     fields = (
