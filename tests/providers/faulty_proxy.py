@@ -36,7 +36,7 @@ def is_mutating_request(slug: str, raw_request: RawRequest) -> bool:
     if simulator.mutates:
         return simulator.mutates(request)
     route_match = simulator.routes.find(request.method, request.path)
-    return route_match[0].mutates if route_match else raw_request.method not in SAFE_METHODS
+    return route_match.route.mutates if route_match else raw_request.method not in SAFE_METHODS
 
 
 def build_rate_limit_response(slug: str) -> tuple[int, dict[str, str], Any]:

@@ -98,7 +98,8 @@ def handle_move(connection: Connection, *, by: Actor) -> None:
 def handle_enrolment(connection: Connection, *, by: Actor) -> None:
     """React to the enrolment of the connection's runner with a token that `by` issued."""
     credentials = read_credentials_or_empty(connection)
-    bound, current = destinations.get_bound(connection), destinations.get_current(connection, credentials)
+    bound = destinations.get_bound(connection)
+    current = destinations.get_current(connection, credentials)
     is_first_enrolment = bound.runner_id == current.runner_id and bound.enrolled_at is None
     if is_first_enrolment and bound.token_issuer_id == (str(by.pk) if by.pk else None):
         # The secrets were entered for the machine that this user was about to enrol.

@@ -82,7 +82,8 @@ def get_current(connection: Connection, credentials: Mapping[str, object]) -> De
 
 def get_bound(connection: Connection) -> Destination:
     """Return the destination that the stored credentials were entered or approved for."""
-    provider, stored = registry.get_provider(connection.provider), connection.credentials_destination or {}
+    provider = registry.get_provider(connection.provider)
+    stored = connection.credentials_destination or {}
     settings, enrolled_at = stored.get("settings", {}), stored.get("enrolled_at")
     return Destination(
         url=_resolve_url(provider, stored.get("base_url", ""), settings),

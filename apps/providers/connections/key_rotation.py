@@ -48,7 +48,8 @@ def get_key_usage() -> KeyUsage:
     """Decrypt every secret to find which still need an older key. Read-only; raises EncryptionKeysError."""
     usage = KeyUsage()
     for connection in _get_encrypted_connections():
-        ciphertext, context = connection.encrypted_credentials, credentials.get_encryption_context(connection)
+        ciphertext = connection.encrypted_credentials
+        context = credentials.get_encryption_context(connection)
         usage.add(credentials.get_key_status(ciphertext, context), _describe_connection(connection))
     for runner in _get_enrolled_runners():
         key_status = credentials.get_key_status(runner.encrypted_signing_key, jobs.get_encryption_context(runner))

@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import cache as memoize
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.conf import settings
@@ -54,6 +54,14 @@ INSERT INTO providers_delivery (id, organisation_id, connection_id, delivery_id,
 VALUES (%s, %s, %s, %s, %s, clock_timestamp())
 ON CONFLICT (organisation_id, connection_id, delivery_id) DO NOTHING
 """
+
+
+class AuthenticatedSender(NamedTuple):
+    """The connection that a delivery belongs to, and the scheme and secret that verified it."""
+
+    connection: Connection
+    scheme: WebhookScheme
+    secret: str
 
 
 class InvalidSignatureError(Exception):
@@ -164,8 +172,8 @@ def _build_webhook_url(slug: str, connection_id: str) -> str:
 
 def _authenticate(
     slug: str, connection_id: str, headers: Mapping[str, str], body: bytes, query: Mapping[str, str]
-) -> tuple[Connection, WebhookScheme, str]:
-    """Return the connection, its scheme and its secret. Every failure does the same work and raises the same error."""
+) -> AuthenticatedSender:
+    """Verify a delivery. Every failure does the same work and raises the same error."""
     scheme, connection = _get_scheme(slug), _find_connection(slug, connection_id)
     bound_scheme = (scheme or FALLBACK_SCHEME).at(_build_webhook_url(slug, connection_id))
     stored_secret = _get_webhook_secret(connection, bound_scheme.secret)
@@ -177,7 +185,7 @@ def _authenticate(
     if not (is_authentic or bound_scheme.accepts_query(query, secret)) or scheme is None or connection is None:
         cause = bound_scheme.describe_authentication_failure(headers, query) if stored_secret else NO_SECRET_MESSAGE
         raise InvalidSignatureError(cause)
-    return connection, scheme, secret
+    return AuthenticatedSender(connection, scheme, secret)
 
 
 def _get_scheme(slug: str) -> WebhookScheme | None:

@@ -5,7 +5,7 @@ import json
 import logging
 import time
 from collections import deque
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import parse_qs
 
 from . import wire
@@ -17,6 +17,13 @@ from .world import ErrorDetails, Simulator, World
 SECRET_HEADERS = frozenset({"authorization", "cookie", "proxy-authorization"})
 MAX_RECENT_REQUESTS = 2000
 logger = logging.getLogger(__name__)
+
+
+class Ending(NamedTuple):
+    """How a request ended."""
+
+    status: int | None  # None if the connection was dropped without a response
+    outcome: str  # "answered", or the kind of injected fault
 
 
 class SimulatorApp:
@@ -39,7 +46,8 @@ class SimulatorApp:
         request = _build_request(scope, body)
         slug = self.ports.get((scope.get("server") or ("", 0))[1], "")
         if not slug:
-            prefix, request.path = _split_slug(request.path)
+            prefix, _, remainder = request.path.lstrip("/").partition("/")
+            request.path = f"/{remainder}"
             request.base_url += f"/{prefix}"
             slug = prefix.partition(".")[0]  # `/http.staging` is a second base URL for the simulator at `/http`
         is_head = request.method == "HEAD"
@@ -76,8 +84,7 @@ class SimulatorApp:
         fault: Fault | None,
         receive: wire.Receive,
         send: wire.Send,
-    ) -> tuple[int | None, str]:
-        # Returns (status, outcome). The status is None if the connection was dropped without a response.
+    ) -> Ending:
         kind = fault.kind if fault else ""
         if fault and kind == "hang_before":
             await wire.hang(receive, fault.seconds)
@@ -85,7 +92,7 @@ class SimulatorApp:
             await asyncio.sleep(fault.seconds)  # then proceed, even if the client has disconnected
         if kind in ("hang_before", "reset_before"):
             wire.reset_connection(send)
-            return None, kind
+            return Ending(None, kind)
         if fault and kind in ("status", "redirect"):
             response = self._build_fault_response(simulator, request, fault)
         else:
@@ -95,20 +102,20 @@ class SimulatorApp:
             return await self._fail_after_effect(simulator, request, fault, receive, send)
         if fault and kind in CORRUPT_RESPONSE_KINDS:
             await wire.send_corrupted(send, response, fault)
-            return response.status, kind
+            return Ending(response.status, kind)
         await wire.send_response(send, response, headers_only=request.method == "HEAD")
-        return response.status, kind or "answered"
+        return Ending(response.status, kind or "answered")
 
     async def _fail_after_effect(
         self, simulator: Simulator, request: Request, fault: Fault, receive: wire.Receive, send: wire.Send
-    ) -> tuple[int | None, str]:
+    ) -> Ending:
         if fault.kind == "hang_after":
             await wire.hang(receive, fault.seconds)
         if fault.kind != "status_after":
             wire.reset_connection(send)
-            return None, fault.kind
+            return Ending(None, fault.kind)
         await wire.send_response(send, self._build_fault_response(simulator, request, fault))
-        return fault.status, fault.kind
+        return Ending(fault.status, fault.kind)
 
     def _build_fault_response(self, simulator: Simulator, request: Request, fault: Fault) -> Response:
         """Build the response that a fault rule substitutes, by default in the provider's error format."""
@@ -177,7 +184,7 @@ class SimulatorApp:
         if simulator.mutates is not None:
             return simulator.mutates(request)
         route_match = simulator.routes.find(request.method, request.path)
-        return route_match[0].mutates if route_match else request.method not in ("GET", "HEAD", "OPTIONS")
+        return route_match.route.mutates if route_match else request.method not in ("GET", "HEAD", "OPTIONS")
 
     def _journal_request(self, slug: str, request: Request, fault: Fault | None) -> int:
         return self.world.storage.record_request(
@@ -218,11 +225,6 @@ def _build_request(scope: dict[str, Any], body: bytes) -> Request:
     return Request(
         scope["method"], raw_path.decode("latin-1").partition("?")[0], query, headers, body, f"http://{host}"
     )
-
-
-def _split_slug(path: str) -> tuple[str, str]:
-    slug, _, remainder = path.lstrip("/").partition("/")
-    return slug, f"/{remainder}"
 
 
 def _redact_headers(request: Request) -> dict[str, str]:

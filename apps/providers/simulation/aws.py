@@ -10,6 +10,7 @@ import hashlib
 import hmac
 import html
 import re
+from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 
 from .messages import Request, Response, json_response
@@ -43,6 +44,13 @@ AUTHORIZATION_RE = re.compile(
 )
 
 
+class SignatureProblem(NamedTuple):
+    """Why AWS would reject a request's signature."""
+
+    code: str
+    message: str
+
+
 def json_error(status: int, code: str, message: str) -> Response:
     """Build an error response that clients of the JSON and REST-JSON protocols understand."""
     return json_response(status, {"__type": code, "message": message}, x_amzn_errortype=code)
@@ -73,11 +81,11 @@ def authorize(request: Request, service: str, status: int = 400) -> Response | N
     """Return an error unless the request is validly signed for the service, or for STS. REST services deny with 403."""
     if not is_sts_request(request):
         error = _find_signature_error(request, service)
-        return json_error(status, *error) if error else None
+        return json_error(status, error.code, error.message) if error else None
     if request.form()["Action"] == "AssumeRoleWithWebIdentity":
         return None
     error = _find_signature_error(request, "sts")
-    return _sts_error(403, STS_ERROR_CODES[error[0]], error[1]) if error else None
+    return _sts_error(403, STS_ERROR_CODES[error.code], error.message) if error else None
 
 
 def serve_sts(world: World, request: Request) -> Response:
@@ -101,16 +109,18 @@ def serve_sts(world: World, request: Request) -> Response:
     )
 
 
-def _find_signature_error(request: Request, service: str) -> tuple[str, str] | None:
-    """Return the error's code and message. Like AWS, a signature mismatch quotes the canonical request."""
+def _find_signature_error(request: Request, service: str) -> SignatureProblem | None:
+    """Verify the signature. Like AWS, a signature mismatch quotes the canonical request."""
     match = AUTHORIZATION_RE.fullmatch(request.headers.get("authorization", ""))
     if not match:
-        return "MissingAuthenticationTokenException", "Missing Authentication Token"
+        return SignatureProblem("MissingAuthenticationTokenException", "Missing Authentication Token")
     secret, token = SECRET_AND_TOKEN_BY_KEY_ID.get(match["key_id"], ("", ""))
     if not secret or request.headers.get("x-amz-security-token", "") != token:
-        return "UnrecognizedClientException", "The security token included in the request is invalid."
+        return SignatureProblem("UnrecognizedClientException", "The security token included in the request is invalid.")
     if match["service"] != service:
-        return "InvalidSignatureException", f"Credential should be scoped to correct service: '{service}'."
+        return SignatureProblem(
+            "InvalidSignatureException", f"Credential should be scoped to correct service: '{service}'."
+        )
     canonical_request = _build_canonical_request(request, match["headers"])
     digest = hashlib.sha256(canonical_request.encode()).hexdigest()
     string_to_sign = "\n".join(["AWS4-HMAC-SHA256", request.headers.get("x-amz-date", ""), match["scope"], digest])
@@ -118,7 +128,8 @@ def _find_signature_error(request: Request, service: str) -> tuple[str, str] | N
     for part in (*match["scope"].split("/"), string_to_sign):
         signature = hmac.digest(signature, part.encode(), "sha256")
     if signature.hex() != match["signature"]:
-        return "InvalidSignatureException", f"The signature does not match. Canonical string: {canonical_request}"
+        message = f"The signature does not match. Canonical string: {canonical_request}"
+        return SignatureProblem("InvalidSignatureException", message)
     return None
 
 

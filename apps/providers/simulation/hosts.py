@@ -118,7 +118,7 @@ class HostSimulator:
         if self.mutates and not request.path.startswith(SITE_PATH):
             return self.mutates(request)
         match = self.routes.find(request.method, request.path)
-        return match[0].mutates if match else request.method not in ("GET", "HEAD", "OPTIONS")
+        return match.route.mutates if match else request.method not in ("GET", "HEAD", "OPTIONS")
 
     def _authorize(self, world: World, request: Request) -> Response | None:
         if request.path.startswith(SITE_PATH):

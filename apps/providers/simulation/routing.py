@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
+from typing import NamedTuple
 from urllib.parse import unquote
 
 from .messages import Response
@@ -20,6 +20,13 @@ class Route:
     pattern: re.Pattern[str]
     handler: Handler
     mutates: bool
+
+
+class RouteMatch(NamedTuple):
+    """The route for a request, and the parameters in its path."""
+
+    route: Route
+    path_params: dict[str, str]
 
 
 class Routes:
@@ -39,12 +46,12 @@ class Routes:
 
         return register
 
-    def find(self, method: str, path: str) -> tuple[Route, dict[str, str]] | None:
-        """Return the matching route and its path parameters, or None. HEAD uses the GET route."""
+    def find(self, method: str, path: str) -> RouteMatch | None:
+        """Return the first matching route, or None. HEAD uses the GET route."""
         route_method = "GET" if method == "HEAD" else method
         for route in self._routes:
             if route.method == route_method and (match := route.pattern.fullmatch(path)):
-                return route, {name: unquote(value) for name, value in match.groupdict().items()}
+                return RouteMatch(route, {name: unquote(value) for name, value in match.groupdict().items()})
         return None
 
     def has_path(self, path: str) -> bool:
@@ -60,11 +67,7 @@ class Routes:
 
 def _compile_path(path: str) -> re.Pattern[str]:
     """Compile a route path to a regex. `{name}` matches one segment, and `{name:path}` one or more."""
-    parts: list[Any] = re.split(r"\{(\w+)(:path)?\}", path)
-    # `re.split` returns repeating triples: literal text, parameter name, optional ":path".
-    pattern = ""
-    for index in range(0, len(parts), 3):
-        pattern += re.escape(parts[index])
-        if index + 1 < len(parts):
-            pattern += f"(?P<{parts[index + 1]}>{'.+' if parts[index + 2] else '[^/]+'})"
+    pattern = re.escape(path)
+    pattern = re.sub(r"\\{(\w+):path\\}", r"(?P<\1>.+)", pattern)
+    pattern = re.sub(r"\\{(\w+)\\}", r"(?P<\1>[^/]+)", pattern)
     return re.compile(pattern)

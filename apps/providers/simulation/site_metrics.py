@@ -85,15 +85,15 @@ def build_error_rate_alert(world: World, slug: str) -> dict[str, Any]:
         if minute.failures > minute.requests * ALERT_ERROR_RATE
     ]
     firing = bool(failing_minutes) and failing_minutes[-1] >= now - MINUTE
+    started_at = _find_streak_start(failing_minutes) if failing_minutes else now - HOUR
+    ended_at = failing_minutes[-1] + MINUTE if failing_minutes else now - HOUR
     labels = {"alertname": "HighErrorRate", "service": _get_organisation(slug).project_name, "severity": "critical"}
     return {
         "status": "firing" if firing else "resolved",
         "labels": labels,
         "annotations": {"summary": "Error rate above 5%"},
-        "startsAt": format_iso_seconds(_find_streak_start(failing_minutes) if failing_minutes else now - HOUR),
-        "endsAt": "0001-01-01T00:00:00Z"
-        if firing
-        else format_iso_seconds(failing_minutes[-1] + MINUTE if failing_minutes else now - HOUR),
+        "startsAt": format_iso_seconds(started_at),
+        "endsAt": "0001-01-01T00:00:00Z" if firing else format_iso_seconds(ended_at),
         "generatorURL": "http://prometheus.example:9090/graph",
         "fingerprint": f"{zlib.crc32(slug.encode()):08x}{zlib.crc32(labels['service'].encode()):08x}",
     }

@@ -6,12 +6,19 @@ then finishes. Progress is derived from the clock, so a restart during a job has
 
 import re
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, NamedTuple
 
 from .world import World
 
 PENDING_FRACTION = 0.1  # of the propagation time, before any alias moves
 Project = dict[str, Any]
+
+
+class Redirect(NamedTuple):
+    """The response of a routing rule."""
+
+    status: int
+    destination: str
 
 
 def apply_due_moves(project: Project, now_ms: int) -> None:
@@ -127,13 +134,13 @@ def get_converged_deployment_id(project: Project) -> str | None:
     return deployment_ids.pop() if len(deployment_ids) == 1 else None
 
 
-def find_redirect(project: Project, path: str) -> tuple[int, str] | None:
-    """Return (status, destination) if a live routing rule redirects `path`, otherwise None."""
+def find_redirect(project: Project, path: str) -> Redirect | None:
+    """Return the redirect of the first live routing rule that matches `path`, or None."""
     live_version = next((version for version in project["routes"] if version["isLive"]), None)
     for rule in live_version["rules"] if live_version else ():
         route = rule["route"]
         if rule["enabled"] and 300 <= (route.get("status") or 0) < 400 and re.search(route["src"], path):
-            return int(route["status"]), str(route["dest"])
+            return Redirect(int(route["status"]), str(route["dest"]))
     return None
 
 

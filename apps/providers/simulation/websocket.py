@@ -126,16 +126,23 @@ class WebSocketConnection(asyncio.Protocol):
         if len(self._buffer) < 2:
             return None
         # Byte 0 holds the opcode; byte 1 holds the mask bit and a 7-bit length (126 and 127 mean an extended length).
-        opcode, masked, length, offset = self._buffer[0] & 15, self._buffer[1] >> 7, self._buffer[1] & 127, 2
+        opcode = self._buffer[0] & 0x0F
+        is_masked = self._buffer[1] & 0x80
+        length = self._buffer[1] & 0x7F
+        mask_start = 2
         if length > 125:
-            length_bytes = 2 if length == 126 else 8
-            length, offset = int.from_bytes(self._buffer[2 : 2 + length_bytes], "big"), 2 + length_bytes
-        end = offset + 4 * masked + length
+            mask_start += 2 if length == 126 else 8
+            length = int.from_bytes(self._buffer[2:mask_start], "big")
+        payload_start = mask_start + 4 if is_masked else mask_start
+        end = payload_start + length
         if len(self._buffer) < end:
             return None
-        mask, payload = self._buffer[offset : offset + 4 * masked], self._buffer[offset + 4 * masked : end]
+        mask = self._buffer[mask_start:payload_start]
+        payload = self._buffer[payload_start:end]
         self._buffer = self._buffer[end:]
-        return opcode, bytes(byte ^ mask[index % 4] for index, byte in enumerate(payload)) if masked else payload
+        if is_masked:
+            payload = bytes(byte ^ mask[index % 4] for index, byte in enumerate(payload))
+        return opcode, payload
 
     def _handle_frame(self, opcode: int, payload: bytes) -> None:
         if opcode == OPCODE_PING:

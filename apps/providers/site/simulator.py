@@ -89,11 +89,9 @@ def get_redirect_response(world: World, request: Request, current_visit: Visit) 
     redirect = traffic.find_redirect(world.state("vercel")["projects"][current_visit.organisation.project], site_path)
     if redirect is None:
         return None
-    status, destination = redirect
     site_prefix = request.original_path.removesuffix(site_path).rstrip("/")
-    return html_response(
-        "", status, location=f"{site_prefix}{destination}" if destination.startswith("/") else destination
-    )
+    location = site_prefix + redirect.destination if redirect.destination.startswith("/") else redirect.destination
+    return html_response("", redirect.status, location=location)
 
 
 @site_route("", "/", alias_index=0)

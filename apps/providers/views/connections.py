@@ -82,7 +82,8 @@ def create_connection(request: Request, slug: str) -> HttpResponse:
     initial = {"runner": request.GET["runner"]} if "runner" in request.GET else {}
     runners = list_selectable_runners(request.organisation.pk)
     form = ConnectionForm(provider, request.POST or None, runners=runners, initial=initial)
-    if form.is_valid() and (connection := form.connect(request.organisation, request.person)):
+    connection = form.connect(request.organisation, request.person) if form.is_valid() else None
+    if connection:
         lifecycle.check(connection, by=request.person)
         return redirect("providers:connection", connection.pk)
     status = 422 if form.is_bound else 200

@@ -38,6 +38,11 @@ class FieldMappingForm(EditConnectionForm):
         del self.fields["name"]
         self.order_fields(["sample"])
 
+    @property
+    def is_save_requested(self) -> bool:
+        """Whether the form was submitted with the Save button instead of Preview."""
+        return "save" in self.data
+
     def preview(self, by: Person) -> field_mapping.MappingPreview | None:
         """Preview the entered mapping. On failure, add the errors to the form and return None."""
         sample = self.cleaned_data["sample"].encode("utf-8", "replace") or None
@@ -61,11 +66,13 @@ def edit_field_mapping(request: Request, connection_id: str) -> HttpResponse:
     permissions.may_connect(request.person).raise_if_denied()
     connection = get_object_or_404(visible_connections(request), pk=connection_id)
     field_mapping.require_field_mapping(connection)
-    form, preview = FieldMappingForm(connection, request.POST or None), None
+    form = FieldMappingForm(connection, request.POST or None)
     last_delivery = field_mapping.find_last_delivery(connection)
-    if "save" in request.POST:
+    preview = None
+    if form.is_save_requested:
         require_recent_sign_in(request, next_url=request.path)
-        if form.is_valid() and (updated_connection := form.save(request.person)):
+        updated_connection = form.save(request.person) if form.is_valid() else None
+        if updated_connection:
             lifecycle.check(updated_connection, by=request.person)
             messages.success(request, "Field mapping saved. It applies to new deliveries.")
             return redirect("providers:connection", connection.pk)

@@ -2,9 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from typing import Any
 
 from rollback_portal.sdk.command_lines import CommandLine
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Verification,
+    VerificationStatus,
+)
 from rollback_portal.sdk.declarations import Action, Check, IdempotencyClass, Parameter, Reversibility, Risk
 
 CODE_ROLE = "code"
@@ -61,6 +72,42 @@ def build_code_host_checks(terms: CodeHostTerms) -> tuple[Check, Check, Check]:
         ),
         Check("deployment", "Deployment succeeded", (environment, deployed_commit), roles=(CODE_ROLE,)),
     )
+
+
+def validate_pull_request_numbers(action: str, parameters: Mapping[str, Any], request_noun: str) -> list[str]:
+    """Return the errors in the parameters that identify a pull request. `parameters` has no empty values."""
+    errors = []
+    for name in ("pull_request", "reverts"):
+        number = parameters.get(name, 1)
+        if number != int(number) or number < 1:
+            errors.append(f"“{name}” must be a {request_noun} number.")
+    if action == "merge_pull_request" and len({"pull_request", "branch", "reverts"} & set(parameters)) != 1:
+        errors.append("Specify exactly one of “pull_request”, “branch” or “reverts”.")
+    return errors
+
+
+def build_freeze_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
+    """Return the call that undoes a freeze or the lifting of one, or None if the step changed nothing."""
+    if baseline.state is not ObservedState.OTHER:
+        return None
+    previous_state = baseline.identity.get("freeze")
+    if call.action == "freeze" and previous_state == "free":
+        return ActionCall("lift_freeze", dict(call.parameters))
+    if call.action == "lift_freeze" and previous_state == "frozen":
+        return ActionCall("freeze", dict(call.parameters))
+    return None
+
+
+def verify_workflow_run(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
+) -> Verification:
+    """Verify an observed run. Any conclusion other than success is a permanent failure."""
+    if observation.state is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
+    if observation.state is ObservedState.OTHER and (conclusion := observation.readings.get("conclusion")):
+        message = f"{observation.summary} See the logs: {observation.readings.get('page')}"
+        return Verification(VerificationStatus.VIOLATED, message, (("failed", f"conclusion: {conclusion}"),))
+    return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
 
 
 def _build_create_branch_action(terms: CodeHostTerms) -> Action:

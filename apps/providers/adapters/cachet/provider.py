@@ -122,7 +122,8 @@ class Cachet(StatusPageProvider):
             body["components"] = read_status_page_prerequisite(lambda: _serialize_components(access, component_states))
         response = API.mutate(access, attempt, "POST", "/api/incidents", body=body)
         name = sanitise_text(parameters["name"])
-        operation, success_message = f"create incident “{name}”", f"Created incident “{name}” in Cachet."
+        operation = f"create incident “{name}”"
+        success_message = f"Created incident “{name}” in Cachet."
         return outcomes.classify_response(
             response,
             API.extract_error_text(access, response),
@@ -136,10 +137,13 @@ class Cachet(StatusPageProvider):
     ) -> Outcome:
         name = sanitise_text(get_name(incident))
         if call.action == "resolve":
-            status, operation, success_message = "resolved", f"resolve “{name}”", f"Resolved “{name}” in Cachet."
+            status = "resolved"
+            operation = f"resolve “{name}”"
+            success_message = f"Resolved “{name}” in Cachet."
         else:
             status = call.parameters.get("status") or get_state_name(incident, INCIDENT_STATES) or "investigating"
-            operation, success_message = f"update “{name}”", f"Posted an update to “{name}” in Cachet."
+            operation = f"update “{name}”"
+            success_message = f"Posted an update to “{name}” in Cachet."
         message = append_marker(call.parameters["body"], attempt.marker)
         body: dict[str, object] = {"status": INCIDENT_STATES[status], "message": message}
         response = API.mutate(access, attempt, "POST", f"/api/incidents/{incident['id']}/updates", body=body)
@@ -152,10 +156,8 @@ class Cachet(StatusPageProvider):
         name, state = sanitise_text(get_name(page_component)), call.parameters["status"]
         body = {"status": COMPONENT_STATES[state]}
         response = API.mutate(access, attempt, "PUT", f"/api/components/{int(str(page_component['id']))}", body=body)
-        operation, success_message = (
-            f"set {name} to {outcomes.format_state(state)}",
-            f"Set {name} to {outcomes.format_state(state)} in Cachet.",
-        )
+        operation = f"set {name} to {outcomes.format_state(state)}"
+        success_message = f"Set {name} to {outcomes.format_state(state)} in Cachet."
         return outcomes.classify_response(
             response,
             API.extract_error_text(access, response),

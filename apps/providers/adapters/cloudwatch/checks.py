@@ -58,7 +58,8 @@ def check_alarms(check: Check, access: ConnectionConfig, parameters: Mapping[str
         description = f"is in the state {alarm_state}" if alarm_state else "was not found in this region"
         readings.append((MARK_BY_ALARM_STATE.get(alarm_state, "unknown"), f"“{sanitise_text(name)}” {description}."))
     marks = {mark for mark, _ in readings}
-    passed = False if "failed" in marks else None if "unknown" in marks else True
+    is_unknown = "unknown" in marks and "failed" not in marks
+    passed = None if is_unknown else "failed" not in marks
     message = " ".join(text for mark, text in readings if mark != "done") or "All alarms are in the state OK."
     return CheckResult(passed, message, readings, is_transient=passed is False)
 

@@ -81,7 +81,8 @@ def _list_alarms(world: World, names: Sequence[str] | None) -> list[State]:
     slug = ORGANISATIONS[0].slug
     is_firing = build_error_rate_alert(world, slug)["status"] == "firing"
     has_data = any(iter_minutes(world, slug, world.now() - 3 * MINUTE, world.now()))
-    states = {"HighErrorRate": "ALARM" if is_firing else "OK" if has_data else "INSUFFICIENT_DATA", "Throttles": "OK"}
+    quiet_state = "OK" if has_data else "INSUFFICIENT_DATA"
+    states = {"HighErrorRate": "ALARM" if is_firing else quiet_state, "Throttles": "OK"}
     arn_prefix = f"arn:aws:cloudwatch:{aws.REGION}:{aws.ACCOUNT_ID}:alarm:"
     return [
         {"AlarmName": name, "AlarmArn": arn_prefix + name, "StateValue": alarm_state}

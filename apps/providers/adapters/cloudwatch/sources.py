@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 
@@ -50,17 +51,24 @@ def parse_dimensions(text: str) -> dict[str, str]:
     return dimensions
 
 
-def parse_resource(text: str) -> tuple[Source, Mapping[str, str]]:
-    """Return the source that the dimensions identify, and the dimensions. Raises ValueError."""
+class Resource(NamedTuple):
+    """The monitored resource: its kind of metrics, and the dimensions that identify it."""
+
+    source: Source
+    dimensions: Mapping[str, str]
+
+
+def parse_resource(text: str) -> Resource:
+    """Return the resource that the dimensions identify. Raises ValueError."""
     dimensions = parse_dimensions(text)
     for name, source in SOURCE_BY_DIMENSION.items():
         if name in dimensions:
-            return source, dimensions
+            return Resource(source, dimensions)
     raise ValueError(f"Include one of these dimensions: {', '.join(SOURCE_BY_DIMENSION)}.")
 
 
-def get_resource(access: ConnectionConfig) -> tuple[Source, Mapping[str, str]]:
-    """Return the connection's source and dimensions. Raises ProviderError."""
+def get_resource(access: ConnectionConfig) -> Resource:
+    """Return the connection's resource. Raises ProviderError."""
     try:
         return parse_resource(access.settings.get("dimensions") or "")
     except ValueError as error:

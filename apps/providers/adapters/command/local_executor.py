@@ -61,7 +61,8 @@ class LocalExecutor(CommandExecutor):
 
     def get_variables(self) -> dict[str, str]:
         """Return a command's full environment, with nothing inherited. Raises CommandNotAllowedError."""
-        supplied, expected = self.access.credentials.get("environment") or {}, self.table.get_list("environment")
+        supplied = self.access.credentials.get("environment") or {}
+        expected = self.table.get_list("environment")
         if unexpected := sorted(set(supplied) - set(expected)):
             raise CommandNotAllowedError(
                 f"The allowlist does not permit these environment variables: {', '.join(unexpected)}."

@@ -201,7 +201,8 @@ class CommandRunner(Provider):
             raise ProviderError(result.message, cause=result.cause)
         if result.interruption:
             raise ProviderError(result.interruption)
-        expected_code, expected_text = int(parameters.get("exit_code") or 0), parameters.get("contains") or ""
+        expected_code = int(parameters.get("exit_code") or 0)
+        expected_text = parameters.get("contains") or ""
         passed = result.exit_code == expected_code and expected_text in result.output
         lines = executor.format_output(result.output)[-5:]
         mark = "done" if passed else "failed"

@@ -239,7 +239,8 @@ class Convex(Provider):
         if call.action == REDEPLOY.name:
             return redeploy.dispatch_pipeline(access, attempt, call.parameters["commit"])
         if call.action == IMPORT.name:
-            snapshot_id, mode = int(call.parameters["snapshot"]), call.parameters.get("mode") or "replace"
+            snapshot_id = int(call.parameters["snapshot"])
+            mode = call.parameters.get("mode") or "replace"
             return snapshot_import.restore_snapshot(access, attempt, snapshot_id, mode)
         return snapshots.request_export(access, attempt, include_storage=bool(call.parameters.get("include_storage")))
 

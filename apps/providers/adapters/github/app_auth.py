@@ -12,6 +12,7 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
+from typing import NamedTuple
 
 from apps.providers.adapters.github.client import API, build_read_error, detect_move, get_repository_path, require_text
 from rollback_portal.sdk.api_client import AccessDeniedError, require_credential
@@ -23,9 +24,17 @@ from rollback_portal.sdk.timestamps import parse_timestamp
 
 JWT_BACKDATE_SECONDS, JWT_TTL_SECONDS = 60, 540  # allows for clock skew; ten minutes at most
 RENEWAL_MARGIN_SECONDS = 300
-TokenPermissions = Mapping[str, str]
-# By key and repository: the token, its expiry in epoch seconds, and its permissions, such as {"contents": "write"}.
-_token_cache: dict[str, tuple[str, float, TokenPermissions]] = {}
+
+
+class InstallationToken(NamedTuple):
+    """A short-lived token for one repository."""
+
+    value: str
+    expires_at: float  # epoch seconds
+    permissions: Mapping[str, str]  # such as {"contents": "write"}
+
+
+_token_cache: dict[str, InstallationToken] = {}  # by key and repository
 
 
 def authenticate(access: ConnectionConfig, *, force_refresh: bool = False) -> ConnectionConfig:
@@ -36,16 +45,17 @@ def authenticate(access: ConnectionConfig, *, force_refresh: bool = False) -> Co
     if not access.credentials.get("private_key"):
         return access
     cache_key = _get_cache_key(access)
-    token, expiry_epoch, _ = _token_cache.get(cache_key, ("", 0.0, {}))
-    if force_refresh or expiry_epoch - time.time() < RENEWAL_MARGIN_SECONDS:
-        token, _, _ = _token_cache[cache_key] = _request_installation_token(access)
-    return _with_token(access, token)
+    token = _token_cache.get(cache_key)
+    if force_refresh or token is None or token.expires_at - time.time() < RENEWAL_MARGIN_SECONDS:
+        token = _request_installation_token(access)
+        _token_cache[cache_key] = token
+    return _with_token(access, token.value)
 
 
-def get_token_permissions(access: ConnectionConfig) -> TokenPermissions:
+def get_token_permissions(access: ConnectionConfig) -> Mapping[str, str]:
     """Return the cached token's permissions by GitHub's names, or an empty mapping."""
-    _, _, permissions = _token_cache.get(_get_cache_key(access), ("", 0.0, {}))
-    return permissions
+    token = _token_cache.get(_get_cache_key(access))
+    return token.permissions if token else {}
 
 
 def evict_token(access: ConnectionConfig) -> None:
@@ -63,7 +73,7 @@ def evict_token_on_denial(access: ConnectionConfig) -> Iterator[None]:
         raise
 
 
-def _request_installation_token(access: ConnectionConfig) -> tuple[str, float, TokenPermissions]:
+def _request_installation_token(access: ConnectionConfig) -> InstallationToken:
     """Request an installation token that is scoped to the connection's repository only."""
     jwt_access = _with_token(access, _build_app_jwt(access))
     repository_path = get_repository_path(access)
@@ -73,7 +83,8 @@ def _request_installation_token(access: ConnectionConfig) -> tuple[str, float, T
         installation_response = API.read(jwt_access, f"/repositories/{redirect.repository_id}/installation")
         body = {"repository_ids": [int(redirect.repository_id)]}
     if installation_response.status == 404:
-        app_id, full_name = sanitise_text(access.settings.get("app_id")), repository_path.removeprefix("/repos/")
+        app_id = sanitise_text(access.settings.get("app_id"))
+        full_name = repository_path.removeprefix("/repos/")
         raise AccessDeniedError(
             f"GitHub App {app_id} is not installed on {full_name}. Install the app, or check the app ID.",
             cause=ErrorCause(ErrorCategory.PERMISSION, installation_response.status),
@@ -91,7 +102,7 @@ def _request_installation_token(access: ConnectionConfig) -> tuple[str, float, T
     if expiry is None:
         raise ProviderError("GitHub returned a token with an invalid expiry time.")
     token = require_text(payload, "token", expected="a token")
-    return token, expiry.timestamp(), permissions if isinstance(permissions, dict) else {}
+    return InstallationToken(token, expiry.timestamp(), permissions if isinstance(permissions, dict) else {})
 
 
 def _build_app_jwt(access: ConnectionConfig) -> str:

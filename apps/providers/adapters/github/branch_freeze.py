@@ -41,17 +41,16 @@ def _observe_unfrozen(access: ConnectionConfig, call: ActionCall, attempt: Attem
 def _observe_freeze(access: ConnectionConfig, call: ActionCall, *, want_frozen: bool) -> Observation:
     branch = refs.get_target_branch(access, call)
     rulesets = _list_freeze_rulesets(access, branch)
-    is_frozen = any(dig(ruleset, "enforcement") == "active" for ruleset in rulesets)
-    is_absent = not rulesets
-    # These values are stored in plan baselines and compared to detect drift. Do not reword them.
-    state = "frozen" if is_frozen else "free" if is_absent else "switched off"
-    labels = {
-        "frozen": "is frozen",
-        "free": "is not frozen",
-        "switched off": "has a freeze ruleset that is not enforced",
-    }
-    observed_state = ObservedState.DESIRED if (is_frozen if want_frozen else is_absent) else ObservedState.OTHER
-    return Observation(observed_state, f"{branch} {labels[state]}.", {"freeze": state})
+    # The values of `state` are stored in plan baselines and compared to detect drift. Do not reword them.
+    if not rulesets:
+        state, summary = "free", f"{branch} is not frozen."
+    elif any(dig(ruleset, "enforcement") == "active" for ruleset in rulesets):
+        state, summary = "frozen", f"{branch} is frozen."
+    else:
+        state, summary = "switched off", f"{branch} has a freeze ruleset that is not enforced."
+    desired_state = "frozen" if want_frozen else "free"
+    observed_state = ObservedState.DESIRED if state == desired_state else ObservedState.OTHER
+    return Observation(observed_state, summary, {"freeze": state})
 
 
 def _freeze_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:

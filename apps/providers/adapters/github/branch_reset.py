@@ -36,7 +36,8 @@ def _observe_reset(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
 
     Any other move of the branch is drift, because the approvers accepted one specific loss.
     """
-    branch, commit = refs.get_target_branch(access, call), refs.resolve_commit(access, call.parameters["commit"])
+    branch = refs.get_target_branch(access, call)
+    commit = refs.resolve_commit(access, call.parameters["commit"])
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
         raise AccessDeniedError(f"Branch {branch} not found.")

@@ -66,7 +66,8 @@ def get_state(issue: object) -> IssueState:
 
 def parse_issue_url(access: ConnectionConfig, url: str) -> str:
     """Return a reference such as acme/portal#12 for an issue URL; empty for another repository."""
-    match, repository_name = _ISSUE_URL_RE.match(url), access.settings.get("repository", "").strip().lower()
+    match = _ISSUE_URL_RE.match(url)
+    repository_name = access.settings.get("repository", "").strip().lower()
     return f"{repository_name}#{match[2]}" if match and match[1].lower() == repository_name else ""
 
 

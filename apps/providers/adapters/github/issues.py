@@ -220,7 +220,8 @@ def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: Attempt
         raise AccessDeniedError(
             f"#{dig(issue, 'number')} is a pull request, not an issue. Merge it, or close it manually."
         )
-    current_state, desired_state = issue_states.get_state(issue), issue_states.parse_status(call.parameters["status"])
+    current_state = issue_states.get_state(issue)
+    desired_state = issue_states.parse_status(call.parameters["status"])
     observed_state = ObservedState.DESIRED if current_state == desired_state else ObservedState.OTHER
     return Observation(
         observed_state, f"Issue #{dig(issue, 'number')} is {current_state.label}.", {"status": current_state.label}

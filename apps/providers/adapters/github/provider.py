@@ -35,7 +35,6 @@ from rollback_portal.sdk.contract import (
     Field,
     Finding,
     Observation,
-    ObservedState,
     Outcome,
     OutcomeKind,
     Provider,
@@ -46,7 +45,7 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.shared import trackers
 from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError, read_prerequisite
-from rollback_portal.sdk.shared.code_hosts import CODE_ROLE
+from rollback_portal.sdk.shared.code_hosts import CODE_ROLE, build_freeze_inverse, validate_pull_request_numbers
 from rollback_portal.sdk.shared.trackers import TRACKER_ROLE, IssueStatus
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 
@@ -62,6 +61,12 @@ HANDLERS = {
     "freeze": branch_freeze.FREEZE_HANDLER,
     "lift_freeze": branch_freeze.UNFREEZE_HANDLER,
     **issues.HANDLERS,
+}
+PAGE_BY_ACTION_KEYWORD = {
+    "pull_request": "/pulls",
+    "dispatch": "/actions",
+    "deployment": "/deployments",
+    "freeze": "/settings/rules",
 }
 REF_PARAMETERS = ("branch", "source", "ref")
 MAX_WORKFLOW_INPUTS = 25
@@ -133,21 +138,14 @@ class GitHub(Provider):
         if call.action in issues.HANDLERS:
             return issues.validate_parameters(call.parameters)
         parameters = {name: value for name, value in call.parameters.items() if value not in (None, "")}
-        errors += [
-            ref_error
-            for name in REF_PARAMETERS
-            if name in parameters and (ref_error := get_ref_name_error(parameters[name]))
-        ]
+        ref_names = [parameters[name] for name in REF_PARAMETERS if name in parameters]
+        errors += filter(None, map(get_ref_name_error, ref_names))
         if "commit" in parameters:
             sha_error = get_sha_error(parameters["commit"])
             may_be_tag = call.action != "deployment_status" and not get_ref_name_error(parameters["commit"])
             if sha_error and not may_be_tag:
                 errors.append(sha_error)
-        for name in ("pull_request", "reverts"):
-            if name in parameters and (parameters[name] != int(parameters[name]) or parameters[name] < 1):
-                errors.append(f"“{name}” must be a pull request number.")
-        if call.action == "merge_pull_request" and len({"pull_request", "branch", "reverts"} & set(parameters)) != 1:
-            errors.append("Specify exactly one of “pull_request”, “branch” or “reverts”.")
+        errors += validate_pull_request_numbers(call.action, parameters, "pull request")
         inputs = parameters.get("inputs", {})
         if not isinstance(inputs, dict) or len(inputs) >= MAX_WORKFLOW_INPUTS:
             errors.append("“inputs” must be an object with at most 24 keys.")
@@ -227,15 +225,7 @@ class GitHub(Provider):
         """Return the call that restores the previous freeze state or issue status."""
         if call.action in issues.HANDLERS:
             return trackers.build_issue_status_inverse(call, baseline)
-        inverse = self.action(call.action).inverse
-        expected_baseline = {"freeze": "free", "lift_freeze": "frozen"}.get(call.action, "")
-        if (
-            not inverse
-            or baseline.state is not ObservedState.OTHER
-            or baseline.identity.get("freeze") != expected_baseline
-        ):
-            return None
-        return ActionCall(inverse, dict(call.parameters))
+        return build_freeze_inverse(call, baseline)
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that a GitHub action does not revert."""
@@ -252,13 +242,15 @@ class GitHub(Provider):
         """Return the URL of the repository page that shows the change."""
         if access.base_url not in ("", self.default_base_url):
             return ""
+        repository_url = f"https://github.com{get_repository_path(access).removeprefix('/repos')}"
         if call.action in issues.HANDLERS:
-            return f"https://github.com{get_repository_path(access).removeprefix('/repos')}{issues.get_page_path(call)}"
-        paths_by_keyword = {"dispatch": "/actions", "deployment": "/deployments", "freeze": "/settings/rules"}
-        default_path = next((path for keyword, path in paths_by_keyword.items() if keyword in call.action), "/branches")
-        pull_number = call.parameters.get("pull_request") or call.parameters.get("reverts")
-        path = f"/pull/{pull_number}" if pull_number else "/pulls" if "pull_request" in call.action else default_path
-        return f"https://github.com{get_repository_path(access).removeprefix('/repos')}{path}"
+            return repository_url + issues.get_page_path(call)
+        if pull_number := call.parameters.get("pull_request") or call.parameters.get("reverts"):
+            return f"{repository_url}/pull/{pull_number}"
+        for keyword, path in PAGE_BY_ACTION_KEYWORD.items():
+            if keyword in call.action:
+                return repository_url + path
+        return f"{repository_url}/branches"
 
     def validate_check(self, call: ActionCall) -> Sequence[str]:
         """Add validation of the issue reference and status."""

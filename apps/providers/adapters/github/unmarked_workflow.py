@@ -13,12 +13,10 @@ from functools import partial
 from apps.providers.adapters.github.client import get_json_or_none
 from apps.providers.adapters.github.workflow_run import (
     build_run_observation,
-    classify_dispatch,
     describe_workflow,
     list_dispatched_runs,
     send_dispatch,
     serialize_inputs,
-    verify,
 )
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import (
@@ -32,6 +30,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.code_hosts import verify_workflow_run
 
 MAX_TRACKED_DISPATCHES = 1000
 
@@ -83,8 +82,7 @@ def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
 def _dispatch_workflow(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     dispatch = Dispatch(read_prerequisite(partial(_snapshot_run_ids, access, call)))
     DISPATCHES.put(attempt.idempotency_key, dispatch)
-    response, ref = send_dispatch(access, call, attempt, serialize_inputs(call))
-    outcome = classify_dispatch(access, call, response, ref)
+    outcome = send_dispatch(access, call, attempt, serialize_inputs(call))
     if isinstance(run_id := outcome.evidence.get("run"), int):
         DISPATCHES.put(attempt.idempotency_key, replace(dispatch, run_id=run_id))
     return outcome
@@ -116,4 +114,4 @@ def _find_dispatched_run(access: ConnectionConfig, call: ActionCall, dispatch: D
     return new_runs[0] if new_runs else None
 
 
-UNMARKED_DISPATCH_HANDLER = ActionHandler(_observe_run, _dispatch_workflow, verify)
+UNMARKED_DISPATCH_HANDLER = ActionHandler(_observe_run, _dispatch_workflow, verify_workflow_run)

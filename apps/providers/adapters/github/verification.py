@@ -27,7 +27,8 @@ def run_check(access: ConnectionConfig, name: str, parameters: Mapping[str, obje
 def check_workflow_run(access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Check the workflow's latest run for this exact commit; an older commit's success does not count."""
     workflow = quote_path_segment(parameters["workflow"], "a workflow file name or ID", 100)
-    branch, sha = _resolve_branch_and_sha(access, parameters)
+    branch = str(parameters.get("branch") or refs.get_production_branch(access))
+    sha = _resolve_sha(access, branch, parameters.get("commit"))
     query = {"branch": branch, "head_sha": sha}
     runs = paginate(access, f"/actions/workflows/{workflow}/runs", query, "workflow_runs", "The workflow run list")
     run = next((candidate for candidate in runs if dig(candidate, "head_sha") == sha), None)
@@ -50,7 +51,8 @@ def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, objec
 
     A commit without statuses stays “pending” forever. With no check runs either, the check fails.
     """
-    branch, sha = _resolve_branch_and_sha(access, parameters)
+    branch = str(parameters.get("branch") or refs.get_production_branch(access))
+    sha = _resolve_sha(access, branch, parameters.get("commit"))
     combined = get_json(access, f"/commits/{sha}/status", {"per_page": 100}, "The combined status")
     if not isinstance(statuses := dig(combined, "statuses"), list):
         raise ProviderError("Unexpected response from GitHub: expected a combined status.")
@@ -85,12 +87,11 @@ def check_deployment(access: ConnectionConfig, parameters: Mapping[str, Any]) ->
     )
 
 
-def _resolve_branch_and_sha(access: ConnectionConfig, parameters: Mapping[str, Any]) -> tuple[str, str]:
-    branch = parameters.get("branch") or refs.get_production_branch(access)
-    if parameters.get("commit"):
-        return branch, refs.expand_sha(access, parameters["commit"])
+def _resolve_sha(access: ConnectionConfig, branch: str, commit: object) -> str:
+    if commit:
+        return refs.expand_sha(access, str(commit))
     if sha := refs.get_head_sha(access, branch):
-        return branch, sha
+        return sha
     raise ProviderError(f"Branch {quote(branch)} not found on GitHub.")
 
 

@@ -23,12 +23,11 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     Outcome,
     ProviderError,
-    Verification,
-    VerificationStatus,
 )
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.code_hosts import verify_workflow_run
 
 MARKER_INPUT = "rollback_portal"
 PASSING_CONCLUSIONS = ("success", "neutral", "skipped")
@@ -64,28 +63,26 @@ def build_run_observation(call: ActionCall, run: object) -> Observation:
 
 def _dispatch_with_marker(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     read_prerequisite(partial(_require_marker_support, access, call))
-    response, ref = send_dispatch(
-        access, call, attempt, {**serialize_inputs(call), _get_marker_input(call): attempt.marker}
-    )
-    return classify_dispatch(access, call, response, ref)
+    return send_dispatch(access, call, attempt, {**serialize_inputs(call), _get_marker_input(call): attempt.marker})
 
 
 def send_dispatch(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, inputs: dict[str, str]
-) -> tuple[Response, str]:
-    """Dispatch the workflow and return the response and the ref.
+) -> Outcome:
+    """Dispatch the workflow.
 
     Raises NotSentError or ResponseLostError, or fails before sending if the ref cannot be read.
     """
-    ref = resolve_ref(access, call)
+    ref = str(call.parameters.get("ref") or read_prerequisite(partial(refs.get_production_branch, access)))
     body: dict[str, object] = {"ref": ref, "inputs": inputs}
     if not access.base_url.rstrip("/").endswith("/v3"):  # Enterprise Server rejects this field
         body["return_run_details"] = True
     path = f"{get_repository_path(access)}{get_workflow_path(call)}/dispatches"
-    return API.mutate(access, attempt, "POST", path, body=body), ref
+    response = API.mutate(access, attempt, "POST", path, body=body)
+    return _classify_dispatch(access, call, response, ref)
 
 
-def classify_dispatch(access: ConnectionConfig, call: ActionCall, response: Response, ref: str) -> Outcome:
+def _classify_dispatch(access: ConnectionConfig, call: ActionCall, response: Response, ref: str) -> Outcome:
     """Return the outcome of a dispatch. Both an empty 204 and a 200 with the run ID mean success."""
     if not response.ok:
         return outcomes.classify_failure(access, response, f"start {describe_workflow(call)} on {ref}")
@@ -98,18 +95,6 @@ def classify_dispatch(access: ConnectionConfig, call: ActionCall, response: Resp
     return outcomes.confirmed(response, message, evidence={"run": run_id}, html_url=dig(response.json(), "html_url"))
 
 
-def verify(
-    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
-) -> Verification:
-    """Verify the run. Any conclusion other than success is a permanent failure."""
-    if observation.state is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
-    if observation.state is ObservedState.OTHER and (conclusion := observation.readings.get("conclusion")):
-        message = f"{observation.summary} See the logs: {observation.readings.get('page')}"
-        return Verification(VerificationStatus.VIOLATED, message, (("failed", f"conclusion: {conclusion}"),))
-    return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
-
-
 def list_dispatched_runs(access: ConnectionConfig, call: ActionCall) -> list[object]:
     """Return the workflow's `workflow_dispatch` runs, newest first. Raises ProviderError."""
     query = {"event": "workflow_dispatch"}
@@ -119,11 +104,6 @@ def list_dispatched_runs(access: ConnectionConfig, call: ActionCall) -> list[obj
 def get_workflow_path(call: ActionCall) -> str:
     """Return the workflow's API path. Raises ProviderError for an invalid file name or ID."""
     return f"/actions/workflows/{quote_path_segment(call.parameters['workflow'], 'a workflow file name or ID', 100)}"
-
-
-def resolve_ref(access: ConnectionConfig, call: ActionCall) -> str:
-    """Return the branch or tag to run on, reading the production branch if the call names none."""
-    return str(call.parameters.get("ref") or read_prerequisite(partial(refs.get_production_branch, access)))
 
 
 def serialize_inputs(call: ActionCall) -> dict[str, str]:
@@ -181,4 +161,4 @@ def _get_marker_input(call: ActionCall) -> str:
     return str(call.parameters.get("marker_input") or MARKER_INPUT)
 
 
-DISPATCH_HANDLER = ActionHandler(_observe_run, _dispatch_with_marker, verify)
+DISPATCH_HANDLER = ActionHandler(_observe_run, _dispatch_with_marker, verify_workflow_run)

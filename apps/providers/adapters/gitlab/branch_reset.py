@@ -34,7 +34,8 @@ MAX_DIRECTORIES_SEARCHED = 10
 
 def _observe_reset(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Report whether the branch is at the commit or at an identical child of it. Any other move is drift."""
-    branch, commit = refs.get_target_branch(access, call), refs.resolve_sha(access, call.parameters["commit"])
+    branch = refs.get_target_branch(access, call)
+    commit = refs.resolve_sha(access, call.parameters["commit"])
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
         raise AccessDeniedError(f"Branch {branch} not found.")

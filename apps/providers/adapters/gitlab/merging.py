@@ -122,7 +122,8 @@ def _add_to_merge_train(
 
 def _build_merge_failure(access: ConnectionConfig, response: Response, merge_request: object) -> Outcome:
     """Return the outcome of a rejected merge, using `detailed_merge_status` to explain it."""
-    number, merge_status = dig(merge_request, "iid"), str(dig(merge_request, "detailed_merge_status") or "")
+    number = dig(merge_request, "iid")
+    merge_status = str(dig(merge_request, "detailed_merge_status") or "")
     error_text = extract_error_text(access, response)
     head_changed = response.status == 409 and "sha" in error_text.lower()
     if head_changed or (response.status in (405, 406, 422) and merge_status in PENDING_MERGE_STATUSES):

@@ -28,11 +28,10 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     Outcome,
     ResolvedParameters,
-    Verification,
-    VerificationStatus,
 )
 from rollback_portal.sdk.outcomes import dig, rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.code_hosts import verify_workflow_run
 
 MARKER_VARIABLE, WORKFLOW_VARIABLE = "rollback_portal", "WORKFLOW"
 FINISHED_STATUSES = ("success", "failed", "canceled", "skipped")
@@ -55,7 +54,8 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
         return Observation(
             ObservedState.OTHER, f"This step has not started the {_describe_pipeline(call)}.", {"run": "absent"}
         )
-    status, url = require_text(pipeline, "status", expected="a pipeline"), str(dig(pipeline, "web_url") or "")
+    status = require_text(pipeline, "status", expected="a pipeline")
+    url = str(dig(pipeline, "web_url") or "")
     readings = {"page": url, "run": dig(pipeline, "id")}
     if status not in FINISHED_STATUSES:
         manual_note = " It is waiting for a manual job to be started in GitLab." if status == "manual" else ""
@@ -68,18 +68,6 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
         {"run": status},
         {**readings, "conclusion": status},
     )
-
-
-def _verify(
-    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
-) -> Verification:
-    """Verify that the pipeline succeeded. A failed pipeline is a permanent failure."""
-    if observation.state is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
-    if observation.state is ObservedState.OTHER and (conclusion := observation.readings.get("conclusion")):
-        message = f"{observation.summary} See the logs: {observation.readings.get('page')}"
-        return Verification(VerificationStatus.VIOLATED, message, (("failed", f"conclusion: {conclusion}"),))
-    return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
 
 
 def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -136,4 +124,4 @@ def _format_variable(value: object) -> str:
     return {True: "true", False: "false"}[value] if isinstance(value, bool) else str(value)
 
 
-DISPATCH_HANDLER = ActionHandler(_observe, _apply, _verify)
+DISPATCH_HANDLER = ActionHandler(_observe, _apply, verify_workflow_run)

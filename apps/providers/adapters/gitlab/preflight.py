@@ -150,7 +150,8 @@ def _check_freeze(access: ConnectionConfig, project_data: object) -> list[Findin
     """Check that the CI configuration respects a deploy freeze, and report existing freeze periods."""
     config_path = str(dig(project_data, "ci_config_path") or ".gitlab-ci.yml")
     try:
-        periods, portal_periods = deploy_freeze.list_periods(access), deploy_freeze.list_portal_periods(access)
+        periods = deploy_freeze.list_periods(access)
+        portal_periods = deploy_freeze.list_portal_periods(access)
         api_path = f"/repository/files/{quote(config_path, safe='')}"
         file = get_json_or_none(access, api_path, {"ref": refs.get_production_branch(access)}, f"File {config_path}")
         ci_config = base64.b64decode(str(dig(file, "content") or ""))

@@ -39,7 +39,6 @@ from rollback_portal.sdk.contract import (
     Field,
     Finding,
     Observation,
-    ObservedState,
     Outcome,
     OutcomeKind,
     Provider,
@@ -50,7 +49,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError
-from rollback_portal.sdk.shared.code_hosts import CODE_ROLE
+from rollback_portal.sdk.shared.code_hosts import CODE_ROLE, build_freeze_inverse, validate_pull_request_numbers
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SharedSecretScheme
 
 ACTION_HANDLERS = {
@@ -107,7 +106,8 @@ class GitLab(Provider):
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
         """Identify the project by path or numeric ID. The connection check supplies the other identifier."""
         config = normalise_config(access)
-        url, project_name = normalise_url(config.base_url or self.default_base_url), config.settings["project"]
+        url = normalise_url(config.base_url or self.default_base_url)
+        project_name = config.settings["project"]
         return (
             Account.from_names(
                 f"{self.slug} {url}", url, **{"id" if project_name.isdigit() else "project": project_name}
@@ -119,12 +119,9 @@ class GitLab(Provider):
         if errors := list(super().validate_action(call)):
             return errors
         params = {name: value for name, value in call.parameters.items() if value not in (None, "")}
-        errors = [error for name in REF_PARAMETERS if name in params and (error := validate_ref_name(params[name]))]
-        for name in ("pull_request", "reverts"):
-            if name in params and (params[name] != int(params[name]) or params[name] < 1):
-                errors.append(f"“{name}” must be a merge request number.")
-        if call.action == "merge_pull_request" and len({"pull_request", "branch", "reverts"} & set(params)) != 1:
-            errors.append("Specify exactly one of “pull_request”, “branch” or “reverts”.")
+        ref_names = [params[name] for name in REF_PARAMETERS if name in params]
+        errors += filter(None, map(validate_ref_name, ref_names))
+        errors += validate_pull_request_numbers(call.action, params, "merge request")
         if not isinstance(params.get("inputs", {}), dict):
             errors.append("“inputs” must be an object.")
         return errors
@@ -187,15 +184,7 @@ class GitLab(Provider):
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
         """Return the call that undoes a freeze or the lifting of a freeze, or None."""
-        inverse = self.action(call.action).inverse
-        expected_state = {"freeze": "free", "lift_freeze": "frozen"}.get(call.action, "")
-        if (
-            not inverse
-            or baseline.state is not ObservedState.OTHER
-            or baseline.identity.get("freeze") != expected_state
-        ):
-            return None
-        return ActionCall(inverse, dict(call.parameters))
+        return build_freeze_inverse(call, baseline)
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Return warnings about effects that the action does not revert."""

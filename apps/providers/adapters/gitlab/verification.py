@@ -23,7 +23,8 @@ def run_check(access: ConnectionConfig, name: str, params: Mapping[str, object])
 
 def check_pipeline(access: ConnectionConfig, params: Mapping[str, object]) -> CheckResult:
     """Check the latest pipeline for the commit. API-triggered ones are ignored: they may run another workflow."""
-    branch, sha = _resolve_branch_and_sha(access, params)
+    branch = str(params.get("branch") or refs.get_production_branch(access))
+    sha = _resolve_sha(access, branch, params.get("commit"))
     query = {"sha": sha, "ref": branch, "order_by": "id", "sort": "desc"}
     pipelines = [
         candidate
@@ -33,7 +34,8 @@ def check_pipeline(access: ConnectionConfig, params: Mapping[str, object]) -> Ch
     pipeline = next((candidate for candidate in pipelines if dig(candidate, "source") not in AUTOMATED_SOURCES), None)
     if pipeline is None:
         return _build_result(False, f"No pipeline has run for {sha[:7]} on {branch} yet.")
-    status, url = require_text(pipeline, "status", expected="a pipeline"), sanitise_text(dig(pipeline, "web_url"))
+    status = require_text(pipeline, "status", expected="a pipeline")
+    url = sanitise_text(dig(pipeline, "web_url"))
     if status not in FINISHED_STATUSES:
         manual_note = ", waiting for a job to be started in GitLab" if status == "manual" else ""
         return _build_result(
@@ -44,7 +46,8 @@ def check_pipeline(access: ConnectionConfig, params: Mapping[str, object]) -> Ch
 
 def check_commit_status(access: ConnectionConfig, params: Mapping[str, object]) -> CheckResult:
     """Check the latest status of each job and external system. Jobs that are allowed to fail count as passed."""
-    branch, sha = _resolve_branch_and_sha(access, params)
+    branch = str(params.get("branch") or refs.get_production_branch(access))
+    sha = _resolve_sha(access, branch, params.get("commit"))
     statuses = list(paginate(access, f"/repository/commits/{sha}/statuses", {"ref": branch}, "The commit statuses"))
     if any(not isinstance(dig(status, "status"), str) for status in statuses):
         raise ProviderError("Unexpected response from GitLab: expected a list of statuses.")
@@ -69,12 +72,11 @@ def check_deployment(access: ConnectionConfig, params: Mapping[str, Any]) -> Che
     return _build_result(deployment.status == "success", message)
 
 
-def _resolve_branch_and_sha(access: ConnectionConfig, params: Mapping[str, Any]) -> tuple[str, str]:
-    branch = str(params.get("branch") or refs.get_production_branch(access))
-    if params.get("commit"):
-        return branch, refs.resolve_sha(access, params["commit"])
+def _resolve_sha(access: ConnectionConfig, branch: str, commit: object) -> str:
+    if commit:
+        return refs.resolve_sha(access, str(commit))
     if sha := refs.get_head_sha(access, branch):
-        return branch, sha
+        return sha
     raise AccessDeniedError(f"Branch {sanitise_text(branch)} not found on GitLab.")
 
 

@@ -42,9 +42,11 @@ def get_app(world: World, request: Request, name: str) -> Response:
 
 @routes.add("GET", "/apps/{name}/releases")
 def list_releases(world: World, request: Request, name: str) -> Response:
-    app, page_range = _get_app(world, name), request.headers.get("range", "")
+    app = _get_app(world, name)
+    page_range = request.headers.get("range", "")
     rollouts = app.rollouts if "order=desc" in page_range else app.rollouts[::-1]
-    limit = int(match[1]) if (match := re.search(r"max=([0-9]{1,4})", page_range)) else 200
+    max_match = re.search(r"max=(?P<limit>[0-9]{1,4})", page_range)
+    limit = int(max_match["limit"]) if max_match else 200
     return json_response(
         206 if len(rollouts) > limit else 200,
         [_serialize_release(app, rollout) for rollout in rollouts[:limit]],
@@ -69,7 +71,8 @@ def create_release(world: World, request: Request, name: str) -> Response:
         number, variables = target["release"], _get_variables(app, target)
         description = f"Rollback to v{target['number']}"
     else:
-        number, variables = _find_build(app, body.get("slug"))["number"], _get_variables(app, app.serving_rollout)
+        number = _find_build(app, body.get("slug"))["number"]
+        variables = _get_variables(app, app.serving_rollout)
         description = body.get("description", "Deploy")
     rollout = app.start_rollout({number: 100})
     rollout.update(description=description, variables=variables)

@@ -42,7 +42,9 @@ def validate_condition(
 def get_expected_statuses(condition: Mapping[str, object]) -> list[object]:
     """Return the declared status codes. An empty list means any 2xx."""
     expected = condition.get("status")
-    return [] if expected is None else list(expected) if isinstance(expected, list | tuple) else [expected]
+    if expected is None:
+        return []
+    return list(expected) if isinstance(expected, list | tuple) else [expected]
 
 
 def evaluate(response: Response, condition: Mapping[str, Any]) -> list[Reading]:

@@ -132,10 +132,13 @@ def _build_adf_node(block: Block) -> dict[str, object]:
 
 
 def _build_text_nodes(line: tuple[Span, ...]) -> list[dict[str, object]]:
-    return [
-        {"type": "text", "text": span.text, **({"marks": [mark]} if (mark := _build_adf_mark(span)) else {})}
-        for span in line
-    ]
+    nodes = []
+    for span in line:
+        node: dict[str, object] = {"type": "text", "text": span.text}
+        if mark := _build_adf_mark(span):
+            node["marks"] = [mark]
+        nodes.append(node)
+    return nodes
 
 
 def _build_adf_mark(span: Span) -> dict[str, object]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
+from typing import NamedTuple
 
 from apps.providers.adapters.jira.client import (
     API,
@@ -40,6 +40,14 @@ CATEGORY_BY_STATUS_NAME = {
     **dict.fromkeys(("in progress", "started", "doing"), "indeterminate"),
     **dict.fromkeys(("done", "closed", "resolved", "completed", "fixed"), "done"),
 }
+
+
+class FilledTransition(NamedTuple):
+    """A transition, the required fields that the portal can fill, and the names of those that it cannot."""
+
+    id: str
+    fields: dict[str, object]
+    missing_fields: list[str]
 
 
 def get_issue(access: ConnectionConfig, name: object) -> object:
@@ -124,18 +132,16 @@ def transition_issue(
         return rejected_outcome(
             f"{message}. Available statuses: {reachable}. {key} was not changed.", needs_operator=True
         )
-    options = [(candidate, *_fill_required_fields(candidate)) for candidate in transitions]
-    # Choose the transition with the fewest missing fields.
-    transition, fields, missing = min(options, key=lambda candidate: len(candidate[2]))
-    if missing:
-        message = (
-            f"Could not move {key} to “{status_name}”. Missing required fields: {', '.join(missing)}. Nothing "
-            "was changed."
-        )
+    transition = min(map(_fill_required_fields, transitions), key=lambda candidate: len(candidate.missing_fields))
+    if transition.missing_fields:
+        missing = ", ".join(transition.missing_fields)
+        message = f"Could not move {key} to “{status_name}”. Missing required fields: {missing}. Nothing was changed."
         return rejected_outcome(
             f"{message} Change the status in Jira, then mark this step as done.", needs_operator=True
         )
-    payload = {"transition": {"id": str(dig(transition, "id"))}, **({"fields": fields} if fields else {})}
+    payload: dict[str, object] = {"transition": {"id": transition.id}}
+    if transition.fields:
+        payload["fields"] = transition.fields
     response = API.mutate(access, attempt, "POST", build_api_path(access, endpoint), body=payload)
     if response.status == 204:
         return build_success(access, response, f"Moved {key} to “{status_name}” in Jira.", key)
@@ -146,9 +152,10 @@ def transition_issue(
     )
 
 
-def _fill_required_fields(transition: object) -> tuple[dict[str, object], list[str]]:
-    """Return the transition fields that can be filled (the resolution) and the names of other required fields."""
-    fields, missing = dict[str, Any](), []
+def _fill_required_fields(transition: object) -> FilledTransition:
+    """Fill in the resolution, which is the only required field that the portal can choose."""
+    fields: dict[str, object] = {}
+    missing = []
     for field_id, field in (dig(transition, "fields") or {}).items():
         if not dig(field, "required") or dig(field, "hasDefaultValue"):
             continue
@@ -157,7 +164,7 @@ def _fill_required_fields(transition: object) -> tuple[dict[str, object], list[s
             fields[field_id] = {"id": str(dig(resolution, "id"))}
         else:
             missing.append(sanitise_text(dig(field, "name") or field_id))
-    return fields, missing
+    return FilledTransition(str(dig(transition, "id")), fields, missing)
 
 
 def _choose_resolution(resolutions: Sequence[object], status: object) -> object:

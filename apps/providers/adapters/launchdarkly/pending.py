@@ -35,12 +35,15 @@ def _get_schedule_warnings(access: ConnectionConfig, flag: str, turn_on: bool) -
     key = quote_path_segment(flag, "a flag key", MAX_KEY_LENGTH)
     path = f"/api/v2/projects/{get_project_key(access)}/flags/{key}/environments/{get_environment_key(access)}"
     response = API.read(access, f"{path}/scheduled-changes")
+    if not response.ok:
+        return []
     warnings = []
-    for change in (dig(response.json(), "items") or []) if response.ok else []:
-        kinds = [dig(instruction, "kind") for instruction in dig(change, "instructions") or []]
-        scheduled_states = [STATE_BY_INSTRUCTION[kind] for kind in kinds if kind in STATE_BY_INSTRUCTION]
-        effect = f"turn {'on' if scheduled_states[-1] else 'off'}" if scheduled_states else "update"
-        if not scheduled_states or scheduled_states[-1] is not turn_on:
+    for change in dig(response.json(), "items") or []:
+        scheduled_state = None
+        for instruction in dig(change, "instructions") or []:
+            scheduled_state = STATE_BY_INSTRUCTION.get(dig(instruction, "kind"), scheduled_state)
+        if scheduled_state is not turn_on:
+            effect = {True: "turn on", False: "turn off", None: "update"}[scheduled_state]
             warnings.append(
                 f"A scheduled change in LaunchDarkly will {effect} "
                 f"{flag}{format_time_suffix(dig(change, 'executionDate'))}. This step does not cancel the "

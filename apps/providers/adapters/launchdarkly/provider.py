@@ -232,7 +232,8 @@ class LaunchDarkly(Provider):
         """Return the URL of the first flag's page."""
         if not (flags := _get_flag_keys(call)) or access.base_url not in ("", self.default_base_url):
             return ""
-        project, environment = access.settings.get("project_key"), access.settings.get("environment_key")
+        project = access.settings.get("project_key")
+        environment = access.settings.get("environment_key")
         return f"{self.default_base_url}/projects/{project}/flags/{flags[0]}/targeting?env={environment}"
 
 

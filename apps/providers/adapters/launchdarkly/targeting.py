@@ -100,7 +100,8 @@ def observe(access: ConnectionConfig, call: ActionCall) -> Observation:
     """Report whether the flag's settings match the target version. Raises ProviderError."""
     flag, target = call.parameters["flag"], _resolve_target(access, call)
     current = _get_environment_settings(access, fetch_flag(access, flag))
-    identity, changed_fields = {"version": dig(current, "version")}, _list_changed_fields(current, target.settings)
+    identity = {"version": dig(current, "version")}
+    changed_fields = _list_changed_fields(current, target.settings)
     if not changed_fields:
         message = f"{flag} matches version {target.version}."
         return Observation(ObservedState.DESIRED, message, identity, as_of=datetime.now(UTC))
@@ -114,7 +115,9 @@ def observe(access: ConnectionConfig, call: ActionCall) -> Observation:
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Write the target version's settings in one atomic request."""
-    flag, target, environment = call.parameters["flag"], _resolve_target(access, call), get_environment_key(access)
+    flag = call.parameters["flag"]
+    target = _resolve_target(access, call)
+    environment = get_environment_key(access)
     current = _get_environment_settings(access, fetch_flag(access, flag))
     if not (changed_fields := _list_changed_fields(current, target.settings)):
         return Outcome(OutcomeKind.SUCCEEDED, f"{flag} already matches version {target.version}. Nothing was sent.")

@@ -101,11 +101,12 @@ def _select_page_scores(
 ) -> dict[str, float]:
     """Return the score of the requested URL, or of all pages. Raises ProviderError if there is none."""
     url = str(params.get("url") or "")
-    selected = {url: scores[url]} if url in scores else ({} if url else scores)
-    if not selected:
-        url_note = f" for {sanitise_text(url)}" if url else ""
-        raise ProviderError(f"Build {_format_build(build)} has no {params['category']} score{url_note}.")
-    return selected
+    if url in scores:
+        return {url: scores[url]}
+    if scores and not url:
+        return scores
+    url_note = f" for {sanitise_text(url)}" if url else ""
+    raise ProviderError(f"Build {_format_build(build)} has no {params['category']} score{url_note}.")
 
 
 def _format_build(build: Mapping[str, object]) -> str:

@@ -43,9 +43,11 @@ def build_email(
     digest = hashlib.sha256(f"{idempotency_key}\n{get_envelope_address(recipient)}".encode()).hexdigest()[:40]
     message["Message-ID"] = f"<{digest}@{get_envelope_address(sender).rpartition('@')[2]}>"
     message["Auto-Submitted"] = "auto-generated"
-    for header, value in (build_unsubscribe_headers(unsubscribe_url) if unsubscribe_url else {}).items():
-        message[header] = value
-    text = content["text"] + (build_unsubscribe_footer(unsubscribe_url) if unsubscribe_url else "")
+    text = content["text"]
+    if unsubscribe_url:
+        text += build_unsubscribe_footer(unsubscribe_url)
+        for header, value in build_unsubscribe_headers(unsubscribe_url).items():
+            message[header] = value
     message.set_content(text, cte="quoted-printable")  # some servers relay only ASCII
     if html := content.get("html"):
         message.add_alternative(html, subtype="html", cte="quoted-printable")

@@ -6,6 +6,8 @@ Sources: muxinc/mux-python (docs, models), muxinc/elements (playback-core, reque
 from __future__ import annotations
 
 import base64
+from collections.abc import Mapping
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from rollback_portal.sdk.api_client import ApiClient, Query, quote_path_segment, require_credential
@@ -15,6 +17,20 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.redaction import extract_secrets, redact
 
 PLAYLIST_SIGNATURE = b"#EXTM3U"
+
+
+class PlaylistLocation(NamedTuple):
+    """Where to request a playlist. `path` includes the query."""
+
+    base_url: str
+    path: str
+
+
+class ApiResult(NamedTuple):
+    """The `data` member of an API response, and the response headers."""
+
+    data: object
+    headers: Mapping[str, str]
 
 
 class MuxApiClient(ApiClient):
@@ -38,8 +54,8 @@ API = MuxApiClient(
 STREAM_API = MuxApiClient("Mux", "https://stream.mux.com", lambda access: {"Accept": "*/*"})
 
 
-def get_data(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> tuple[Response, object]:
-    """GET an API path and return the response with its `data` member. Raises ProviderError."""
+def get_data(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> ApiResult:
+    """GET an API path and return its data. Raises ProviderError."""
     response = API.read(access, f"/video/v1{path}", query)
     if response.status == 404:
         raise ProviderError(f"{subject} was not found in Mux. {WRONG_ENVIRONMENT_HINT}")
@@ -48,7 +64,7 @@ def get_data(access: ConnectionConfig, path: str, subject: str, query: Query | N
     body = response.json()
     if not isinstance(body, dict) or "data" not in body:
         raise ProviderError(f"{subject} could not be read: the response is not a valid Mux API response.")
-    return response, body["data"]
+    return ApiResult(body["data"], response.headers)
 
 
 WRONG_ENVIRONMENT_HINT = "Check that the token belongs to the right Mux environment."
@@ -64,20 +80,20 @@ def fetch_from_stream(access: ConnectionConfig, path: str, query: Query | None =
     return STREAM_API.read(access, path, query, base_url=base_url, shown=path)  # the query may contain a playback token
 
 
-def resolve_playlist_url(access: ConnectionConfig, uri: str) -> tuple[str, str] | None:
+def resolve_playlist_url(access: ConnectionConfig, uri: str) -> PlaylistLocation | None:
     """Split a manifest's URI into a base URL and a path with query. Return None if the host is not trusted.
 
     Manifests are untrusted input, so only the stream host itself and Mux's hosts are allowed (SSRF protection).
     """
     base_url = (access.base_url or STREAM_API.default_base_url).rstrip("/")
     if "://" not in uri:
-        return base_url, uri if uri.startswith("/") else f"/{uri}"
+        return PlaylistLocation(base_url, uri if uri.startswith("/") else f"/{uri}")
     parts = urlsplit(uri)
     path = parts.path + (f"?{parts.query}" if parts.query else "")
     if uri.startswith(f"{base_url}/"):
-        return base_url, uri.removeprefix(base_url)
+        return PlaylistLocation(base_url, uri.removeprefix(base_url))
     if not access.base_url and parts.scheme == "https" and (parts.hostname or "").endswith(".mux.com"):
-        return f"https://{parts.hostname}", path
+        return PlaylistLocation(f"https://{parts.hostname}", path)
     return None
 
 

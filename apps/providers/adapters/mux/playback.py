@@ -54,7 +54,7 @@ def _check_first_playlist(access: ConnectionConfig, manifest: Response, readings
     if location is None:
         readings.append(("unknown", "The playlist is on an external host and was not checked."))
         return None
-    response = fetch_from_stream(access, location[1], base_url=location[0])
+    response = fetch_from_stream(access, location.path, base_url=location.base_url)
     if not response.ok or not response.body.startswith(PLAYLIST_SIGNATURE):
         return _build_failure(f"The manifest loaded, but its first playlist did not (HTTP {response.status}).")
     readings.append(("done", f"First playlist loaded in {response.seconds * 1000:.0f} ms."))
@@ -64,12 +64,12 @@ def _check_first_playlist(access: ConnectionConfig, manifest: Response, readings
 def _explain_not_playable(access: ConnectionConfig, playback_id: str) -> CheckResult:
     """Classify a 412: an idle live stream is inconclusive, whereas an asset that is not ready is a failure."""
     try:
-        _, playback = get_data(
-            access, f"/playback-ids/{quote_path_segment(playback_id, 'a Mux playback ID', 128)}", "The playback ID"
-        )
+        quoted_id = quote_path_segment(playback_id, "a Mux playback ID", 128)
+        playback = get_data(access, f"/playback-ids/{quoted_id}", "The playback ID").data
     except ProviderError as error:
         return _build_failure(f"The Mux stream returned 412: the stream exists but is not playable. {error}")
-    object_type, object_id = dig(playback, "object", "type"), sanitise_text(dig(playback, "object", "id"))
+    object_type = dig(playback, "object", "type")
+    object_id = sanitise_text(dig(playback, "object", "id"))
     if object_type == "live_stream":
         message = f"Live stream {object_id} is idle, so playback cannot be checked. Use the playback ID of a recording."
         return CheckResult(None, message, (("unknown", message),))

@@ -11,13 +11,13 @@ from rollback_portal.sdk.outcomes import sanitise_text
 def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Errors are returned as findings, not raised."""
     try:
-        response, assets = get_data(access, "/assets", "The asset list", {"limit": 1})
+        assets = get_data(access, "/assets", "The asset list", {"limit": 1})
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in")]
     findings = [Finding("ok", "Authenticated. The token can read assets.", "sign-in")]
-    if not assets:
+    if not assets.data:
         findings.append(Finding("warning", f"No assets found. {WRONG_ENVIRONMENT_HINT}", "environment"))
-    if rate_limit := response.headers.get("x-ratelimit-limit"):
+    if rate_limit := assets.headers.get("x-ratelimit-limit"):
         findings.append(
             Finding("ok", f"Rate limit for this environment: bursts of {sanitise_text(rate_limit)} requests.", "limits")
         )

@@ -77,9 +77,8 @@ class Mux(ReadOnlyProvider):
 
 
 def _check_asset(access: ConnectionConfig, asset_id: str) -> CheckResult:
-    _, asset = get_data(
-        access, f"/assets/{quote_path_segment(asset_id, 'a Mux asset ID', 128)}", f"Asset {sanitise_text(asset_id)}"
-    )
+    quoted_id = quote_path_segment(asset_id, "a Mux asset ID", 128)
+    asset = get_data(access, f"/assets/{quoted_id}", f"Asset {sanitise_text(asset_id)}").data
     status = dig(asset, "status")
     if status == "ready":
         message = "The asset is ready."

@@ -77,7 +77,8 @@ def delete_preview(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
 def create_safety_copy(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Copy the branch's current state to a snapshot, or to a branch without a compute endpoint."""
     branches, branch = _fetch_branches_and_target(access)
-    name, name_suffix = progress.build_copy_name(branch, attempt), f"-copy-{progress.get_step_suffix(attempt)}"
+    name = progress.build_copy_name(branch, attempt)
+    name_suffix = f"-copy-{progress.get_step_suffix(attempt)}"
     if call.parameters.get("kind") != "snapshot":
         if progress.find_by_name_suffix(branches, name_suffix):
             return outcomes.already_done(f"Safety copy {name} already exists.")

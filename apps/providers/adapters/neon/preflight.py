@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.neon import client, limits
 from apps.providers.adapters.neon.client import RUNNING_STATUSES, Record
@@ -99,7 +98,7 @@ def _check_running_operations(access: ConnectionConfig) -> list[Finding]:
 
 
 def _check_branch_quota(project: Record, branches: list[Record]) -> list[Finding]:
-    owner: Any = dig(project, "owner")
+    owner = dig(project, "owner")
     plan, limit = sanitise_text(dig(owner, "subscription_type")), dig(owner, "branches_limit")
     if isinstance(limit, bool) or not isinstance(limit, int) or limit <= 0:
         return [Finding("ok", f"Neon plan: {plan}.", "plan")] if plan else []

@@ -183,16 +183,15 @@ class Neon(Provider):
         """Validate the restore point, and require the preview prefix in preview names."""
         if errors := super().validate_action(call):
             return errors
-        if call.action in (RESTORE.name, PREVIEW_RESTORE.name) and (
-            point_error := limits.get_restore_point_error(call.parameters)
-        ):
+        requires_point = call.action in (RESTORE.name, PREVIEW_RESTORE.name)
+        has_optional_point = call.action == RESTORE_PRESERVED.name and limits.has_restore_point(call.parameters)
+        point_error = limits.get_restore_point_error(call.parameters) if requires_point or has_optional_point else ""
+        if point_error:
             return (point_error,)
-        if call.action == RESTORE_PRESERVED.name and limits.has_restore_point(call.parameters):
-            return tuple(filter(None, [limits.get_restore_point_error(call.parameters)]))
         name = call.parameters.get("name")
-        if name is not None and (
-            not name.startswith(progress.PREVIEW_PREFIX) or name.strip() != name or len(name) > 120
-        ):
+        if name is None:
+            return ()
+        if not name.startswith(progress.PREVIEW_PREFIX) or name.strip() != name or len(name) > 120:
             return (
                 f"Invalid preview name “{name[:120]}”: it must start with “{progress.PREVIEW_PREFIX}”, have no "
                 "trailing spaces and be at most 120 characters.",

@@ -69,24 +69,29 @@ def _check_preview(access: ConnectionConfig, call: ActionCall, branches: list[Re
     parent_timestamp = parse_timestamp(dig(preview, "parent_timestamp"))
     timestamp_text = f" (restore point: {limits.format_timestamp(parent_timestamp)})" if parent_timestamp else ""
     lines = [("done", f"Branch {preview['name']} is ready{timestamp_text}.")]
-    expectations = [(text, True) for text in [call.parameters.get("contains")] if text]
-    expectations += [(text, False) for text in [call.parameters.get("lacks")] if text]
-    if expectations or call.parameters.get("database"):
-        database, schema = _fetch_schema(access, preview, str(call.parameters.get("database") or ""))
+    required_text, forbidden_text = call.parameters.get("contains"), call.parameters.get("lacks")
+    if required_text or forbidden_text or call.parameters.get("database"):
+        database = str(call.parameters.get("database") or _fetch_first_database_name(access, preview))
+        schema = _fetch_schema(access, preview, database)
         lines.append(("done", f"The schema of {database} has {schema.count('CREATE TABLE')} tables."))
-        lines += [_check_schema_text(schema, text, should_contain) for text, should_contain in expectations]
+        if required_text:
+            lines.append(_check_schema_text(schema, required_text, should_contain=True))
+        if forbidden_text:
+            lines.append(_check_schema_text(schema, forbidden_text, should_contain=False))
     passed = all(mark == "done" for mark, _ in lines)
     return CheckResult(passed, " ".join(text for _, text in lines), tuple(lines), as_of=datetime.now(UTC))
 
 
-def _fetch_schema(access: ConnectionConfig, branch: Record, database: str) -> tuple[str, str]:
-    """Return a database's name and its schema as SQL."""
-    path = client.branch_path(access, branch)
-    if not database:
-        databases_body = client.get_json(access, f"{path}/databases", "The database list")
-        database = str(dig(databases_body, "databases", 0, "name") or "")
-    sql = dig(client.get_json(access, f"{path}/schema", f"The schema of {database}", {"db_name": database}), "sql")
-    return database, sql if isinstance(sql, str) else ""
+def _fetch_first_database_name(access: ConnectionConfig, branch: Record) -> str:
+    body = client.get_json(access, f"{client.branch_path(access, branch)}/databases", "The database list")
+    return str(dig(body, "databases", 0, "name") or "")
+
+
+def _fetch_schema(access: ConnectionConfig, branch: Record, database: str) -> str:
+    """Return a database's schema as SQL."""
+    path = f"{client.branch_path(access, branch)}/schema"
+    sql = dig(client.get_json(access, path, f"The schema of {database}", {"db_name": database}), "sql")
+    return sql if isinstance(sql, str) else ""
 
 
 def _check_schema_text(schema: str, text: str, should_contain: bool) -> tuple[str, str]:

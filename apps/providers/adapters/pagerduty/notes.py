@@ -32,7 +32,8 @@ def append_marker(text: str, attempt: AttemptContext) -> str:
 
 def observe_note_or_request(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Observation:
     """Observe whether our note or responder request exists. Raises ProviderError if it cannot be read."""
-    incident_id, noun = call.parameters["incident"], "note" if call.action == "note" else "request"
+    incident_id = call.parameters["incident"]
+    noun = "note" if call.action == "note" else "request"
     marked_entry = (
         find_note_by_marker(access, incident_id, attempt.marker)
         if noun == "note"

@@ -66,21 +66,20 @@ TOGGLE_ACTIONS = (FLAGS_OFF.name, FLAGS_ON.name)
 
 def observe_flags(access: ConnectionConfig, call: ActionCall) -> Observation:
     """Observe whether all named flags are in the action's target state. Raises ProviderError."""
-    target_state, states = _get_target_state(call), {}
-    flags_by_key = _fetch_flags_by_key(access) if _get_flag_keys(call) else {}
-    for flag_key in _get_flag_keys(call):
-        states[flag_key] = dig(_require_flag(flags_by_key, flag_key), "active")
-        if not isinstance(states[flag_key], bool):
-            return Observation(
-                ObservedState.UNREADABLE, f"PostHog did not return the state of flag {sanitise_text(flag_key)}."
-            )
-    if not states:
+    flag_keys = _get_flag_keys(call)
+    if not flag_keys:
         return Observation(ObservedState.DESIRED, "No flags specified. Nothing to change.")
-    observed_state = (
-        ObservedState.DESIRED if all(state is target_state for state in states.values()) else ObservedState.OTHER
-    )
-    summary = "; ".join(f"{flag_key} is {'on' if state else 'off'}" for flag_key, state in states.items())
-    return Observation(observed_state, f"In PostHog: {summary}.", states)
+    flags_by_key = _fetch_flags_by_key(access)
+    states = {}
+    for flag_key in flag_keys:
+        is_on = dig(_require_flag(flags_by_key, flag_key), "active")
+        if not isinstance(is_on, bool):
+            message = f"PostHog did not return the state of flag {sanitise_text(flag_key)}."
+            return Observation(ObservedState.UNREADABLE, message)
+        states[flag_key] = is_on
+    all_match = set(states.values()) == {_get_target_state(call)}
+    summary = "; ".join(f"{flag_key} is {'on' if is_on else 'off'}" for flag_key, is_on in states.items())
+    return Observation(ObservedState.DESIRED if all_match else ObservedState.OTHER, f"In PostHog: {summary}.", states)
 
 
 def toggle_flag(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:

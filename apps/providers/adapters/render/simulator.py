@@ -109,7 +109,8 @@ def _get_deploy_id(rollout: Record) -> str:
 
 
 def _serialize_service(app: HostedApp, request: Request) -> Record:
-    is_image, created_at = bool(app.settings["image_tag"]), format_iso_millis(app.releases[-1]["created"])
+    is_image = bool(app.settings["image_tag"])
+    created_at = format_iso_millis(app.releases[-1]["created"])
     runtime = "image" if is_image else "python"
     source = {"imagePath": f"docker.io/example/{APP_NAME}"} if is_image else {"branch": "main"}
     return source | {

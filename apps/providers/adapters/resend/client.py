@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import NamedTuple
 
 from rollback_portal.sdk.api_client import ApiClient, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
@@ -20,6 +20,13 @@ API = ApiClient(
 )
 
 
+class DomainStatuses(NamedTuple):
+    """Each sending domain's status by name, which is None for a send-only key, and the response that gave it."""
+
+    response: Response
+    by_name: dict[str, str] | None
+
+
 def get_error_name(response: Response) -> str:
     """Return the name of the error in the response, or ""."""
     try:
@@ -28,15 +35,13 @@ def get_error_name(response: Response) -> str:
         return ""
 
 
-def fetch_domain_statuses(access: ConnectionConfig) -> tuple[Response, dict[str, str] | None]:
-    """Return the response and each sending domain's status by name (None for a send-only key).
-
-    Raises ProviderError.
-    """
+def fetch_domain_statuses(access: ConnectionConfig) -> DomainStatuses:
+    """List the sending domains. Raises ProviderError."""
     response = API.read(access, "/domains", {"limit": 100})
     if response.status in (401, 403) and get_error_name(response) == RESTRICTED_KEY_ERROR:
-        return response, None
-    domains: Any = dig(response.json(), "data") if response.ok else None
+        return DomainStatuses(response, None)
+    domains = dig(response.json(), "data") if response.ok else None
     if not isinstance(domains, list):
         raise API.build_read_error(access, response, "The sending domain list")
-    return response, {str(dig(domain, "name")).lower(): sanitise_text(dig(domain, "status")) for domain in domains}
+    by_name = {str(dig(domain, "name")).lower(): sanitise_text(dig(domain, "status")) for domain in domains}
+    return DomainStatuses(response, by_name)

@@ -23,7 +23,8 @@ IDEMPOTENCY_WINDOW_MESSAGE = (
 
 def classify_response(response: Response, error_text: str, email_count: int) -> Outcome:
     """Return the outcome of sending a batch of `email_count` emails."""
-    quoted_error, error_name = f" Error: “{error_text}”." if error_text else "", get_error_name(response)
+    quoted_error = f" Error: “{error_text}”." if error_text else ""
+    error_name = get_error_name(response)
     if response.ok:
         return _confirm_accepted(response, email_count)
     if error_name in QUOTA_PERIOD_BY_ERROR:

@@ -67,13 +67,13 @@ def fetch_bucket_counts(
     buckets = dig(time_series, 0, "values") if time_series != [] else []
     if not isinstance(buckets, list):
         raise ProviderError("Sentry returned an invalid time series.")
-    return {
-        start_ms / 1000: count
-        for bucket in buckets
-        if dig(bucket, "incomplete") is not True
-        and (start_ms := parse_finite(dig(bucket, "timestamp"))) is not None
-        and (count := parse_finite(dig(bucket, "value"))) is not None
-    }
+    counts = {}
+    for bucket in buckets:
+        start_ms = parse_finite(dig(bucket, "timestamp"))
+        count = parse_finite(dig(bucket, "value"))
+        if dig(bucket, "incomplete") is not True and start_ms is not None and count is not None:
+            counts[start_ms / 1000] = count
+    return counts
 
 
 def sum_window(parameters: Mapping[str, object], counts: Mapping[float, float]) -> WindowTotal | None:

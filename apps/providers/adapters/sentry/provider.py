@@ -180,7 +180,8 @@ class Sentry(Provider):
     def _observe_deploy(self, access: ConnectionConfig, version: str, attempt: AttemptContext | None) -> Observation:
         if not attempt:
             return Observation(ObservedState.OTHER, "Nothing has been sent to Sentry yet.", {"sent": "no"})
-        deploy_name, path = attempt.marker[:MAX_DEPLOY_NAME_LENGTH], f"{release_path(access, version)}deploys/"
+        deploy_name = attempt.marker[:MAX_DEPLOY_NAME_LENGTH]
+        path = f"{release_path(access, version)}deploys/"
         try:
             deploy_exists = any(
                 dig(deploy, "name") == deploy_name

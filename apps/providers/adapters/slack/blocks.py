@@ -128,9 +128,10 @@ def extract_texts(node: object) -> list[str]:
 
 
 def _format_markup(match: re.Match[str]) -> str:
-    target, label = match[1], match[2]
-    if target[0] in "@#!":
-        return f"{'#' if target[0] == '#' else '@'}{(label or target[1:]).lstrip('@')}"
+    target, label = match.groups()
+    if target.startswith(("@", "#", "!")):
+        sigil = "#" if target.startswith("#") else "@"
+        return sigil + (label or target[1:]).lstrip("@")
     return f"{label} ({target})" if label and label != target else target
 
 

@@ -26,7 +26,8 @@ def parse_interaction(payload: Mapping[str, Any]) -> ChatInteraction | None:
     if payload_type == SLASH_COMMAND:
         return _parse_command(payload)
     if payload_type == "block_actions" and isinstance(button := dig(payload, "actions", 0), dict):
-        action, value = _clean_line(button.get("action_id")), _as_text(button.get("value"))[:MAX_VALUE_LENGTH]
+        action = _clean_line(button.get("action_id"))
+        value = _as_text(button.get("value"))[:MAX_VALUE_LENGTH]
         return replace(_parse_sender(payload), action=action, value=value)
     if payload_type == "view_submission" and _clean_line(dig(payload, "view", "id")):
         return replace(_parse_sender(payload), submission=_parse_submission(payload["view"]))
@@ -85,7 +86,8 @@ def _parse_shared_message(payload: Mapping[str, object]) -> SharedMessage:
     message = payload.get("message")
     ts = _clean_line(dig(message, "ts"))
     has_timestamp = bool(MESSAGE_TS_RE.fullmatch(ts)) and float(ts) < 2**32
-    domain, channel_id = _clean_line(dig(payload, "team", "domain")), _clean_line(dig(payload, "channel", "id"))
+    domain = _clean_line(dig(payload, "team", "domain"))
+    channel_id = _clean_line(dig(payload, "channel", "id"))
     has_permalink = has_timestamp and all(map(PERMALINK_PART_RE.fullmatch, (domain, channel_id)))
     name_paths = (("user_profile", "real_name"), ("username",), ("bot_profile", "name"))
     # Alerting apps often leave `text` empty and put their content in an attachment.

@@ -146,7 +146,8 @@ class Slack(SlackChatMixin, SlackDialogMixin, channels.SlackChannelMixin, Provid
             return message_update.observe_update(access, _get_channel(access, call), call)
         if not attempt:
             return Observation(ObservedState.OTHER, "The message has not been posted.", {"message": "absent"})
-        text, thread = blocks.build_content(call.parameters)["text"], call.parameters.get("thread") or ""
+        text = blocks.build_content(call.parameters)["text"]
+        thread = call.parameters.get("thread") or ""
         return find_by_marker(access, _get_channel(access, call), attempt, text, thread).as_observation()
 
     @always_returns_outcome

@@ -16,7 +16,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote, unquote, urlsplit
 
 import certifi
@@ -38,6 +38,14 @@ TLS_MODES = ("verify-full", "require", "disable")
 DISABLED_MESSAGE = "SQL scripts are disabled on this installation. An operator can enable them with SQL_SCRIPTS=on."
 AS_OF_SETTING = "as_of"  # set only by `get_historical_config`
 Connection = psycopg.Connection[tuple[Any, ...]]
+
+
+class DatabaseAddress(NamedTuple):
+    """The parts of a connection URL."""
+
+    host: str
+    port: int
+    database: str
 
 
 def is_enabled() -> bool:
@@ -117,21 +125,22 @@ def get_historical_config(access: ConnectionConfig, point_in_time: datetime) -> 
     host = access.settings.get("history_host", "").strip()
     if not host:
         return None
-    _, port, database = _parse_url(access)
+    address = _parse_url(access)
     timestamp = point_in_time.astimezone(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
     settings = {**access.settings, AS_OF_SETTING: f"neon_timestamp:{timestamp}"}
-    return replace(access, base_url=f"postgresql://{host}:{port}/{quote(database)}", settings=settings)
+    return replace(access, base_url=f"postgresql://{host}:{address.port}/{quote(address.database)}", settings=settings)
 
 
 def describe_database(access: ConnectionConfig) -> str:
     """Return the database name, host and port for display, without the user or credentials."""
-    host, port, database = _parse_url(access)
-    return f"{database} on {host}:{port}"
+    address = _parse_url(access)
+    return f"{address.database} on {address.host}:{address.port}"
 
 
 def format_error(access: ConnectionConfig, error: psycopg.Error) -> str:
     """Return Postgres's primary message and SQLSTATE, redacted. Details are omitted as they quote row data."""
-    message = error.diag.message_primary or str(error).strip().splitlines()[0] if str(error).strip() else ""
+    lines = str(error).strip().splitlines()
+    message = (error.diag.message_primary or lines[0]) if lines else ""
     code = f" ({error.sqlstate})" if error.sqlstate else ""
     return sanitise_text(redact(message or type(error).__name__, extract_secrets(access.credentials))) + code
 
@@ -142,8 +151,8 @@ def log(access: ConnectionConfig, line: str) -> None:
         listener(redact(line, extract_secrets(access.credentials)))
 
 
-def _parse_url(access: ConnectionConfig) -> tuple[str, int, str]:
-    """Return the host, port and database name. Raises NotSentError if the URL is invalid."""
+def _parse_url(access: ConnectionConfig) -> DatabaseAddress:
+    """Parse the connection's URL. Raises NotSentError if it is invalid."""
     try:
         host, port = egress_policy.parse_host_and_port(access.base_url, SCHEMES)
     except egress_policy.AddressNotAllowedError as error:
@@ -151,7 +160,7 @@ def _parse_url(access: ConnectionConfig) -> tuple[str, int, str]:
     database = unquote(urlsplit(access.base_url).path.strip("/"))
     if not database or "/" in database or not database.isprintable():
         raise MisconfiguredError(f"The URL must end with a database name: postgresql://{host}:{port}/name.")
-    return host, port, database
+    return DatabaseAddress(host, port, database)
 
 
 def _connect(access: ConnectionConfig, deadline: float) -> Connection:

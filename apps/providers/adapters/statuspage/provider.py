@@ -155,7 +155,8 @@ class Statuspage(StatusPageProvider):
     ) -> Outcome:
         body, name = _build_update_body(access, call), sanitise_text(incident.get("name"))
         if call.action == "resolve":
-            operation, success_message = f"resolve “{name}”", f"Resolved “{name}” in Statuspage."
+            operation = f"resolve “{name}”"
+            success_message = f"Resolved “{name}” in Statuspage."
             body["status"] = "resolved"
             # Whether resolving resets the components is undocumented, so reset them explicitly.
             body["components"] = {
@@ -163,7 +164,8 @@ class Statuspage(StatusPageProvider):
                 for affected_component in incident.get("components") or []
             }
         else:
-            operation, success_message = f"update “{name}”", f"Posted an update to “{name}” in Statuspage."
+            operation = f"update “{name}”"
+            success_message = f"Posted an update to “{name}” in Statuspage."
             body["metadata"] = build_marked_metadata(incident, attempt.marker, "update")
             if call.parameters.get("status"):
                 body["status"] = call.parameters["status"]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from rollback_portal.sdk.api_client import ApiClient, Query, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.http_client import Response
@@ -12,6 +14,13 @@ API = ApiClient(
     "https://api.stripe.com",
     lambda access: {"Authorization": f"Bearer {require_credential(access, 'api_key', 'Stripe')}"},
 )
+
+
+class ListPage(NamedTuple):
+    """One page of a list, newest first."""
+
+    rows: list[object]
+    has_more: bool
 
 
 def fetch_balance(access: ConnectionConfig) -> dict[str, object]:
@@ -35,10 +44,8 @@ def list_currencies(body: dict[str, object]) -> list[str]:
     return sorted({sanitise_text(dig(fund, "currency")).upper() for fund in funds if dig(fund, "currency")})
 
 
-def fetch_list_page(
-    access: ConnectionConfig, path: str, query: Query, subject: str, permission: str
-) -> tuple[list[object], bool]:
-    """Return one page of a list, newest first, and whether more pages follow. Raises ProviderError.
+def fetch_list_page(access: ConnectionConfig, path: str, query: Query, subject: str, permission: str) -> ListPage:
+    """Return one page of a list. Raises ProviderError.
 
     `permission` names the key permission that the endpoint requires.
     """
@@ -47,7 +54,7 @@ def fetch_list_page(
         body = response.json()
         if not isinstance(rows := dig(body, "data"), list):
             raise ProviderError(f"Stripe returned {response.status}, but the response is not a valid list.")
-        return rows, bool(dig(body, "has_more"))
+        return ListPage(rows, has_more=bool(dig(body, "has_more")))
     if dig(_parse_json_or_none(response), "error", "code") == "more_permissions_required":
         raise ProviderError(
             f"{subject} could not be read: the key is missing a permission. Grant it “{permission}” in the "

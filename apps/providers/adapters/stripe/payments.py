@@ -20,8 +20,9 @@ def measure_failure_rate(check: Check, access: ConnectionConfig, params: Mapping
 
     If there are too many charges to fetch, only the most recent part of the window is measured.
     """
-    now, window = time.time(), float(params["window_minutes"]) * 60
-    query: dict[str, str | int | None] = {"created[gte]": int(now - window), "limit": PAGE_SIZE}
+    now = time.time()
+    window_seconds = float(params["window_minutes"]) * 60
+    query: dict[str, str | int | None] = {"created[gte]": int(now - window_seconds), "limit": PAGE_SIZE}
     charges: list[object] = []
     has_more = True
     for _ in range(MAX_PAGES):
@@ -31,8 +32,8 @@ def measure_failure_rate(check: Check, access: ConnectionConfig, params: Mapping
             break
         query["starting_after"] = dig(rows[-1], "id")
     oldest_created = dig(charges[-1], "created") if charges and has_more else None
-    covered_seconds = now - oldest_created if isinstance(oldest_created, int) else window
-    final_statuses = [status for charge in charges if (status := dig(charge, "status")) in FINAL_STATUSES]
+    covered_seconds = now - oldest_created if isinstance(oldest_created, int) else window_seconds
+    final_statuses = [dig(charge, "status") for charge in charges if dig(charge, "status") in FINAL_STATUSES]
     failure_percent = 100 * final_statuses.count("failed") / len(final_statuses) if final_statuses else None
     return evaluate_measurement(
         check, params, failure_percent, samples=len(final_statuses), window_seconds=covered_seconds

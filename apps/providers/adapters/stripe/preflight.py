@@ -32,7 +32,8 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 
 def validate_mode(access: ConnectionConfig, body: dict[str, object]) -> str:
     """Return an error message if the balance's mode differs from the connection's, or an empty string."""
-    expected_mode, mode = access.settings.get("mode") or "", "live" if body["livemode"] else "test"
+    expected_mode = access.settings.get("mode") or ""
+    mode = "live" if body["livemode"] else "test"
     if expected_mode in ("", mode):
         return ""
     return (

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from typing import NamedTuple
 
 from apps.providers.adapters.supabase import client, limits, progress
 from apps.providers.adapters.supabase.client import API
@@ -29,6 +30,14 @@ TRANSIENT_STATUSES = {"COMING_UP", "RESTARTING", "UPGRADING", "RESIZING", "UNKNO
 MAX_START_WAIT_SECONDS = 5.0  # time to poll for an accepted restore to start
 START_WAIT_FRACTION = 0.3  # of the attempt's deadline
 POLL_INTERVAL_SECONDS = 0.5
+
+
+class RestoreRequest(NamedTuple):
+    """A request to the backups API. `operation` describes it in messages."""
+
+    route: str
+    body: dict[str, object]
+    operation: str
 
 
 def create_restore_point(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -100,17 +109,16 @@ def _require_preconditions(access: ConnectionConfig, call: ActionCall, attempt: 
         raise RestoreNotReadyError(rejected_outcome(f"{' '.join(reasons)} Nothing was sent."))
 
 
-def _build_restore_request(call: ActionCall) -> tuple[str, dict[str, object], str]:
-    """Return the route, request body and description of a restore."""
+def _build_restore_request(call: ActionCall) -> RestoreRequest:
     if call.action == "restore_to_time":
         target_time = limits.get_target_time(call.parameters)
-        body: dict[str, object] = {"recovery_time_target_unix": int(target_time.timestamp())}
-        return "restore-pitr", body, f"restore the project to {limits.format_timestamp(target_time)}"
+        operation = f"restore the project to {limits.format_timestamp(target_time)}"
+        return RestoreRequest("restore-pitr", {"recovery_time_target_unix": int(target_time.timestamp())}, operation)
     if call.action == "restore_backup":
         backup_id = int(call.parameters["backup"])
-        return "restore", {"id": backup_id}, f"restore the project from backup {backup_id}"
+        return RestoreRequest("restore", {"id": backup_id}, f"restore the project from backup {backup_id}")
     name = call.parameters["name"]
-    return "undo", {"name": name}, f"restore the project to restore point {name}"
+    return RestoreRequest("undo", {"name": name}, f"restore the project to restore point {name}")
 
 
 def _wait_for_restore_start(access: ConnectionConfig, attempt: AttemptContext) -> str:

@@ -173,8 +173,9 @@ def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | N
 
 
 def _parse_service_status(service: object) -> str:
-    status = dig(service, "status")
-    return str(status) if status else ("ACTIVE_HEALTHY" if dig(service, "healthy") is True else "UNHEALTHY")
+    if status := dig(service, "status"):
+        return str(status)
+    return "ACTIVE_HEALTHY" if dig(service, "healthy") is True else "UNHEALTHY"
 
 
 def _is_physical_backup(row: object) -> bool:

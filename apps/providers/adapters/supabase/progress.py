@@ -37,7 +37,8 @@ def observe_restore(access: ConnectionConfig, attempt: AttemptContext | None) ->
 
 def observe_restore_point(access: ConnectionConfig, requested_name: str, attempt: AttemptContext | None) -> Observation:
     """Observe whether the restore point exists and was created by this step."""
-    identity, name = {"restore_point": requested_name}, limits.get_run_point_name(requested_name, attempt)
+    identity = {"restore_point": requested_name}
+    name = limits.get_run_point_name(requested_name, attempt)
     baseline = attempt.baseline_readings if attempt else None
     point = client.fetch_restore_point(access, name)
     if point is None:

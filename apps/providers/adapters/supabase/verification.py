@@ -90,30 +90,25 @@ def _check_health(access: ConnectionConfig, names: tuple[str, ...]) -> CheckResu
 def _check_backups(backup_catalog: client.BackupCatalog, max_age_hours: float | None) -> CheckResult:
     """Pass if a daily backup or recovery window exists and the latest is no older than `max_age_hours`."""
     completed_backups = [backup for backup in backup_catalog.daily_backups if backup.status == "COMPLETED"]
-    lines = [
-        ("done", f"{backup.number}: {_format_backup_time(backup)}{'' if backup.physical else ', logical'}")
-        for backup in completed_backups[:MAX_LISTED_BACKUPS]
-    ]
-    latest_daily_at = completed_backups[0].created_at if completed_backups else None
-    latest_at = max(filter(None, (backup_catalog.latest, latest_daily_at)), default=None)
+    lines = []
     if backup_catalog.pitr_enabled and backup_catalog.earliest and backup_catalog.latest:
         earliest, latest = map(limits.format_timestamp, (backup_catalog.earliest, backup_catalog.latest))
-        lines.insert(0, ("done", f"restore window: {earliest} to {latest}"))
+        lines.append(("done", f"restore window: {earliest} to {latest}"))
+    for backup in completed_backups[:MAX_LISTED_BACKUPS]:
+        kind_note = "" if backup.physical else ", logical"
+        lines.append(("done", f"{backup.number}: {_format_backup_time(backup)}{kind_note}"))
     if not lines:
         return _build_result(False, "No restorable backups found in Supabase.")
-    if max_age_hours is not None and (
-        latest_at is None or datetime.now(UTC) - latest_at > timedelta(hours=max_age_hours)
-    ):
-        text = (
-            f"No backup from the last {max_age_hours:g} hours. Latest: "
-            f"{limits.format_timestamp(latest_at) if latest_at else 'time unknown'}."
-        )
-        return CheckResult(False, text, (("failed", text), *lines), as_of=datetime.now(UTC))
-    text = (
-        f"{len(completed_backups)} daily backups available. Point-in-time recovery is "
-        f"{'on' if backup_catalog.pitr_enabled else 'off'}."
-    )
-    return CheckResult(True, text, tuple(lines), as_of=datetime.now(UTC))
+    now = datetime.now(UTC)
+    latest_daily_at = completed_backups[0].created_at if completed_backups else None
+    latest_at = max(filter(None, (backup_catalog.latest, latest_daily_at)), default=None)
+    if max_age_hours is not None and (latest_at is None or now - latest_at > timedelta(hours=max_age_hours)):
+        latest_text = limits.format_timestamp(latest_at) if latest_at else "time unknown"
+        text = f"No backup from the last {max_age_hours:g} hours. Latest: {latest_text}."
+        return CheckResult(False, text, (("failed", text), *lines), as_of=now)
+    pitr_state = "on" if backup_catalog.pitr_enabled else "off"
+    text = f"{len(completed_backups)} daily backups available. Point-in-time recovery is {pitr_state}."
+    return CheckResult(True, text, tuple(lines), as_of=now)
 
 
 def _format_backup_time(backup: client.DailyBackup) -> str:

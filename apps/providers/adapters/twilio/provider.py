@@ -136,7 +136,8 @@ class Twilio(Provider):
         recipients = [call.part] if call.part else call.parameters["to"]
         if len(recipients) != 1:
             return rejected_outcome("Each request must have exactly one recipient. Nothing was sent.")
-        number, sender = normalise_phone_number(recipients[0]), access.settings.get("sender", "").strip()
+        number = normalise_phone_number(recipients[0])
+        sender = access.settings.get("sender", "").strip()
         form = {"To": number, **_build_sender_fields(sender), **_build_content_fields(call)}
         if callback_url := call.parameters.get("report_to"):
             form["StatusCallback"] = callback_url

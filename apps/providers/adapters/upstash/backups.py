@@ -11,6 +11,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from rollback_portal.sdk.api_client import ApiClient, quote_path_segment, require_credential
@@ -36,6 +37,13 @@ DEVELOPER_API_URL = "https://api.upstash.com"
 MAX_BACKUP_AGE = timedelta(minutes=60)  # for the backup that a flush requires
 _BACKUP_NAME_RE = re.compile(r"[A-Za-z0-9._-]{1,60}\Z")
 _MAX_BASE_NAME_LENGTH, _STEP_SUFFIX_LENGTH = 38, 8  # parts of a backup's name
+
+
+class Backup(NamedTuple):
+    """A completed backup."""
+
+    name: str
+    created_at: datetime
 
 
 def _build_auth_headers(access: ConnectionConfig) -> Mapping[str, str]:
@@ -108,25 +116,20 @@ def create_backup(access: ConnectionConfig, attempt: AttemptContext, requested_n
     return Outcome(OutcomeKind.SUCCEEDED, f"Upstash is creating backup “{name}”.", status=response.status)
 
 
-def find_latest(access: ConnectionConfig, name_contains: str = "") -> tuple[str, datetime] | None:
-    """Return the name and time of the latest matching completed backup, or None. Raises ProviderError."""
-    completed_backups = [
-        (
-            str(dig(backup, "name") or dig(backup, "backup_id")),
-            created_at,
-        )
-        for backup in _list_backups(access)
-        if dig(backup, "state") == "completed"
-        and (created_at := parse_timestamp(dig(backup, "creation_time"), allow_epoch=True))
-        and name_contains in str(dig(backup, "name"))
-    ]
-    return max(completed_backups, key=lambda backup: backup[1], default=None)
+def find_latest(access: ConnectionConfig, name_contains: str = "") -> Backup | None:
+    """Return the latest matching completed backup, or None. Raises ProviderError."""
+    backups = []
+    for row in _list_backups(access):
+        created_at = parse_timestamp(dig(row, "creation_time"), allow_epoch=True)
+        if created_at and dig(row, "state") == "completed" and name_contains in str(dig(row, "name")):
+            backups.append(Backup(str(dig(row, "name") or dig(row, "backup_id")), created_at))
+    return max(backups, key=lambda backup: backup.created_at, default=None)
 
 
 def check_run_backup(access: ConnectionConfig, attempt: AttemptContext) -> str:
     """Return an error message if this run has no recent backup, or an empty string. Raises ProviderError."""
     latest = find_latest(access, _get_run_tag(attempt) if attempt.run else "")
-    if latest and datetime.now(UTC) - latest[1] <= MAX_BACKUP_AGE:
+    if latest and datetime.now(UTC) - latest.created_at <= MAX_BACKUP_AGE:
         return ""
     minutes = MAX_BACKUP_AGE.total_seconds() / 60
     return f"This run has not taken a backup in the last {minutes:g} minutes. Run “backup” first."
@@ -140,22 +143,19 @@ def describe_safety_copy(access: ConnectionConfig) -> str:
         )
     latest = find_latest(access)
     latest_text = (
-        f"latest: “{sanitise_text(latest[0])}”, {latest[1]:%Y-%m-%d %H:%M} UTC" if latest else "no backups yet"
+        f"latest: “{sanitise_text(latest.name)}”, {latest.created_at:%Y-%m-%d %H:%M} UTC"
+        if latest
+        else "no backups yet"
     )
     return f"A backup taken by an earlier step in this run ({latest_text}). The flush does not start without one."
-
-
-def get_data_loss_window(access: ConnectionConfig) -> tuple[datetime | None, datetime | None]:
-    """Return the time range that a flush loses permanently, even if the latest backup is restored."""
-    latest = find_latest(access) if is_configured(access) else None
-    return (latest[1], datetime.now(UTC)) if latest else (None, None)
 
 
 def get_database_id(access: ConnectionConfig) -> str:
     """Return the configured database ID, or look it up by token or hostname. Raises ProviderError."""
     if configured_id := access.settings.get("database_id", ""):
         return quote_path_segment(configured_id, "a database ID")
-    host, token = (urlsplit(access.base_url).hostname or "").lower(), access.credentials.get("rest_token")
+    host = (urlsplit(access.base_url).hostname or "").lower()
+    token = access.credentials.get("rest_token")
     for database in _fetch_list(access, "/v2/redis/databases", "The database list"):
         hostnames = {str(dig(database, "endpoint") or ""), f"{dig(database, 'endpoint')}.upstash.io"}
         if (token and dig(database, "rest_token") == token) or host in hostnames:

@@ -33,7 +33,7 @@ def _check_backups(access: ConnectionConfig) -> Finding:
         database_info, latest_backup = backups.fetch_database(access), backups.find_latest(access)
     except ProviderError as error:
         return Finding.from_error(error, "backups", "Check the account email and management API key.")
-    latest_text = f"Latest backup: {latest_backup[1]:%Y-%m-%d %H:%M} UTC" if latest_backup else "No backups yet"
+    latest_text = f"Latest backup: {latest_backup.created_at:%Y-%m-%d %H:%M} UTC" if latest_backup else "No backups yet"
     plan = sanitise_text(database_info.get("type") or "unknown")
     if database_info.get("state") not in (None, "active"):
         return Finding(

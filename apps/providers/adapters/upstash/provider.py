@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import UTC, datetime
 
 from apps.providers.adapters.upstash import backups, deletion, key_counts, preflight
 from apps.providers.adapters.upstash.client import run_read_command
@@ -222,9 +223,11 @@ class Upstash(Provider):
             return None
         size = int(run_read_command(access, "DBSIZE"))
         loss_text = f"All {size} keys in the Redis database."
-        return DestructivePreview(
-            loss_text, backups.describe_safety_copy(access), *backups.get_data_loss_window(access)
-        )
+        safety_copy = backups.describe_safety_copy(access)
+        latest_backup = backups.find_latest(access) if backups.is_configured(access) else None
+        if latest_backup is None:
+            return DestructivePreview(loss_text, safety_copy)
+        return DestructivePreview(loss_text, safety_copy, latest_backup.created_at, datetime.now(UTC))
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the caveats of deleting keys."""

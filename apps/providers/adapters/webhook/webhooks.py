@@ -27,7 +27,9 @@ class GenericWebhookScheme(TokenWebhookScheme):
         result = map_alerts(payload["body"], settings)
         if result.errors and not result.alerts:
             raise PayloadError(*result.errors)
-        event = "firing" if any(alert.fires for alert in result.alerts) else "resolved" if result.alerts else "empty"
+        event = "empty"
+        if result.alerts:
+            event = "firing" if any(alert.fires for alert in result.alerts) else "resolved"
         return {"event": event, "alerts": result.alerts, "errors": result.errors, "warnings": result.warnings}
 
     def list_errors(self, payload: Mapping[str, Any]) -> Sequence[str]:

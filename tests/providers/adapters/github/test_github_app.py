@@ -119,8 +119,8 @@ def test_revoked_token_is_evicted_on_first_rejected_read(
 ) -> None:
     hub.observe(app_access, BRANCH, attempt_context)
     # Replace the cached token with one that GitHub does not accept.
-    ((cache_key, (_, expires_at, permissions)),) = app_auth._token_cache.items()
-    app_auth._token_cache[cache_key] = ("ghs_withdrawn", expires_at, permissions)
+    ((cache_key, token),) = app_auth._token_cache.items()
+    app_auth._token_cache[cache_key] = token._replace(value="ghs_withdrawn")
     with suppress(ProviderError):
         read(hub, app_access, attempt_context)
     assert app_auth._token_cache == {}

@@ -57,7 +57,8 @@ def get_component(world: World, request: Request, key: str) -> Response:
 @ROUTES.add("PATCH", "/api/components/{key}")
 def update_component(world: World, request: Request, key: str) -> Response:
     """Set a component's status. Idempotent."""
-    components, payload = require_ability(world, request, "components.manage")["components"], request.json_object()
+    components = require_ability(world, request, "components.manage")["components"]
+    payload = request.json_object()
     if key not in components:
         raise not_found_error()
     state = validate_component_status(payload.get("status", components[key]["status"]))

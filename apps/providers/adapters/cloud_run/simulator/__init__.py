@@ -66,7 +66,8 @@ def get_revision(world: World, request: Request, name: str) -> Response:
 
 @routes.add("POST", f"/v2/{SERVICE}:testIamPermissions", mutates=False)
 def list_granted_permissions(world: World, request: Request) -> Response:
-    may_write, requested = world.settings(SLUG)["may_write"], request.json_object().get("permissions", [])
+    may_write = world.settings(SLUG)["may_write"]
+    requested = request.json_object().get("permissions", [])
     granted = [name for name in requested if may_write or name.endswith((".get", ".list"))]
     return json_response(200, {"permissions": granted} if granted else {})
 

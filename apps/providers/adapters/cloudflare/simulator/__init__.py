@@ -18,6 +18,7 @@ from apps.providers.simulation.hosts import HostSimulator
 from apps.providers.simulation.messages import Request, Response
 from apps.providers.simulation.organisations import DAY
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import ErrorDetails, State, World
 
 from . import pages, workers
@@ -39,7 +40,7 @@ def verify_token(world: World, request: Request) -> Response:
     settings = world.settings(SLUG)
     if request.path.startswith(ACCOUNT_PATH) != (settings["owner"] == "account"):
         return error_response(ErrorDetails(401, "Invalid API Token"), code=1000)
-    expires_on = hosted_app.format_iso_millis(world.now() + settings["token_days"] * DAY)
+    expires_on = format_iso_millis(world.now() + settings["token_days"] * DAY)
     token = {"id": "ed17574386854bf78a67040be0a770b0", "status": "active", "expires_on": expires_on}
     return result_response(token, ratelimit=f'"default";r={settings["remaining_requests"]};t=300')
 

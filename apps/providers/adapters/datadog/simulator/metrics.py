@@ -108,11 +108,11 @@ def _run_queries(
 
 def _serialize_monitor(world: World, request: Request) -> dict[str, object]:
     traffic = list(iter_minutes(world, get_organisation_slug(world, request), world.now() - 360, world.now()))
-    request_count, failure_count = (
-        sum(minute.requests for minute in traffic),
-        sum(minute.failures for minute in traffic),
-    )
-    state = "No Data" if not request_count else "Alert" if failure_count / request_count > 0.05 else "OK"
+    request_count = sum(minute.requests for minute in traffic)
+    failure_count = sum(minute.failures for minute in traffic)
+    state = "No Data"
+    if request_count:
+        state = "Alert" if failure_count / request_count > 0.05 else "OK"
     query_text = "sum(last_5m):sum:trace.http.request.errors{*} / sum:trace.http.request.hits{*} > 0.05"
     definition = {
         "id": MONITOR_ID,
@@ -136,17 +136,14 @@ def _build_series(
 ) -> dict[str, object]:
     interval = int(match["size"] or default_interval)
     measure = METRICS.get(match["metric"])
-    service_tags = {
-        f"service:{get_organisation(get_organisation_slug(world, request)).project_name}",
-        "env:production",
-        "*",
-    }
+    organisation = get_organisation(get_organisation_slug(world, request))
+    service_tags = {f"service:{organisation.project_name}", "env:production", "*"}
     scope = {tag.strip() for tag in match["scope"].split(",")}
     buckets: dict[int, list[float]] = {}
-    for minute in traffic if measure and scope <= service_tags else ():
-        buckets.setdefault(round(minute.start - clock_offset) // interval * interval, []).append(
-            measure(minute) if measure else 0
-        )
+    if measure and scope <= service_tags:
+        for minute in traffic:
+            bucket_start = round(minute.start - clock_offset) // interval * interval
+            buckets.setdefault(bucket_start, []).append(measure(minute))
     is_count = match["metric"].endswith((".hits", ".errors"))
     points = [
         [timestamp * 1000.0, float(sum(values) if is_count else max(values))]

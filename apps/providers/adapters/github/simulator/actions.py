@@ -41,10 +41,8 @@ def dispatch_workflow(world: World, request: Request, owner: str, repo: str, nam
     """Start a new run on every call. The response identifies the run only if requested and supported."""
     repository = require_repository(world, request, owner, repo, "write")
     workflow, body = _get_workflow_or_404(repository, name), request.json_object()
-    settings, is_new_api = (
-        world.settings("github"),
-        request.headers.get("x-github-api-version") == RUN_DETAILS_API_VERSION,
-    )
+    settings = world.settings("github")
+    is_new_api = request.headers.get("x-github-api-version") == RUN_DETAILS_API_VERSION
     if "return_run_details" in body and not settings["knows_return_run_details"]:
         raise GitHubApiError(400, 'Invalid request.\n\n"return_run_details" is not a permitted key.')
     ref, inputs = str(body.get("ref") or ""), body.get("inputs") or {}

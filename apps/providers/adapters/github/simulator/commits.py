@@ -1,7 +1,5 @@
 """GitHub simulator endpoints for commits: git data, history, comparison, statuses and pull requests."""
 
-from typing import Any
-
 from apps.providers.simulation import git
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
@@ -83,11 +81,11 @@ def get_combined_status(world: World, request: Request, owner: str, repo: str, r
     """Return the latest status of each context. The combined state is “pending” if there are none."""
     repository = require_repository(world, request, owner, repo)
     sha, repo_url = history.resolve(repository, ref), get_repo_url(request.base_url, repository)
-    latest_by_context: dict[str, Any] = {}
-    for commit_status in repository["statuses"].get(sha, []):
-        latest_by_context[commit_status["context"]] = commit_status
+    latest_by_context = {status["context"]: status for status in repository["statuses"].get(sha, [])}
     states = {commit_status["state"] for commit_status in latest_by_context.values()}
-    state = "failure" if states & {"failure", "error"} else "success" if states == {"success"} else "pending"
+    state = "success" if states == {"success"} else "pending"
+    if states & {"failure", "error"}:
+        state = "failure"
     body = {
         "state": state,
         "statuses": list(latest_by_context.values()),

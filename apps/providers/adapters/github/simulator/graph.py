@@ -97,10 +97,11 @@ def _list_merged_commits(repository: Repository, pull: dict[str, Any]) -> list[s
 
 def _serialize_queue_fields(world: World, repository: Repository, pull: dict[str, Any]) -> dict[str, object]:
     """Return the pull request's merge queue entry and its latest queue event."""
-    state, reason = pulls.advance_merge_queue(world, repository, pull), world.settings("github")["queue_fails"]
-    added_event = {"__typename": "AddedToMergeQueueEvent"}
-    removed_event = {"__typename": "RemovedFromMergeQueueEvent", "reason": reason}
-    nodes = [removed_event if state == "removed" else added_event] if "queued" in pull else []
+    state = pulls.advance_merge_queue(world, repository, pull)
+    event = {"__typename": "AddedToMergeQueueEvent"}
+    if state == "removed":
+        event = {"__typename": "RemovedFromMergeQueueEvent", "reason": world.settings("github")["queue_fails"]}
+    nodes = [event] if "queued" in pull else []
     entry = {"position": 1, "state": "AWAITING_CHECKS"} if state == "enqueued" else None
     return {"mergeQueueEntry": entry, "timelineItems": {"nodes": nodes}}
 

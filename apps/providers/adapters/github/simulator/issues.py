@@ -146,16 +146,14 @@ def list_assignable_logins(repository: Repository) -> tuple[str, ...]:
 
 def serialize_issue(repository: Repository, issue: Issue, base_url: str) -> dict[str, object]:
     repo_url = get_repo_url(base_url, repository)
-    url, path_segment = f"{repo_url}/issues/{issue['number']}", "pull" if issue.get("pull") else "issues"
-    html_url, updated_at = (
-        to_html_url(f"{repo_url}/{path_segment}/{issue['number']}"),
-        format_timestamp(issue["closed"] or issue["created"]),
-    )
+    url = f"{repo_url}/issues/{issue['number']}"
+    path_segment = "pull" if issue.get("pull") else "issues"
+    html_url = to_html_url(f"{repo_url}/{path_segment}/{issue['number']}")
+    updated_at = format_timestamp(issue["closed"] or issue["created"])
     assignees = [serialize_user(base_url, login) for login in issue["assignees"]]
     links = {f"{name}_url": f"{url}/{name}" for name in ("comments", "events", "timeline")}
-    pull_links = dict.fromkeys(("url",), f"{repo_url}/pulls/{issue['number']}") | dict.fromkeys(
-        ("html_url", "diff_url", "patch_url"), html_url
-    )
+    pull_url = f"{repo_url}/pulls/{issue['number']}"
+    pull_links = {"url": pull_url, "html_url": html_url, "diff_url": html_url, "patch_url": html_url}
     return {
         "id": repository["id"] * 1000 + issue["number"],
         "node_id": f"I_{repository['id']}_{issue['number']}",

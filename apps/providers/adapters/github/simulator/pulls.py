@@ -128,7 +128,9 @@ def perform_merge(
     world: World, request: Request | None, repository: Repository, pull: Pull, body: dict[str, object]
 ) -> str:
     """Merge a pull request and return the new commit. `request` is None when the merge queue does it."""
-    ref, head, owner = f"heads/{pull['base']}", get_head_sha(repository, pull), repository["full_name"].split("/")[0]
+    ref = f"heads/{pull['base']}"
+    head = get_head_sha(repository, pull)
+    owner = repository["full_name"].split("/")[0]
     base, method = repository["refs"][ref], body.get("merge_method") or "merge"
     title = body.get("commit_title") or f"Merge pull request #{pull['number']} from {owner}/{pull['head']}"
     message = f"{title}\n\n{body.get('commit_message') or pull['title']}"
@@ -175,10 +177,8 @@ def serialize_pull(repository: Repository, pull: Pull, base_url: str, *, detaile
     """Serialize a pull request. Only the detailed form includes merge status."""
     repo_url = get_repo_url(base_url, repository)
     url, owner = f"{repo_url}/pulls/{pull['number']}", repository["full_name"].split("/")[0]
-    repo_payload, html_url = (
-        serialize_nested_repository(repository, base_url, include_merge_options=True),
-        to_html_url(f"{repo_url}/pull/{pull['number']}"),
-    )
+    repo_payload = serialize_nested_repository(repository, base_url, include_merge_options=True)
+    html_url = to_html_url(f"{repo_url}/pull/{pull['number']}")
     tips = {
         "head": (pull["head"], get_head_sha(repository, pull)),
         "base": (pull["base"], _get_base_sha(repository, pull)),

@@ -128,7 +128,8 @@ def list_deployments(world: World, request: Request, id_: str) -> Response:
 def update_deployment(world: World, request: Request, id_: str, number: str) -> Response:
     """Set the status of a deployment created through the API. Returns 403 for one that a job created."""
     project = require_project(world, request, id_, "developer")
-    deployment, status = _require_by_id(project["deployments"], number), request.json_object().get("status")
+    deployment = _require_by_id(project["deployments"], number)
+    status = request.json_object().get("status")
     if status not in ("running", "success", "failed", "canceled"):
         return json_response(400, {"error": "status does not have a valid value"})
     if deployment["run"]:

@@ -187,10 +187,8 @@ def _require_mergeable(world: World, project: Project, number: str, payload: dic
 
 
 def _perform_merge(world: World, project: Project, merge_request: dict[str, Any]) -> None:
-    ref, head_sha = (
-        f"heads/{merge_request['target']}",
-        project["refs"].get(f"heads/{merge_request['source']}", merge_request["sha"]),
-    )
+    ref = f"heads/{merge_request['target']}"
+    head_sha = project["refs"].get(f"heads/{merge_request['source']}", merge_request["sha"])
     base_sha = project["refs"][ref]
     message = f"Merge branch '{merge_request['source']}' into '{merge_request['target']}'\n\n{merge_request['title']}"
     tree = git.write_merge_tree(project, base_sha, head_sha)

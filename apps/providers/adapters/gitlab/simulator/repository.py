@@ -73,10 +73,8 @@ def create_branch(world: World, request: Request, id_: str) -> Response:
     """Create a branch. An existing branch is never moved."""
     project = require_project(world, request, id_, "developer")
     payload = request.json_object()
-    name, ref = (
-        str(payload.get("branch") or request.query_param("branch")),
-        str(payload.get("ref") or request.query_param("ref")),
-    )
+    name = str(payload.get("branch") or request.query_param("branch"))
+    ref = str(payload.get("ref") or request.query_param("ref"))
     if f"heads/{name}" in project["refs"]:
         raise GitLabApiError(400, "Branch already exists")
     if not (sha := git.resolve_ref(project, ref)):
@@ -132,16 +130,17 @@ def create_commit(world: World, request: Request, id_: str) -> Response:
     project, payload = require_project(world, request, id_, "developer"), request.json_object()
     if missing := [name for name in ("branch", "commit_message", "actions") if not payload.get(name)]:
         return json_response(400, {"error": f"{missing[0]} is missing"})
-    ref, start_ref = f"heads/{payload['branch']}", payload.get("start_sha") or payload.get("start_branch")
+    ref = f"heads/{payload['branch']}"
+    start_ref = payload.get("start_sha") or payload.get("start_branch")
     if start_ref and ref in project["refs"] and not payload.get("force"):
         raise GitLabApiError(
             400, f"A branch called '{payload['branch']}' already exists. Switch to that branch to make changes"
         )
     protection = project["protected"].get(str(payload["branch"]))
-    if protection and (
-        world.settings("gitlab")["role"] != "maintainer" or (payload.get("force") and not protection["force"])
-    ):
-        raise GitLabApiError(403, "403 Forbidden - You are not allowed to push into this branch")
+    if protection:
+        is_forbidden_force_push = payload.get("force") and not protection["force"]
+        if world.settings("gitlab")["role"] != "maintainer" or is_forbidden_force_push:
+            raise GitLabApiError(403, "403 Forbidden - You are not allowed to push into this branch")
     parent = _require_commit(project, str(start_ref or payload["branch"]))
     files = git.get_changes(project, parent)
     for action in payload["actions"]:
@@ -223,13 +222,15 @@ def list_files(world: World, request: Request, id_: str) -> Response:
     sha = _require_commit(project, request.query_param("ref") or project["default_branch"])
     files = {PurePosixPath(path) for path in (CI_CONFIG_PATH, *git.get_changes(project, sha))}
     directories = {directory for file in files for directory in file.parents}
-    root, is_recursive = PurePosixPath(request.query_param("path")), request.query_param("recursive") == "true"
-    entries = [
-        {"id": git.compute_sha(str(path)), "name": path.name, "type": kind, "path": str(path), "mode": mode}
-        for paths, kind, mode in ((directories - {root}, "tree", "040000"), (files, "blob", "100644"))
-        for path in sorted(paths)
-        if (root in path.parents if is_recursive else root in path.parents[:1])
-    ]
+    root = PurePosixPath(request.query_param("path"))
+    max_depth = None if request.query_param("recursive") == "true" else 1
+    entries = []
+    for paths, kind, mode in ((directories - {root}, "tree", "040000"), (files, "blob", "100644")):
+        entries += [
+            {"id": git.compute_sha(str(path)), "name": path.name, "type": kind, "path": str(path), "mode": mode}
+            for path in sorted(paths)
+            if root in path.parents[:max_depth]
+        ]
     return paginated_response(request, entries)
 
 

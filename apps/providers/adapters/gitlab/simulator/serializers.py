@@ -130,6 +130,11 @@ def get_merge_status(world: World, merge_request: dict[str, Any], pipeline_statu
 def serialize_deployment(world: World, project: Project, deployment: dict[str, Any]) -> dict[str, object]:
     """Serialize a deployment with its job. A deployment created through the API has no job."""
     pipeline = next((candidate for candidate in project["pipelines"] if candidate["id"] == deployment["run"]), None)
+    if pipeline:
+        pipeline_status = get_pipeline_status(pipeline, world.now())
+        status = DEPLOYMENT_STATUSES.get(pipeline_status, pipeline_status)
+    else:
+        status = deployment["status"]
     payload = {
         "id": deployment["id"],
         "iid": deployment["id"],
@@ -137,11 +142,7 @@ def serialize_deployment(world: World, project: Project, deployment: dict[str, A
         "sha": deployment["sha"],
         "created_at": format_timestamp(deployment["at"]),
         "updated_at": format_timestamp(deployment["at"]),
-        "status": DEPLOYMENT_STATUSES.get(
-            pipeline_status := get_pipeline_status(pipeline, world.now()), pipeline_status
-        )
-        if pipeline
-        else deployment["status"],
+        "status": status,
         "user": USER,
         "environment": {
             "id": 1,

@@ -57,13 +57,13 @@ def require_project(world: World, request: Request, key: str = "") -> Project:
     return project
 
 
-def require_issue(world: World, request: Request, issue_key: str) -> tuple[Project, dict[str, Any]]:
-    """Return the project and the issue with this key. Raises JiraApiError (404)."""
+def require_issue(world: World, request: Request, issue_key: str) -> dict[str, Any]:
+    """Return the issue with this key. Raises JiraApiError (404)."""
     project = require_project(world, request)
     project_key, _, number = issue_key.rpartition("-")
     if project_key.upper() != project["key"] or number not in project["issues"]:
         raise JiraApiError(404, "Issue does not exist or you do not have permission to see it.")
-    return project, project["issues"][number]
+    return project["issues"][number]
 
 
 def is_cloud_request(request: Request) -> bool:

@@ -73,10 +73,12 @@ def find_errors(world: World, request: Request, values: dict[str, object]) -> di
     for field_id, field in fields.items():
         value, schema = values.get(field_id), field["schema"]
         if value in (None, "", []):
-            errors |= {field_id: f"{field['name']} is required."} if field["required"] else {}
-        elif (schema["type"] == "array") != isinstance(value, list) or not all(
-            _is_valid(request, field, item) for item in (value if isinstance(value, list) else [value])
-        ):
+            if field["required"]:
+                errors[field_id] = f"{field['name']} is required."
+            continue
+        items = value if isinstance(value, list) else [value]
+        has_right_shape = (schema["type"] == "array") == isinstance(value, list)
+        if not has_right_shape or not all(_is_valid(request, field, item) for item in items):
             errors[field_id] = f"Specify a valid value for {field['name']}."
     return errors
 

@@ -107,11 +107,11 @@ def search_assignable_users(world: World, request: Request, version: str) -> Res
     """Search for assignable users. Cloud matches on emails but omits them from the response."""
     search_term = request.query_param("query" if is_cloud_request(request) else "username").lower()
     lead = {"accountId": "557058:2", "name": "lead", "displayName": "Technical Lead", "active": True}
-    email = f"technical-lead@{(get_token_owner(world, request) or {})['email'].partition('@')[2]}"
+    token_owner = get_token_owner(world, request) or {}
+    email = f"technical-lead@{token_owner['email'].partition('@')[2]}"
     user = lead if is_cloud_request(request) else {**lead, "emailAddress": email}
-    return json_response(
-        200, [user] if search_term and (search_term in email or search_term in "technical lead") else []
-    )
+    is_match = search_term in email or search_term in "technical lead"
+    return json_response(200, [user] if search_term and is_match else [])
 
 
 @ROUTES.add("GET", f"{API_PATH}/search", f"{API_PATH}/search/jql")
@@ -121,10 +121,8 @@ def search_issues(world: World, request: Request, version: str) -> Response:
         raise JiraApiError(
             410 if is_cloud_request(request) else 404, "The requested API has been removed. Use /rest/api/3/search/jql."
         )
-    project, indexed_until = (
-        require_project(world, request),
-        world.now() - world.settings("jira")["search_delay_seconds"],
-    )
+    project = require_project(world, request)
+    indexed_until = world.now() - world.settings("jira")["search_delay_seconds"]
     if f'"{project["key"]}"' not in request.query_param("jql"):
         raise JiraApiError(400, "The value does not exist for the field 'project'.")
     searchable_issues = [issue for issue in reversed(project["issues"].values()) if issue["at"] <= indexed_until]
@@ -175,19 +173,20 @@ def create_issue(world: World, request: Request, version: str) -> Response:
 
 @ROUTES.add("GET", f"{API_PATH}/issue/{{name}}")
 def get_issue(world: World, request: Request, version: str, name: str) -> Response:
-    return json_response(200, serializers.serialize_issue(world, request, *require_issue(world, request, name)))
+    issue = require_issue(world, request, name)
+    return json_response(200, serializers.serialize_issue(world, request, require_project(world, request), issue))
 
 
 @ROUTES.add("GET", f"{API_PATH}/issue/{{name}}/comment")
 def list_comments(world: World, request: Request, version: str, name: str) -> Response:
-    _, issue = require_issue(world, request, name)
+    issue = require_issue(world, request, name)
     comments = issue["comments"][::-1] if request.query_param("orderBy") == "-created" else issue["comments"]
     return _paginated_response(request, comments, "comments")
 
 
 @ROUTES.add("POST", f"{API_PATH}/issue/{{name}}/comment")
 def add_comment(world: World, request: Request, version: str, name: str) -> Response:
-    _, issue = require_issue(world, request, name)
+    issue = require_issue(world, request, name)
     body = request.json_object().get("body")
     if not body or not is_valid_rich_text(request, body):
         raise JiraApiError(400, comment="Comment body is not valid!")
@@ -199,13 +198,13 @@ def add_comment(world: World, request: Request, version: str, name: str) -> Resp
 
 @ROUTES.add("GET", f"{API_PATH}/issue/{{name}}/remotelink")
 def list_remote_links(world: World, request: Request, version: str, name: str) -> Response:
-    return json_response(200, require_issue(world, request, name)[1]["links"])
+    return json_response(200, require_issue(world, request, name)["links"])
 
 
 @ROUTES.add("POST", f"{API_PATH}/issue/{{name}}/remotelink")
 def upsert_remote_link(world: World, request: Request, version: str, name: str) -> Response:
     """Create a remote link, or update the one with the same `globalId`."""
-    _, issue = require_issue(world, request, name)
+    issue = require_issue(world, request, name)
     payload = request.json_object()
     if not {"url", "title"} <= set(payload.get("object") or {}):
         raise JiraApiError(400, title="'title' is required.")
@@ -225,13 +224,13 @@ def upsert_remote_link(world: World, request: Request, version: str, name: str) 
 @ROUTES.add("GET", f"{API_PATH}/issue/{{name}}/transitions")
 def list_transitions(world: World, request: Request, version: str, name: str) -> Response:
     """List the available transitions: one to every other status."""
-    _, issue = require_issue(world, request, name)
+    issue = require_issue(world, request, name)
     return json_response(200, {"transitions": _build_transitions(world, issue)})
 
 
 @ROUTES.add("POST", f"{API_PATH}/issue/{{name}}/transitions")
 def transition_issue(world: World, request: Request, version: str, name: str) -> Response:
-    _, issue = require_issue(world, request, name)
+    issue = require_issue(world, request, name)
     payload = request.json_object()
     transition_id = str((payload.get("transition") or {}).get("id"))
     transition = next(
@@ -274,7 +273,8 @@ def _build_transitions(world: World, issue: dict[str, Any]) -> list[dict[str, An
 
 
 def _paginated_response(request: Request, items: Sequence[object], list_key: str) -> Response:
-    offset, page_size = request.int_query_param("startAt", 0), min(request.int_query_param("maxResults", 50), 100)
+    offset = request.int_query_param("startAt", 0)
+    page_size = min(request.int_query_param("maxResults", 50), 100)
     list_key = list_key if is_cloud_request(request) or list_key == "comments" else "values"
     return json_response(
         200,

@@ -120,8 +120,9 @@ def apply_approval_request(world: World, request: Request, key: str, **path_para
     if approval["reviewStatus"] != "approved" or approval["status"] == "completed":
         raise build_api_error(400, "The approval request is not approved or already applied.")
     project, flag, environment = approval["place"]
-    _, changes = parse_semantic_patch({"environmentKey": environment, "instructions": approval["instructions"]})
-    flag_record, account = require_flag(world, request, project, flag), get_account_slug(world, request) or ""
+    changes = parse_semantic_patch({"environmentKey": environment, "instructions": approval["instructions"]}).changes
+    flag_record = require_flag(world, request, project, flag)
+    account = get_account_slug(world, request) or ""
     change_settings(world, request, account, flag_record, environment, changes, approval["description"])
     approval.update(status="completed", appliedDate=world.now_ms())
     request.record_effect("apply_approval", request=key)

@@ -19,7 +19,8 @@ ROUTES = Routes()
 @ROUTES.add("GET", "/api/v2/flags/{project}")
 def list_flags(world: World, request: Request, project: str) -> Response:
     """List a page of flags. As in version 20240415, `environments` is included only on request."""
-    environments, tags = _parse_filters(request)
+    environments = _get_filter_values(request, "env", "filterEnv")
+    tags = _get_filter_values(request, "tag", "tags")
     matches = [flag for flag in require_account(world, request, project)["flags"].values() if tags <= set(flag["tags"])]
     limit, offset = request.int_query_param("limit", 20), request.int_query_param("offset", 0)
     links = {"self": serializers.build_link(request.path)}
@@ -111,10 +112,14 @@ def _write_audit(
     audit = world.state("launchdarkly")["audit"]
     resource = f"proj/{flag['project']}:env/{environment}:flag/{flag['key']}"
     was_on, is_on = (snapshot["environments"][environment]["on"] for snapshot in (previous, flag))
-    verb = f"turned {'on' if is_on else 'off'} the flag" if was_on != is_on else "updated the targeting of the flag"
+    if was_on == is_on:
+        verb = "updated the targeting of the flag"
+    else:
+        verb = "turned on the flag" if is_on else "turned off the flag"
+    next_id = int(audit[-1]["_id"], 16) + 1 if audit else 0
     audit.append(
         {
-            "_id": f"{int(audit[-1]['_id'], 16) + 1 if audit else 0:024x}",
+            "_id": f"{next_id:024x}",
             "date": world.now_ms(),
             "kind": "flag",
             "name": flag["name"],
@@ -129,16 +134,14 @@ def _write_audit(
     )
 
 
-def _parse_filters(request: Request) -> tuple[set[str], set[str]]:
-    """Return the requested environments and required tags from `env`, `tag` and `filter`."""
-    environments, tags = set(request.query.get("env", [])), set(request.query.get("tag", []))
+def _get_filter_values(request: Request, param_name: str, filter_name: str) -> set[str]:
+    """Return the values that are given in a query parameter of their own or in a term of `filter`."""
+    values = set(request.query.get(param_name, []))
     for term in request.query_param("filter").split(","):
         name, _, value = term.partition(":")
-        if name == "filterEnv":
-            environments |= set(value.split("+"))
-        if name == "tags":
-            tags |= set(value.split("+"))
-    return environments, tags
+        if name == filter_name:
+            values |= set(value.split("+"))
+    return values
 
 
 def _build_page_url(request: Request, offset: int) -> str:

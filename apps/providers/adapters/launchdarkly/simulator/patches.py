@@ -1,6 +1,6 @@
 """Parse the two PATCH formats: semantic patch and JSON Patch."""
 
-from typing import Any
+from typing import NamedTuple
 
 from .account import build_api_error
 
@@ -8,33 +8,40 @@ SEMANTIC_PATCH_MODEL = "domain-model=launchdarkly.semanticpatch"
 
 
 PATCHABLE_FIELDS = ("on", "fallthrough", "rules", "targets", "contextTargets", "prerequisites", "offVariation")
-FlagChanges = dict[str, Any]
 
 
-def parse_semantic_patch(body: object) -> tuple[str, FlagChanges]:
-    """Return the environment key and the changes of a semantic patch. Aborts with 400 if it is invalid."""
+class FlagPatch(NamedTuple):
+    """New values for the settings of one of a flag's environments."""
+
+    environment: str
+    changes: dict[str, object]
+
+
+def parse_semantic_patch(body: object) -> FlagPatch:
+    """Parse a semantic patch. Aborts with 400 if it is invalid."""
     if not isinstance(body, dict) or not isinstance(body.get("instructions"), list) or not body["instructions"]:
         raise build_api_error(400, "instructions are required")
     if unknown_fields := sorted(set(body) - {"comment", "environmentKey", "instructions"}):
         raise build_api_error(400, f"Unknown field {unknown_fields[0]}")
-    changes: FlagChanges = {}
+    changes: dict[str, object] = {}
     for instruction in body["instructions"]:
         kind = instruction.get("kind") if isinstance(instruction, dict) else instruction
         if kind not in ("turnFlagOff", "turnFlagOn"):
             raise build_api_error(400, f"Unknown instruction kind {kind}")
         changes["on"] = kind == "turnFlagOn"
-    return str(body.get("environmentKey", "")), changes
+    return FlagPatch(str(body.get("environmentKey", "")), changes)
 
 
-def parse_json_patch(body: object, flag: dict[str, Any]) -> tuple[str, FlagChanges]:
-    """Return the environment key and the changes of a JSON Patch. A failed `test` aborts it with 409.
+def parse_json_patch(body: object, flag: dict[str, object]) -> FlagPatch:
+    """Parse a JSON Patch. A failed `test` aborts it with 409.
 
     A semantic patch sent with the wrong content type is rejected here with 400.
     """
     patch = body.get("patch") if isinstance(body, dict) else body
     if not isinstance(patch, list) or not patch:
         raise build_api_error(400, "Invalid JSON Patch body. Semantic patches require the semantic patch content type.")
-    environment, changes = "", FlagChanges()
+    environment = ""
+    changes: dict[str, object] = {}
     for operation in patch:
         if not isinstance(operation, dict):
             raise build_api_error(400, "Each JSON Patch operation must be an object.")
@@ -49,12 +56,13 @@ def parse_json_patch(body: object, flag: dict[str, Any]) -> tuple[str, FlagChang
         ):
             if operation["op"] != "add" and _get_at_path(flag, segments) is None:
                 raise build_api_error(400, f"Path {operation['path']} not found.")
-            environment, changes[segments[2]] = segments[1], operation.get("value")
+            _, environment, setting_name = segments
+            changes[setting_name] = operation.get("value")
         else:
             raise build_api_error(400, "Only environment settings can be patched.")
     if not changes:
         raise build_api_error(400, "The JSON Patch contains no changes.")
-    return environment, changes
+    return FlagPatch(environment, changes)
 
 
 _PATCHABLE_PATHS = [[field] for field in PATCHABLE_FIELDS]

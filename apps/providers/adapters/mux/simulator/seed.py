@@ -4,9 +4,8 @@ from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 
-def get_token(organisation: Organisation) -> tuple[str, str]:
-    """Return the ID and the secret of the organisation's access token."""
-    return f"mux-token-{organisation.slug}", f"mux-simulated-secret-{organisation.slug}"
+def get_credentials(organisation: Organisation) -> dict[str, str]:
+    return {"token_id": f"mux-token-{organisation.slug}", "token_secret": f"mux-simulated-secret-{organisation.slug}"}
 
 
 def get_signing_key_id(organisation: Organisation) -> str:
@@ -17,7 +16,9 @@ def build_initial_state(epoch: float) -> State:
     """Seed one environment per organisation, with an asset in each state and an idle live stream."""
     return {
         "simulation": default_settings(stream_status=0, rendition_status=0, ready_after=600),
-        "tokens": {":".join(get_token(organisation)): organisation.slug for organisation in ORGANISATIONS},
+        "tokens": {
+            ":".join(get_credentials(organisation).values()): organisation.slug for organisation in ORGANISATIONS
+        },
         "signing_keys": {get_signing_key_id(organisation): organisation.slug for organisation in ORGANISATIONS},
         "environments": {organisation.slug: _build_environment(organisation, epoch) for organisation in ORGANISATIONS},
     }
@@ -28,7 +29,7 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
     playback_ids = {key: entry["id"] for key, asset in environment["assets"].items() for entry in asset["playback_ids"]}
     return {
         "settings": {},
-        "credentials": dict(zip(("token_id", "token_secret"), get_token(organisation), strict=True)),
+        "credentials": get_credentials(organisation),
         "objects": {
             "assets": playback_ids,
             "live": environment["live"]["playback_id"],

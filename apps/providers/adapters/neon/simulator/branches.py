@@ -100,7 +100,8 @@ def create_branch(world: World, request: Request, project: str) -> Response:
 def update_branch(world: World, request: Request, project: str, branch: str) -> Response:
     """Rename a branch or set its protection."""
     project_record = get_project_or_404(world, request, project)
-    branch_record, branch_fields = get_branch_or_404(project_record, branch), request.json_object().get("branch") or {}
+    branch_record = get_branch_or_404(project_record, branch)
+    branch_fields = request.json_object().get("branch") or {}
     if (name := branch_fields.get("name")) and name != branch_record["name"]:
         require_unique_branch_name(world, project_record, name)
         branch_record["name"] = name

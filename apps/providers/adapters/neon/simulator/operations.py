@@ -58,7 +58,9 @@ def start_operations(world: World, project: Project, *specs: OperationSpec) -> l
     """Schedule the operations to run sequentially and return their records."""
     settings: State = world.settings("neon")
     operations: list[Operation] = []
-    start_ms, duration_ms, earlier_failed = world.now_ms(), int(settings["operation_seconds"] * 1000), False
+    start_ms = world.now_ms()
+    duration_ms = int(settings["operation_seconds"] * 1000)
+    earlier_failed = False
     for action, branch_id, endpoint_id in specs:
         failure_mode = settings["failing_as"] if action == settings["failing_action"] else ""
         index = len(project["operations"])

@@ -60,15 +60,15 @@ def serialize_branch(world: World, project: Project, record: Branch) -> dict[str
     optional_fields = {
         "parent_id": record["parent"],
         "pending_state": None if is_settled else "ready",
-        "parent_lsn": ms_to_lsn(project["created"], record["from"]) if record["from"] and is_settled else None,
-        "parent_timestamp": format_timestamp(record["from"])
-        if record["from"] and is_settled and record["by_time"]
-        else None,
         "last_reset_at": format_timestamp(record["reset"]) if record["reset"] else None,
         "restored_from": record.get("snapshot"),
         "restored_as": record.get("restores"),
-        "restore_status": ("finalized" if record["finalized"] else "restored") if record.get("restores") else None,
     }
+    if record["from"] and is_settled:
+        optional_fields["parent_lsn"] = ms_to_lsn(project["created"], record["from"])
+        optional_fields["parent_timestamp"] = format_timestamp(record["from"]) if record["by_time"] else None
+    if record.get("restores"):
+        optional_fields["restore_status"] = "finalized" if record["finalized"] else "restored"
     payload = {
         **USAGE_COUNTERS,
         "id": record["id"],

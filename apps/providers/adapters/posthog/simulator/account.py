@@ -41,7 +41,8 @@ def require_project_access(world: World, request: Request, project_id: str, scop
 
 def paginated_response(request: Request, items: Sequence[object], max_page_size: int) -> Response:
     """Return one page of `items` with next and previous URLs."""
-    page_size, offset = min(request.int_query_param("limit", 100), max_page_size), request.int_query_param("offset", 0)
+    page_size = min(request.int_query_param("limit", 100), max_page_size)
+    offset = request.int_query_param("offset", 0)
     url_prefix = f"{request.base_url}{request.original_path}?limit={page_size}&offset="
     next_url = f"{url_prefix}{offset + page_size}" if len(items) > offset + page_size else None
     previous_url = f"{url_prefix}{max(0, offset - page_size)}" if offset else None

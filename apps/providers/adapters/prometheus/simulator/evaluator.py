@@ -2,9 +2,8 @@
 
 import math
 from collections.abc import Callable
-from typing import Any
 
-from .parser import AGGREGATES, Operation, ParseError, Selector
+from .parser import AGGREGATES, Expression, Operation, ParseError, Selector
 from .series import QueryContext, select_series
 
 Labels = dict[str, str]
@@ -16,9 +15,9 @@ class EvaluationError(ValueError):
     """The expression is syntactically valid but cannot be evaluated."""
 
 
-def evaluate(node: Any, context: QueryContext) -> float | Vector:
+def evaluate(node: Expression, context: QueryContext) -> float | Vector:
     """Evaluate an expression tree. Raises ParseError or EvaluationError."""
-    if isinstance(node, float):
+    if isinstance(node, float | int):
         return node
     if isinstance(node, Selector):
         return _evaluate_instant_selector(node, context)

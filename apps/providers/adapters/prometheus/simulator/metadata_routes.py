@@ -5,15 +5,15 @@ from apps.providers.simulation.site_metrics import build_error_rate_alert
 from apps.providers.simulation.world import World
 
 from .parser import ParseError, Selector, parse_expression
-from .rest import ROUTES, api_error, get_organisation_slug, read_only_route, success_response
+from .rest import ROUTES, api_error, get_organisation_slug, success_response
 from .series import QueryContext, iter_series, select_series
 
 ALERT_RULE_QUERY = 'sum(rate(http_requests_total{code=~"5.."}[1m])) / sum(rate(http_requests_total[1m])) > 0.05'
 __all__ = ["ROUTES"]
 
 
-@read_only_route("GET", "/api/v1/series")
-@read_only_route("POST", "/api/v1/series")
+@ROUTES.add("GET", "/api/v1/series")
+@ROUTES.add("POST", "/api/v1/series", mutates=False)
 def list_series(world: World, request: Request) -> Response:
     """List the labels of every series that matches one of the selectors."""
     context = QueryContext(world, get_organisation_slug(world, request), world.now())
@@ -30,7 +30,7 @@ def list_series(world: World, request: Request) -> Response:
     return success_response(world, label_sets)
 
 
-@read_only_route("GET", "/api/v1/metadata")
+@ROUTES.add("GET", "/api/v1/metadata")
 def get_metadata(world: World, request: Request) -> Response:
     """Return each metric's type."""
     context = QueryContext(world, get_organisation_slug(world, request), world.now())
@@ -43,7 +43,7 @@ def get_metadata(world: World, request: Request) -> Response:
     )
 
 
-@read_only_route("GET", "/api/v1/targets")
+@ROUTES.add("GET", "/api/v1/targets")
 def list_targets(world: World, request: Request) -> Response:
     """List the single scrape target, with the interval from `scrape_seconds`."""
     labels = next(iter_series(QueryContext(world, get_organisation_slug(world, request), world.now()))).labels
@@ -64,7 +64,7 @@ def list_targets(world: World, request: Request) -> Response:
     return success_response(world, {"activeTargets": [{**target, **scrape_fields}], "droppedTargets": []})
 
 
-@read_only_route("GET", "/api/v1/rules")
+@ROUTES.add("GET", "/api/v1/rules")
 def list_rules(world: World, request: Request) -> Response:
     """List the single alerting rule."""
     firing_alerts = _get_firing_alerts(world, request)
@@ -85,7 +85,7 @@ def list_rules(world: World, request: Request) -> Response:
     return success_response(world, {"groups": [{"name": "site", "file": "site.yml", "interval": 60, "rules": [rule]}]})
 
 
-@read_only_route("GET", "/api/v1/alerts")
+@ROUTES.add("GET", "/api/v1/alerts")
 def list_alerts(world: World, request: Request) -> Response:
     """List the alert if it is firing."""
     return success_response(world, {"alerts": _get_firing_alerts(world, request)})

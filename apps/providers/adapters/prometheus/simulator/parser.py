@@ -1,8 +1,8 @@
 """Recursive descent parser for a PromQL subset: selectors, functions, aggregations and arithmetic."""
 
 import re
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import dataclass
+from typing import NamedTuple
 
 TOKEN_RE = re.compile(
     r"\s*(?:(?P<number>\d+(?:\.\d+)?(?![\w.]))|(?P<duration>\d+[smhd])|(?P<name>[a-zA-Z_:][\w:]*)"
@@ -30,35 +30,43 @@ class Operation:
     """A function call, aggregation or binary operator, with its operands."""
 
     name: str
-    operands: tuple[Any, ...]
+    operands: tuple["Expression", ...]
     group_by: tuple[str, ...] = ()
+
+
+Expression = float | Selector | Operation
+
+
+class _Token(NamedTuple):
+    kind: str
+    text: str
 
 
 @dataclass
 class _TokenStream:
-    tokens: list[tuple[str, str]]
+    tokens: list[_Token]
     position: int = 0
-    consumed_tokens: list[str] = field(default_factory=list)
 
     def peek(self) -> str:
-        return self.tokens[self.position][1] if self.position < len(self.tokens) else ""
+        return self.tokens[self.position].text if self.position < len(self.tokens) else ""
 
     def consume(self, *expected: str, kind: str = "") -> str:
-        token = self.tokens[self.position] if self.position < len(self.tokens) else ("end", "end of input")
-        if (expected and token[1] not in expected) or (kind and token[0] != kind):
-            raise ParseError(f"{self.position + 1}: parse error: unexpected {token[1]}")
+        token = self.tokens[self.position] if self.position < len(self.tokens) else _Token("end", "end of input")
+        if (expected and token.text not in expected) or (kind and token.kind != kind):
+            raise ParseError(f"{self.position + 1}: parse error: unexpected {token.text}")
         self.position += 1
-        return token[1]
+        return token.text
 
 
-def parse_expression(text: str) -> object:
-    """Parse PromQL into a tree of `Selector`, `Operation` and floats. Raises ParseError."""
+def parse_expression(text: str) -> Expression:
+    """Parse PromQL into a tree. Raises ParseError."""
     tokens, position = [], 0
     while position < len(text.rstrip()):
         match = TOKEN_RE.match(text, position)
         if not match:
             raise ParseError(f"1:{position + 1}: parse error: unexpected character: {text[position]!r}")
-        tokens.append((str(match.lastgroup), match.group(str(match.lastgroup))))
+        kind = str(match.lastgroup)
+        tokens.append(_Token(kind, match[kind]))
         position = match.end()
     stream = _TokenStream(tokens)
     tree = _parse_sum(stream)
@@ -67,21 +75,21 @@ def parse_expression(text: str) -> object:
     return tree
 
 
-def _parse_sum(stream: _TokenStream) -> object:
+def _parse_sum(stream: _TokenStream) -> Expression:
     tree = _parse_product(stream)
     while stream.peek() in ("+", "-"):
         tree = Operation(stream.consume(), (tree, _parse_product(stream)))
     return tree
 
 
-def _parse_product(stream: _TokenStream) -> object:
+def _parse_product(stream: _TokenStream) -> Expression:
     tree = _parse_primary(stream)
     while stream.peek() in ("*", "/"):
         tree = Operation(stream.consume(), (tree, _parse_primary(stream)))
     return tree
 
 
-def _parse_primary(stream: _TokenStream) -> object:
+def _parse_primary(stream: _TokenStream) -> Expression:
     if stream.peek() == "(":
         stream.consume()
         tree = _parse_sum(stream)

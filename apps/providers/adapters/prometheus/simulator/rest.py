@@ -17,13 +17,8 @@ ROUTES = Routes()
 MAX_POINTS = 11_000
 
 
-def read_only_route(method: str, path: str) -> Any:
-    """Return a decorator that registers a route as non-mutating, regardless of its HTTP method."""
-    return ROUTES.add(method, path, mutates=False)
-
-
-@read_only_route("GET", "/api/v1/query")
-@read_only_route("POST", "/api/v1/query")
+@ROUTES.add("GET", "/api/v1/query")
+@ROUTES.add("POST", "/api/v1/query", mutates=False)
 def instant_query(world: World, request: Request) -> Response:
     """Evaluate an expression at one instant."""
     eval_time = _parse_time(world, _get_param(request, "time"))
@@ -48,8 +43,8 @@ def instant_query(world: World, request: Request) -> Response:
     return success_response(world, {"resultType": "vector", "result": vector})
 
 
-@read_only_route("GET", "/api/v1/query_range")
-@read_only_route("POST", "/api/v1/query_range")
+@ROUTES.add("GET", "/api/v1/query_range")
+@ROUTES.add("POST", "/api/v1/query_range", mutates=False)
 def range_query(world: World, request: Request) -> Response:
     """Evaluate an expression at each step of a time range."""
     start, end = (_parse_time(world, _get_param(request, name)) for name in ("start", "end"))
@@ -70,7 +65,7 @@ def range_query(world: World, request: Request) -> Response:
     return success_response(world, {"resultType": "matrix", "result": matrix})
 
 
-@read_only_route("GET", "/api/v1/label/{name}/values")
+@ROUTES.add("GET", "/api/v1/label/{name}/values")
 def list_label_values(world: World, request: Request, name: str) -> Response:
     """List a label's values. For `__name__`, these are the metric names."""
     context = QueryContext(world, get_organisation_slug(world, request), world.now())
@@ -79,22 +74,22 @@ def list_label_values(world: World, request: Request, name: str) -> Response:
     )
 
 
-@read_only_route("GET", "/api/v1/labels")
+@ROUTES.add("GET", "/api/v1/labels")
 def list_label_names(world: World, request: Request) -> Response:
     context = QueryContext(world, get_organisation_slug(world, request), world.now())
     return success_response(world, sorted({name for series in iter_series(context) for name in series.labels}))
 
 
-@read_only_route("GET", "/api/v1/status/buildinfo")
+@ROUTES.add("GET", "/api/v1/status/buildinfo")
 def get_build_info(world: World, request: Request) -> Response:
     return success_response(
         world, {"version": "3.5.0", "revision": "simulated", "branch": "HEAD", "goVersion": "go1.24"}
     )
 
 
-@read_only_route("GET", "/-/healthy")
-@read_only_route("GET", "/-/ready")
-@read_only_route("GET", "/")
+@ROUTES.add("GET", "/-/healthy")
+@ROUTES.add("GET", "/-/ready")
+@ROUTES.add("GET", "/")
 def health_check(world: World, request: Request) -> Response:
     return Response(200, b"Prometheus Server is Healthy.\n", {"content-type": "text/plain"})
 

@@ -5,7 +5,7 @@ import re
 import uuid
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
@@ -19,6 +19,13 @@ MAX_BATCH_SIZE, MAX_RECIPIENTS = 100, 50
 EMAIL_RE = re.compile(r"[^<>\r\n]*<[^@<>\s]+@[^@<>\s]+\.[^@<>\s]+>|[^@<>\s]+@[^@<>\s]+\.[^@<>\s]+")
 TAG_RE = re.compile(r"[A-Za-z0-9_-]{1,256}")
 EMAIL_FORMAT_MESSAGE = "The email address needs to follow the `email@example.com` or `Name <email@example.com>` format."
+
+
+class EmailProblem(NamedTuple):
+    """Why an email is invalid. `name` is Resend's error name."""
+
+    name: str
+    message: str
 
 
 @ROUTES.add("POST", "/emails")
@@ -36,7 +43,7 @@ def send_batch(world: World, request: Request) -> Response:
         return _run_idempotently(
             world, request, lambda: {"data": [{"id": email_id} for email_id in _accept_emails(world, request, emails)]}
         )
-    error_by_index = {index: message for index, email in enumerate(emails) if (message := _validate_email(email)[1])}
+    error_by_index = {index: problem.message for index, problem in enumerate(map(_find_problem, emails)) if problem}
     valid_emails = [email for index, email in enumerate(emails) if index not in error_by_index]
     errors = [{"index": index, "message": message} for index, message in error_by_index.items()]
     return _run_idempotently(
@@ -109,9 +116,8 @@ def _run_idempotently(world: World, request: Request, handler: Callable[[], dict
 def _accept_emails(world: World, request: Request, emails: list[Any]) -> list[str]:
     state, slug = world.state("resend"), get_team_slug(world, request)
     for email in emails:
-        error_name, message = _validate_email(email)
-        if message:
-            raise api_error(422, error_name, message)
+        if problem := _find_problem(email):
+            raise api_error(422, problem.name, problem.message)
         _require_verified_sender(world, slug, email["from"])
     _require_daily_quota(world, slug, emails)
     email_ids = []
@@ -125,26 +131,27 @@ def _accept_emails(world: World, request: Request, emails: list[Any]) -> list[st
     return email_ids
 
 
-def _validate_email(email: object) -> tuple[str, str]:
-    """Return the error name and message for an invalid email, or two empty strings."""
+def _find_problem(email: object) -> EmailProblem | None:
     if not isinstance(email, dict):
-        return "validation_error", "Every email must be an object."
+        return EmailProblem("validation_error", "Every email must be an object.")
     for field in ("from", "to", "subject"):
         if not email.get(field):
-            return "missing_required_field", f"Missing `{field}` field."
+            return EmailProblem("missing_required_field", f"Missing `{field}` field.")
     if not email.get("text") and not email.get("html"):
-        return "missing_required_field", "Missing `html` or `text` field."
+        return EmailProblem("missing_required_field", "Missing `html` or `text` field.")
     for field in ("from", "to", "cc", "bcc", "reply_to"):
         if not all(
             isinstance(mailbox, str) and EMAIL_RE.fullmatch(mailbox) for mailbox in _as_list(email.get(field) or [])
         ):
-            return "validation_error", f"Invalid `{field}` field. {EMAIL_FORMAT_MESSAGE}"
+            return EmailProblem("validation_error", f"Invalid `{field}` field. {EMAIL_FORMAT_MESSAGE}")
     if len(_as_list(email["to"])) > MAX_RECIPIENTS:
-        return "validation_error", f"The `to` field must have at most {MAX_RECIPIENTS} items."
+        return EmailProblem("validation_error", f"The `to` field must have at most {MAX_RECIPIENTS} items.")
     for tag in email.get("tags") or []:
         if not all(isinstance(tag.get(part), str) and TAG_RE.fullmatch(tag[part]) for part in ("name", "value")):
-            return "validation_error", "Tags should only contain ASCII letters, numbers, underscores, or dashes."
-    return "", ""
+            return EmailProblem(
+                "validation_error", "Tags should only contain ASCII letters, numbers, underscores, or dashes."
+            )
+    return None
 
 
 def _require_verified_sender(world: World, slug: str, sender: str) -> None:

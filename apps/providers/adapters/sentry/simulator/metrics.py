@@ -17,8 +17,10 @@ DATASETS = ("errors", "logs", "profile_functions", "spans", "tracemetrics", "upt
 @ROUTES.add("GET", "/api/0/organizations/{organization}/events-timeseries/")
 def get_timeseries(world: World, request: Request, organization: str) -> Response:
     """Return event counts per bucket. The latest buckets are marked `incomplete`."""
-    dataset, has_matching_data = _validate_query(world, request, organization)
-    axis, bucket_seconds = request.query_param("yAxis", "count()"), request.int_query_param("interval", 300)
+    dataset = _require_dataset(world, request, organization)
+    has_matching_data = matches_query_filters(world, request, organization)
+    axis = request.query_param("yAxis", "count()")
+    bucket_seconds = request.int_query_param("interval", 300)
     if axis != "count()" or bucket_seconds < 60:
         raise bad_request(f"Invalid yAxis or interval: {axis}, {bucket_seconds}")
     since, until = parse_window(world, request)
@@ -49,7 +51,8 @@ def get_timeseries(world: World, request: Request, organization: str) -> Respons
 @ROUTES.add("GET", "/api/0/organizations/{organization}/events/")
 def get_events_table(world: World, request: Request, organization: str) -> Response:
     """Return a single-row table with the event count and the p95 request duration."""
-    dataset, has_matching_data = _validate_query(world, request, organization)
+    dataset = _require_dataset(world, request, organization)
+    has_matching_data = matches_query_filters(world, request, organization)
     since, until = parse_window(world, request)
     fields = request.query.get("field", [])
     if not fields or len(fields) > 20:
@@ -100,14 +103,15 @@ def get_outcome_stats(world: World, request: Request, organization: str) -> Resp
     )
 
 
-def _validate_query(world: World, request: Request, organization: str) -> tuple[str, bool]:
+def _require_dataset(world: World, request: Request, organization: str) -> str:
+    """Authorize and validate a query, and return its dataset."""
     require_organisation(world, request, organization)
     require_scope(world, *READ_SCOPES)
     dataset = request.query_param("dataset")
     if dataset not in DATASETS:
         raise bad_request(f"dataset must be one of: {', '.join(DATASETS)}")
     validate_search(request)
-    return dataset, matches_query_filters(world, request, organization)
+    return dataset
 
 
 def _count_events(world: World, organization: str, dataset: str, search: str, minute: MinuteStats) -> float:

@@ -23,11 +23,11 @@ def create_release(world: World, request: Request, organization: str, name: str 
     require_organisation(world, request, organization)
     require_scope(world, *RELEASE_SCOPES)
     body = request.json_object()
-    version, projects = body.get("version"), body.get("projects") or ([name] if name else [])
+    version = body.get("version")
+    projects = body.get("projects") or ([name] if name else [])
     if not isinstance(version, str) or not version or len(version) > 200 or version.strip(" .") == "":
-        return json_response(
-            400, {"version": ["This field is required." if not version else "Invalid release version"]}
-        )
+        message = "Invalid release version" if version else "This field is required."
+        return json_response(400, {"version": [message]})
     if not projects or set(projects) - {get_project_slug(organization)}:
         return json_response(400, {"projects": ["Invalid project ids or slugs"]})
     releases = world.state("sentry")["releases"][organization]

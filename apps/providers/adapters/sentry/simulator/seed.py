@@ -77,7 +77,8 @@ def _seed_releases(organisation: Organisation, epoch: float) -> dict[str, dict[s
     for deploy_id, release in enumerate(organisation.releases, start=1):
         if release.state != "PROMOTED":
             continue
-        version, timestamp = f"{organisation.project_name}@{release.version.removeprefix('v')}", epoch - release.age
+        version = f"{organisation.project_name}@{release.version.removeprefix('v')}"
+        timestamp = epoch - release.age
         release_fields = {
             "ref": release.commit,
             "dateReleased": format_iso_millis(timestamp),

@@ -26,7 +26,7 @@ def get_session_stats(world: World, request: Request, organization: str) -> Resp
         raise bad_request("The interval has to be a multiple of the minimum interval of one hour.")
     if parse_period(request.query_param("statsPeriod", "24h")) < SECONDS_PER_HOUR:
         raise bad_request("Your interval and date range would create too few results.")
-    _, now = parse_window(world, request)
+    now = parse_window(world, request).until
     until = (now // SECONDS_PER_HOUR + 1) * SECONDS_PER_HOUR
     since = until - max(
         SECONDS_PER_HOUR, parse_period(request.query_param("statsPeriod", "24h")) // SECONDS_PER_HOUR * SECONDS_PER_HOUR
@@ -55,10 +55,8 @@ def _compute_totals(
         if matches_query_filters(world, request, organization)
         else []
     )
-    total, crash_count = (
-        sum(minute.unique_users for minute in minute_stats),
-        sum(minute.failed_sessions for minute in minute_stats),
-    )
+    total = sum(minute.unique_users for minute in minute_stats)
+    crash_count = sum(minute.failed_sessions for minute in minute_stats)
     crash_rate = crash_count / total if total else None
     values = {
         "sum(session)": total,

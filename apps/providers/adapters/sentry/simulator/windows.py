@@ -4,6 +4,7 @@ import math
 import re
 from collections.abc import Callable, Iterator
 from datetime import datetime
+from typing import NamedTuple
 
 from apps.providers.simulation.messages import HttpError, Request, json_response
 from apps.providers.simulation.site_metrics import MinuteStats, iter_minutes
@@ -14,20 +15,27 @@ from .envelopes import count_ingested_errors
 SECONDS_PER_UNIT = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 
 
+class Window(NamedTuple):
+    """A time range in epoch seconds."""
+
+    since: float
+    until: float
+
+
 def bad_request(detail: str) -> HttpError:
     """Return an exception carrying a 400 response, for raising inside a handler."""
     return HttpError(json_response(400, {"detail": detail}))
 
 
-def parse_window(world: World, request: Request, default_period: str = "24h") -> tuple[float, float]:
-    """Return the window's start and end in epoch seconds, from `statsPeriod` or `start` and `end`."""
+def parse_window(world: World, request: Request, default_period: str = "24h") -> Window:
+    """Return the window from `statsPeriod` or `start` and `end`."""
     if request.query_param("start") and request.query_param("end"):
         try:
             since, until = (datetime.fromisoformat(request.query_param(name)).timestamp() for name in ("start", "end"))
         except ValueError:
             raise bad_request("start and end must be ISO 8601") from None
-        return since, until
-    return world.now() - parse_period(request.query_param("statsPeriod", default_period)), world.now()
+        return Window(since, until)
+    return Window(world.now() - parse_period(request.query_param("statsPeriod", default_period)), world.now())
 
 
 def parse_period(text: str) -> int:

@@ -76,8 +76,10 @@ def get_replies(world: World, request: Request, workspace: Workspace, fields: Fi
     thread = [message for message in channel["messages"] if ts in (message["ts"], message.get("thread_ts"))]
     if not thread:
         raise api_error("thread_not_found")
-    limit, offset = min(get_int_argument(fields, "limit", 1000), 1000), get_int_argument(fields, "cursor", 0)
-    include_metadata, has_more = get_bool_argument(fields, "include_all_metadata"), offset + limit < len(thread)
+    limit = min(get_int_argument(fields, "limit", 1000), 1000)
+    offset = get_int_argument(fields, "cursor", 0)
+    include_metadata = get_bool_argument(fields, "include_all_metadata")
+    has_more = offset + limit < len(thread)
     page = [
         _add_thread_summary(channel, message, serialize_message(message, include_metadata=include_metadata))
         for message in thread[offset : offset + limit]
@@ -217,10 +219,10 @@ def _paginate_history(channel: dict[str, Any], messages: list[dict[str, Any]], f
     cursor = str(fields.get("cursor") or "")
 
     def is_in_range(ts: str) -> bool:
+        if cursor and float(ts) >= float(cursor):
+            return False
         is_on_boundary = inclusive and ts in (oldest, latest)
-        return (is_on_boundary or float(oldest) < float(ts) < float(latest)) and (
-            not cursor or float(ts) < float(cursor)
-        )
+        return is_on_boundary or float(oldest) < float(ts) < float(latest)
 
     matches = [message for message in reversed(messages) if is_in_range(message["ts"])]
     limit = min(get_int_argument(fields, "limit", 100), MAX_HISTORY_PAGE_SIZE)

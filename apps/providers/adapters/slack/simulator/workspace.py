@@ -35,7 +35,10 @@ def require_scopes(world: World, scopes: set[str]) -> None:
 
 def require_channel_scope(world: World, channel: dict[str, Any], permission: str) -> None:
     """Require the scope that matches the channel type, e.g. `groups:read` for a private channel."""
-    channel_type = "im" if channel.get("is_im") else "groups" if channel["is_private"] else "channels"
+    if channel.get("is_im"):
+        channel_type = "im"
+    else:
+        channel_type = "groups" if channel["is_private"] else "channels"
     require_scopes(world, {f"{channel_type}:{permission}"})
 
 

@@ -28,7 +28,8 @@ def check_request(world: World, request: Request) -> Response | None:
     state, api_key = world.state("statuspage"), _get_api_key(request)
     if api_key not in state["keys"]:
         return json_response(401, {"error": "Could not authenticate"})
-    limit, request_times = state["simulation"]["requests_a_minute"], state["requests"].setdefault(api_key, [])
+    limit = state["simulation"]["requests_a_minute"]
+    request_times = state["requests"].setdefault(api_key, [])
     request_times[:] = [timestamp for timestamp in request_times if timestamp > world.now() - RATE_LIMIT_WINDOW_SECONDS]
     if limit and len(request_times) >= limit:
         return error_response(ErrorDetails(state["simulation"]["limit_status"], "You have exceeded the rate limit."))

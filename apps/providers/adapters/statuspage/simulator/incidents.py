@@ -72,7 +72,8 @@ def update_incident(world: World, request: Request, page: str, key: str) -> Resp
 @ROUTES.add("GET", *(f"/pages/{{page}}/incidents/{name}" for name in STATUSES_BY_LIST))
 def list_incidents_by_status(world: World, request: Request, page: str) -> Response:
     """List unresolved incidents, or scheduled, active or upcoming maintenance, newest first."""
-    status_page, statuses = require_page(world, request, page), STATUSES_BY_LIST[request.path.rpartition("/")[2]]
+    status_page = require_page(world, request, page)
+    statuses = STATUSES_BY_LIST[request.path.rpartition("/")[2]]
     return _paginate(
         request,
         status_page,

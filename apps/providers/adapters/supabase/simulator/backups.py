@@ -1,7 +1,7 @@
 """Simulated endpoints for listing backups and restoring by backup ID or point in time."""
 
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.organisations import DAY
@@ -13,6 +13,13 @@ from .restoring import Project, get_project_status, start_restore
 
 ROUTES = Routes()
 BACKUPS_PATH = "/v1/projects/{ref}/database/backups"
+
+
+class RecoveryWindow(NamedTuple):
+    """The restorable times, in epoch seconds."""
+
+    earliest: int
+    latest: int
 
 
 @ROUTES.add("GET", BACKUPS_PATH)
@@ -40,7 +47,8 @@ def list_backups(world: World, request: Request, ref: str) -> Response:
 @ROUTES.add("POST", f"{BACKUPS_PATH}/restore-pitr")
 def restore_pitr(world: World, request: Request, ref: str) -> Response:
     """Start a point-in-time restore. An empty 201 means accepted, not finished."""
-    project, target_time = require_project(world, request, ref), request.json_object().get("recovery_time_target_unix")
+    project = require_project(world, request, ref)
+    target_time = request.json_object().get("recovery_time_target_unix")
     if isinstance(target_time, bool) or not isinstance(target_time, int) or target_time < 0:
         raise api_error(400, "recovery_time_target_unix must be an integer number")
     if not world.settings("supabase")["pitr"]:
@@ -68,10 +76,9 @@ def get_backup_schedule(world: World, request: Request, ref: str) -> Response:
     return json_response(200, {"schedule": {"hour": 3, "minute": 0}})
 
 
-def get_recovery_window(world: World) -> tuple[int, int]:
-    """Return the earliest and latest restorable times as Unix seconds."""
+def get_recovery_window(world: World) -> RecoveryWindow:
     now, settings = int(world.now()), world.settings("supabase")
-    return now - settings["window_days"] * DAY, now - settings["lag_seconds"]
+    return RecoveryWindow(now - settings["window_days"] * DAY, now - settings["lag_seconds"])
 
 
 def require_active(world: World, project: Project) -> None:

@@ -87,11 +87,11 @@ def get_message_or_call(world: World, request: Request, account: str, sid: str) 
     delivery = world.state("twilio")["orders"].get(sid)
     if delivery is None:
         raise _api_error(404, 20404, sid)
-    is_pending = world.now() - delivery["at"] < DELIVERY_DELAY_SECONDS
-    status = "queued" if is_pending else "delivered" if sid.startswith("SM") else "completed"
-    if not is_pending and delivery.get("error_code"):
+    if world.now() - delivery["at"] < DELIVERY_DELAY_SECONDS:
+        return json_response(200, {**delivery["shown"], "status": "queued"})
+    if delivery.get("error_code"):
         return json_response(200, {**delivery["shown"], "status": "undelivered", "error_code": delivery["error_code"]})
-    return json_response(200, {**delivery["shown"], "status": status})
+    return json_response(200, {**delivery["shown"], "status": "delivered" if sid.startswith("SM") else "completed"})
 
 
 def build_status_callback(world: World, params: dict[str, Any]) -> dict[str, object]:

@@ -18,28 +18,27 @@ def execute_command(command: list[str], keys: Keys, settings: dict[str, Any]) ->
     name, arguments = str(command[0]).upper(), command[1:]
     if name == "SCAN":
         return scan(arguments, keys, settings)
-    min_arguments, handler = get_command_spec(name)
+    require_known_command(name)
+    min_arguments, handler = COMMANDS[name]
     if len(arguments) < min_arguments:
         raise CommandError(f"ERR wrong number of arguments for '{name.lower()}' command")
     return handler(keys, arguments)
 
 
-def get_command_spec(name: str) -> tuple[int, Callable[[Keys, list[str]], object]]:
-    """Return a command's minimum argument count and handler. Raises `CommandError` if it is unknown."""
-    if name == "SCAN":
-        return 1, lambda keys, arguments: None
-    if name not in COMMANDS:
+def require_known_command(name: str) -> None:
+    """Raise `CommandError` if the command is unknown."""
+    if name != "SCAN" and name not in COMMANDS:
         raise CommandError(
             f"ERR Command is not available: '{name}'. See the list of commands in Upstash's documentation"
         )
-    return COMMANDS[name]
 
 
 def _set(keys: Keys, arguments: list[str]) -> str | None:
-    options = {option.upper() for option in arguments[2:]}
-    if ("NX" in options and arguments[0] in keys) or ("XX" in options and arguments[0] not in keys):
+    key, value, *options = arguments
+    blocking_option = "NX" if key in keys else "XX"
+    if blocking_option in map(str.upper, options):
         return None
-    keys[arguments[0]] = arguments[1]
+    keys[key] = value
     return "OK"
 
 

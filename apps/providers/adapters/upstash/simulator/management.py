@@ -116,7 +116,8 @@ def reset_password(world: World, request: Request, database: str) -> Response:
 @ROUTES.add("POST", "/v2/redis/{switch}/{database}")
 def set_daily_backups(world: World, request: Request, switch: str, database: str) -> Response:
     """Enable or disable daily backups, with PATCH as documented or with POST as the Upstash CLI does."""
-    organisation, enabled = _require_database_owner(world, request, database), DAILY_BACKUP_SWITCHES.get(switch)
+    organisation = _require_database_owner(world, request, database)
+    enabled = DAILY_BACKUP_SWITCHES.get(switch)
     if enabled is None:
         raise HttpError(json_response(404, {"error": "not found"}))
     world.state("upstash").setdefault("daily_backups", {})[organisation] = enabled

@@ -9,7 +9,7 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import management
-from .commands import WRITE_COMMANDS, execute_command, get_command_spec
+from .commands import WRITE_COMMANDS, execute_command, require_known_command
 from .scanning import CommandError
 
 ROUTES = Routes()
@@ -96,7 +96,7 @@ def _parse_command(request: Request, body: object) -> list[Any]:
 def get_queue_error(command: Sequence[object]) -> str:
     """Return the error if a command is unknown and cannot be queued, otherwise an empty string."""
     try:
-        get_command_spec(str(command[0]).upper())
+        require_known_command(str(command[0]).upper())
     except CommandError as error:
         return str(error)
     return ""

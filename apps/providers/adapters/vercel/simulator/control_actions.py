@@ -6,7 +6,7 @@ from typing import Any
 
 from apps.providers.simulation import traffic
 from apps.providers.simulation.organisations import Release, organisation_from_params
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import ConnectionDetails, World
 
 from . import routes, variables, webhooks
 from .seed import add_organisation, build_deployment, describe_connection
@@ -81,7 +81,7 @@ def finish_alias_jobs(world: World, params: dict[str, object]) -> dict[str, obje
     return {"arrived": [project["id"] for project in busy_projects]}
 
 
-def add_customer(world: World, params: dict[str, object]) -> dict[str, object]:
+def add_customer(world: World, params: dict[str, object]) -> ConnectionDetails:
     """Add a customer with a new project and return its connection details."""
     state, organisation = world.state("vercel"), organisation_from_params(params)
     add_organisation(state, organisation, world.now())

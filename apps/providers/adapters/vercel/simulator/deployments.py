@@ -1,5 +1,6 @@
 """Simulated endpoints for listing, reading, cancelling, deleting and rebuilding deployments."""
 
+import math
 from typing import Any
 
 from apps.providers.simulation import builds as git_builds
@@ -125,10 +126,8 @@ def create_deployment(world: World, request: Request) -> Response:
 
 
 def _resolve_git_source(world: World, request: Request, body: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
-    project, git_source = (
-        require_project(world, request, str(body.get("project") or body.get("name"))),
-        body["gitSource"],
-    )
+    project = require_project(world, request, str(body.get("project") or body.get("name")))
+    git_source = body["gitSource"]
     commit = git_builds.find_branch_head(world, project, str(git_source.get("ref")))
     if git_source.get("type") != "github" or not git_source.get("repoId") or commit is None:
         raise VercelApiError(
@@ -145,20 +144,18 @@ def _matches_filters(state: dict[str, Any], request: Request, deployment: dict[s
     states = [part for part in request.query_param("state").split(",") if part]
     candidate_filter = request.query_param("rollbackCandidate")
     until, since = request.int_query_param("until", 0), request.int_query_param("since", 0)
-    return (
-        project_filter in ("", project["id"], project["name"])
-        and (not project_ids or project["id"] in project_ids)
-        and (not target or (deployment["target"] or "preview") == target)
-        and (not states or deployment["state"] in states)
-        and (
-            not candidate_filter
-            or serializers.is_rollback_candidate(project, deployment) == (candidate_filter == "true")
-        )
-        and request.query_param("sha") in ("", deployment["commit"])
-        and all(deployment["meta"].get(key) == value for key, value in _parse_meta_filters(request))
-        and (not until or deployment["created"] < until)
-        and deployment["created"] >= since
+    is_candidate = serializers.is_rollback_candidate(project, deployment)
+    conditions = (
+        project_filter in ("", project["id"], project["name"]),
+        not project_ids or project["id"] in project_ids,
+        target in ("", deployment["target"] or "preview"),
+        not states or deployment["state"] in states,
+        not candidate_filter or is_candidate == (candidate_filter == "true"),
+        request.query_param("sha") in ("", deployment["commit"]),
+        all(deployment["meta"].get(key) == value for key, value in _parse_meta_filters(request)),
+        since <= deployment["created"] < (until or math.inf),
     )
+    return all(conditions)
 
 
 def _parse_meta_filters(request: Request) -> list[tuple[str, str]]:

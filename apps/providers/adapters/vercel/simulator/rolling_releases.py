@@ -117,11 +117,9 @@ def _parse_release_request(
     world: World, request: Request, name: str, allowed_fields: set[str]
 ) -> tuple[dict[str, Any], Any, dict[str, Any]]:
     """Return the project, its active release and the body, which must name the release's canary."""
-    project, body, rollout = (
-        require_project(world, request, name),
-        request.json_object(),
-        world.settings("vercel")["rolling_release"],
-    )
+    project = require_project(world, request, name)
+    body = request.json_object()
+    rollout = world.settings("vercel")["rolling_release"]
     if unknown_fields := set(body) - allowed_fields:
         raise VercelApiError(
             400, "bad_request", f"Invalid request: should NOT have additional property `{min(unknown_fields)}`."

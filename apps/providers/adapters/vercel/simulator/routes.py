@@ -111,7 +111,9 @@ def build_rule(world: World, project: JsonObject, payload: JsonObject) -> JsonOb
     if not payload.get("name") or not route.get("src"):
         raise VercelApiError(400, "bad_request", "Invalid request: `route` needs a `name` and a `src`.")
     status = route.get("status")
-    route_type = "redirect" if status and 300 <= status < 400 else "set_status" if status else "rewrite"
+    route_type = "rewrite"
+    if status:
+        route_type = "redirect" if 300 <= status < 400 else "set_status"
     return {
         "id": f"route_{world.now_ms()}{sum(len(version['rules']) for version in project['routes'])}",
         "name": payload["name"],

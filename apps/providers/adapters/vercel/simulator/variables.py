@@ -51,13 +51,18 @@ def pull_env(world: World, request: Request, name: str, target: str = "developme
         if not world.settings("vercel")["tells_deployment_env"]:
             raise VercelApiError(403, "forbidden", "You don't have permission to read the deployment's variables.")
         deployment = require_deployment(world, request, name)
-        project_state, env = require_project(world, request, deployment["project"]), dict(deployment["env"])
-        target, withheld_keys = "production" if deployment["target"] else "preview", deployment.get("untold", [])
+        project_state = require_project(world, request, deployment["project"])
+        env = dict(deployment["env"])
+        target = "production" if deployment["target"] else "preview"
+        withheld_keys = deployment.get("untold", [])
     else:
         project_state = require_project(world, request, name)
         env = get_current_values(project_state, target)
     for key in {*_list_sensitive_keys(project_state), *withheld_keys} & env.keys():
-        env.pop(key) if omit_sensitive else env.update({key: ""})
+        if omit_sensitive:
+            del env[key]
+        else:
+            env[key] = ""
     system_env = {
         "VERCEL": "1",
         "VERCEL_ENV": target,

@@ -39,7 +39,9 @@ def create_webhook(world: World, request: Request) -> Response:
     """Create a webhook and return it with its secret. Not available on the Hobby plan."""
     if world.settings("vercel")["plan"] == "hobby":
         raise VercelApiError(402, "payment_required", "Webhooks are available on the Pro and Enterprise plans.")
-    body, state, team = request.json_object(), world.state("vercel"), get_authenticated_team(world, request)
+    body = request.json_object()
+    state = world.state("vercel")
+    team = get_authenticated_team(world, request)
     if not str(body.get("url", "")).startswith("http") or not body.get("events"):
         raise VercelApiError(400, "bad_request", "Invalid request: `url` and `events` are required.")
     number = len(state["webhooks"]) + 1
