@@ -66,9 +66,7 @@ class LiveMessage(OrganisationRow):
     )
     kind = models.CharField(max_length=12, db_column="shows")
     content_hash = models.CharField(max_length=64, blank=True, db_column="said")
-    next_check_at = models.DateTimeField(
-        null=True, db_column="look_at"
-    )  # null: content is final, or can no longer be edited
+    next_check_at = models.DateTimeField(null=True, db_column="look_at")  # null once the message is no longer edited
     failures = models.PositiveSmallIntegerField(default=0)
 
     class Meta:

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from django.db import connection
-
 from apps.core.exceptions import ApplicationError
+from apps.core.locks import advisory_lock
 from apps.deployments.models import Environment, Service
 
 
@@ -24,7 +23,7 @@ def format_archived_reason(subject: Service | Environment) -> str:
 
 def lock_if_active(environment: Environment) -> bool:
     """Return False if the environment is archived. Otherwise it cannot be archived until the transaction ends."""
-    _take_lock("pg_advisory_xact_lock_shared", environment.service_id)
+    advisory_lock(f"archive:{environment.service_id}", shared=True)
     return not Environment.objects.archived().filter(pk=environment.pk).exists()
 
 
@@ -36,7 +35,7 @@ def require_active(environment: Environment) -> None:
 
 def require_active_service(service: Service) -> None:
     """Like `require_active`, for work that belongs to the service itself."""
-    _take_lock("pg_advisory_xact_lock_shared", service.pk)
+    advisory_lock(f"archive:{service.pk}", shared=True)
     if Service.objects.archived().filter(pk=service.pk).exists():
         raise ArchivedError(service)
 
@@ -52,9 +51,4 @@ def require_locked_active(environment: Environment) -> None:
 
 def lock_for_archiving(service_id: UUID) -> None:
     """Wait for the transactions that are creating work in the service, and block new ones. Take it first."""
-    _take_lock("pg_advisory_xact_lock", service_id)
-
-
-def _take_lock(lock_function: str, service_id: UUID) -> None:
-    with connection.cursor() as cursor:
-        cursor.execute(f"SELECT {lock_function}(hashtextextended(%s, 0))", [f"archive:{service_id}"])
+    advisory_lock(f"archive:{service_id}")

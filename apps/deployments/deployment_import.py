@@ -152,15 +152,17 @@ def _resolve_environment(
     service, name = cells.get("service", "").casefold(), cells.get("environment", "").casefold()
     if not service and not name and default:
         return _require_active(default)
+
+    def matches_service(environment: Environment) -> bool:
+        if service:
+            return service in (*environment.service.known_slugs, environment.service.name.casefold())
+        return not default or environment.service_id == default.service_id
+
+    def matches_name(environment: Environment) -> bool:
+        return name in (*environment.known_names, environment.kind) if name else environment.is_production
+
     matches = [
-        environment
-        for environment in environments
-        if (
-            service in (*environment.service.known_slugs, environment.service.name.casefold())
-            if service
-            else not default or environment.service_id == default.service_id
-        )
-        and (name in (*environment.known_names, environment.kind) if name else environment.is_production)
+        environment for environment in environments if matches_service(environment) and matches_name(environment)
     ]
     # A name takes precedence over a kind, so that rows for an archived environment do not go to another of its kind.
     matches = [environment for environment in matches if service and name in environment.known_names] or matches

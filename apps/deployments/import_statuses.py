@@ -85,8 +85,12 @@ def read_deployment_status(row: Row) -> DeploymentStatus:
     ]
     warnings = tuple(f"Unknown status: {cell.description}. The row is treated as released." for cell in unknown)
     verdicts = {_parse_good(cell) for cell in status_cells}
-    inferred_good = False if False in verdicts else True if True in verdicts and not unknown else None
-    return DeploymentStatus(inferred_good if stated_good is None else stated_good, warnings=warnings)
+    good = stated_good
+    if good is None and False in verdicts:
+        good = False
+    elif good is None and True in verdicts and not unknown:
+        good = True
+    return DeploymentStatus(good, warnings=warnings)
 
 
 def _get_status(cell: Cell) -> str:

@@ -170,12 +170,14 @@ def change_environment(
     permissions.may_manage_services(by).raise_if_denied()
     if name is not None:
         rename_environment(environment, name, by=by)
-    changes, old_kind = [], environment.kind
+    changes = []
+    old_kind = environment.kind
     old_sources = _get_sources(environment)
-    new_kind = environment.kind if kind is None else parse_kind(kind)
-    if new_kind != environment.kind and (
-        is_production(new_kind) or not request_second_approval(_build_kind_change(environment, new_kind), by=by)
-    ):
+    new_kind = old_kind if kind is None else parse_kind(kind)
+    is_pending = None
+    if new_kind != old_kind and not is_production(new_kind):
+        is_pending = request_second_approval(_build_kind_change(environment, new_kind), by=by)
+    if new_kind != old_kind and not is_pending:
         changes.append(_set_kind_and_void_requests(environment, new_kind, open_requests, by))
     if public_url is not None and (url := validation.clean_public_url(public_url)) != environment.public_url:
         environment.public_url = url
@@ -190,15 +192,12 @@ def change_environment(
         changes += set_requirement(environment, requires_verification_in)
     changes += _set_readiness_requirement(environment, requires_rollback_readiness)
     record_production_accounts(environment)
-    kind_changed = environment.kind == new_kind and new_kind != old_kind
-    if role_changes := _set_roles(environment, connections or {}, by):
-        changes += role_changes
-        if "hosting" in (connections or {}):  # only the former host could not confirm them
-            environment.deployments.filter(confirmed=False).update(confirmed=None)
-        if environment.desired_id and "hosting" in (connections or {}):  # the former host reported that rollout
-            environment.desired, environment.stuck_reason, environment.host_report = None, "", {}
-            environment.save(update_fields=["desired", "stuck_reason", "host_report"])
-    if role_changes or kind_changed:
+    connections = connections or {}
+    role_changes = _set_roles(environment, connections, by)
+    changes += role_changes
+    if role_changes and "hosting" in connections:
+        _forget_host_findings(environment)
+    if role_changes or environment.kind != old_kind:
         record_production_accounts(environment)
         sync_blocked_connections(environment.organisation_id)
     if changes:
@@ -209,6 +208,14 @@ def change_environment(
             events.ENVIRONMENT_CHANGED, environment, by=by, changes=", ".join(changes), sources=sources, **names
         )
     return environment
+
+
+def _forget_host_findings(environment: Environment) -> None:
+    """Discard what only the former hosting provider reported: unconfirmed deployments and a rollout in progress."""
+    environment.deployments.filter(confirmed=False).update(confirmed=None)
+    if environment.desired_id:
+        environment.desired, environment.stuck_reason, environment.host_report = None, "", {}
+        environment.save(update_fields=["desired", "stuck_reason", "host_report"])
 
 
 def _set_readiness_requirement(environment: Environment, is_required: bool | None) -> list[str]:

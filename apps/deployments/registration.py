@@ -178,10 +178,9 @@ def _find_deployment(
         return match.deployment
     # A retry under a moving name such as "main", with no new deployment since.
     live = environment.live
-    is_retry = (
-        live and not live.discovered and not claim.reference and claim.is_repeat_of(Identity.from_deployment(live))
-    )
-    return live if is_retry else None
+    if live is None or live.discovered or claim.reference:
+        return None
+    return live if claim.is_repeat_of(Identity.from_deployment(live)) else None
 
 
 def _find_earlier_registration(
@@ -261,11 +260,8 @@ def _add_registration(environment: Environment, deployment: Deployment, registra
 
 def _get_updates(deployment: Deployment, registration: Registration) -> dict[str, object]:
     """Return the fields that change. The provider's facts and an earlier registration's values are kept."""
-    values = {
-        name: value
-        for name in DESCRIPTIVE_FIELDS
-        if (value := getattr(registration, name)) and (deployment.discovered or not getattr(deployment, name))
-    }
+    open_fields = [name for name in DESCRIPTIVE_FIELDS if deployment.discovered or not getattr(deployment, name)]
+    values = {name: getattr(registration, name) for name in open_fields if getattr(registration, name)}
     if deployment.discovered:
         values["version"] = registration.version
     if deployment.discovered and not deployment.confirmed:  # only the public URL has seen it, so the time is a guess

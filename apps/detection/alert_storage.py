@@ -10,6 +10,7 @@ from django.db import connection as database
 from django.db.models import Count, Exists, OuterRef, Q, QuerySet, TextField
 from django.db.models.functions import Cast
 
+from apps.core.locks import advisory_lock
 from apps.detection.models import Alert, AlertRule
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
@@ -36,8 +37,7 @@ COLUMNS = {field.attname for field in Alert._meta.concrete_fields}
 
 def lock_and_load(connection: Connection, *, keys: Iterable[str]) -> dict[str, Alert]:
     """Return the newest alert for each key. An advisory lock serializes the connection's deliveries."""
-    with database.cursor() as cursor:
-        cursor.execute("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", [f"alerts:{connection.pk}"])
+    advisory_lock(f"alerts:{connection.pk}")
     rows = Alert.objects.filter(connection=connection, key__in=list(keys)).defer(*PAGING_FIELDS)
     # Postgres sorts NULL first in descending order, so a firing row takes precedence.
     newest = rows.order_by("key", "-ended_at", "-received_at").distinct("key")

@@ -193,10 +193,11 @@ class _Batch:
     def _update(self, row: Alert, notification: Notification) -> None:
         """Apply a repeat of a firing alert, or a change to it."""
         row.last_received_at = self.now
-        reported_at, last_reported_at = notification.at, row.reported_at or row.began_at
-        event_time = None if notification.repeats else reported_at
-        is_redelivery = self.is_duplicate and event_time == last_reported_at
-        if event_time and last_reported_at and (is_redelivery or event_time < last_reported_at):
+        latest_known_time = row.reported_at or row.began_at
+        # A source that repeats an alert sends its start time each time, which does not order its notifications.
+        sent_at = None if notification.repeats else notification.at
+        is_redelivery = self.is_duplicate and sent_at == latest_known_time
+        if sent_at and latest_known_time and (is_redelivery or sent_at < latest_known_time):
             if row.incident is None:  # it reports nothing new, but the alert may have gained a rule since
                 self.firing.append(row)
             return
@@ -204,12 +205,12 @@ class _Batch:
         if has_changed:
             row.labels, row.changed_at = dict(notification.labels), self.now
         row.title, row.url = notification.title, notification.url or row.url
-        if reported_at and (last_reported_at is None or last_reported_at < reported_at):
-            row.reported_at = reported_at
+        if notification.at and (latest_known_time is None or latest_known_time < notification.at):
+            row.reported_at = notification.at
             if notification.repeats and row.began_at:  # a later start time: its resolution was never delivered
-                row.began_at = reported_at
+                row.began_at = notification.at
                 self.restarted_keys.add(row.key)
-        if event_time and not has_changed and _was_resolved_since(row.incident, event_time):
+        if sent_at and not has_changed and _was_resolved_since(row.incident, sent_at):
             self._mark_late(row, "the alert was sent before the incident was resolved")
         else:
             self.firing.append(row)

@@ -25,6 +25,7 @@ from apps.detection.verification.source_changes import match_connection_changes
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.models import Revision
 from apps.providers import events as connection_events
+from apps.timeline.audit_log import get_events_about
 from apps.timeline.models import Event
 
 CHANGE_LOOKBACK = timedelta(days=1)  # a change to what is measured within this period may have caused the reading
@@ -65,9 +66,7 @@ def find_watch_authors(watch: Watch) -> dict[str, str]:
 
 def get_token_owner_id(token: Token) -> UUID | None:
     """Return the id of the person accountable for a token: its owner, or the creator of a service token."""
-    token_events = Event.objects.filter(
-        organisation_id=token.organisation_id, subject_kind="token", subject_id=str(token.pk)
-    )
+    token_events = get_events_about(token)
     return token.person_id or token_events.filter(kind="token.created").values_list("actor_id", flat=True).first()
 
 

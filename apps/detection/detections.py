@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from django.db import connection, transaction
+from django.db import transaction
 
 from apps.core.clock import database_now
+from apps.core.locks import advisory_lock
 from apps.deployments.models import Environment
 from apps.detection import events
 from apps.detection.models import IncidentDetection, UserReport
@@ -21,8 +22,7 @@ MAX_BACKDATING = timedelta(days=1)  # an earlier start time is replaced with the
 
 def lock_environment(environment: Environment) -> None:
     """Take a transaction-level advisory lock that serializes signals for an environment."""
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", [f"alarm:{environment.pk}"])
+    advisory_lock(f"alarm:{environment.pk}")
 
 
 def lock_open_incident(environment: Environment) -> Incident | None:

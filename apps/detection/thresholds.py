@@ -32,16 +32,15 @@ def iter_measurements(environments: Collection[Environment], now: datetime) -> I
             stored_state = watch.trigger_states.get(get_trigger_key(trigger))
             if stored_state is None or trigger.above is None or not _reflects_current_health(trigger):
                 continue
-            trigger_state, live_since = TriggerState.from_json(stored_state), watch.environment.live_since
+            trigger_state = TriggerState.from_json(stored_state)
+            live_since = watch.environment.live_since
             if trigger_state.value is None or (live_since and trigger_state.at - _get_max_window(trigger) < live_since):
                 continue
             text = trigger_state.text.rstrip(".")
             stale = not is_recent(trigger_state.at, now, MAX_READING_GAP)
             metric = ERROR_RATE if trigger.signal == "error_rate_percent" else ""
-            yield (
-                watch.environment_id,
-                Measurement(trigger_state.value, trigger.above, text, trigger_state.at, stale, metric),
-            )
+            measurement = Measurement(trigger_state.value, trigger.above, text, trigger_state.at, stale, metric)
+            yield watch.environment_id, measurement
 
 
 def _reflects_current_health(trigger: Trigger) -> bool:

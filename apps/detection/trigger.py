@@ -66,18 +66,14 @@ def evaluate_trigger(
     It is met when the value exceeds the threshold now and has done so at every reading for `for_minutes`, counting the
     window of the first such reading. An unreadable value never meets the trigger, and resets the breach if it persists.
     """
-    recent_breach = previous if previous and previous.high_at and now - previous.high_at <= MAX_READING_GAP else None
+    breach_start = last_breach_at = None
+    if previous and previous.high_at and now - previous.high_at <= MAX_READING_GAP:
+        breach_start, last_breach_at = previous.since, previous.high_at
     if reading.value is None or reading.threshold is None:
-        return TriggerState(
-            reading.text,
-            now,
-            value=None,
-            since=recent_breach.since if recent_breach else None,
-            high_at=recent_breach.high_at if recent_breach else None,
-        )
+        return TriggerState(reading.text, now, value=None, since=breach_start, high_at=last_breach_at)
     if reading.value <= reading.threshold:
         return TriggerState(reading.text, now, reading.value)
-    since = recent_breach.since if recent_breach and recent_breach.since else now
+    since = breach_start or now
     is_sustained = now - since + reading.window >= timedelta(minutes=trigger.for_minutes or 0)
     return TriggerState(reading.text, now, reading.value, since=since, high_at=now, met=is_sustained)
 

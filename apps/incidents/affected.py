@@ -48,7 +48,7 @@ def mark_affected(
     `impacts` sets the impact of components by ID; the others keep theirs. Components of services that `by` cannot see
     are kept. Also allowed after the incident is resolved. Raises `ForbiddenError` or `InvalidInputError`.
     """
-    incident = Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
+    incident = scope.lock(incident)
     may_lead(by, incident).raise_if_denied()
     if components is not None:
         _mark_components(incident, components, impacts or {}, by=by)

@@ -10,7 +10,7 @@ from django.db import transaction
 
 from apps.accounts.actors import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.incidents import events, incident_fields
+from apps.incidents import events, incident_fields, scope
 from apps.incidents.models import Incident
 from apps.incidents.permissions import RULE_FIELDS, may_lead, may_reassess
 from apps.timeline.audit_log import record_event
@@ -40,7 +40,7 @@ def correct(incident: Incident, *, by: Actor, **fields: Any) -> Incident:
     Idempotent, and sends no email. Raises `ForbiddenError`, `InvalidInputError`, or `ApplicationError` for an end time
     on an open incident.
     """
-    incident = Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
+    incident = scope.lock(incident)
     may_lead(by, incident).raise_if_denied()
     if "resolved_at" in fields:
         _validate_end_time_change(incident, fields["resolved_at"])

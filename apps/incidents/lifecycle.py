@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from django.db import connection, transaction
+from django.db import transaction
 from django.db.models import Q
 
 from apps.accounts import double_submit
@@ -18,6 +18,7 @@ from apps.accounts.visibility import Visibility, get_visibility
 from apps.approvals.rules.slots import join_names
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.locks import advisory_lock
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Deployment, Environment, Service, ServiceComponent
 from apps.incidents import environment_status, events, incident_fields, next_step, release_evidence, scope, terms
@@ -130,7 +131,7 @@ def assign_command(incident: Incident, *, by: Principal, commander: Person) -> I
 
     Raises `ForbiddenError`, or `InvalidInputError` if `commander` may not lead it.
     """
-    incident = _lock(incident)
+    incident = scope.lock(incident)
     may_lead(by, incident).raise_if_denied()
     if not (commander.active and may_lead(commander, incident)):
         raise InvalidInputError(
@@ -154,9 +155,10 @@ def change_severity(
     If the severity is unchanged, only the joint assessment is logged. Raises `InvalidInputError` for an unknown
     severity.
     """
-    incident = _lock(incident)
+    incident = scope.lock(incident)
     may_lead(by, incident).raise_if_denied()
-    old_severity, new_severity = incident.severity, terms.parse_severity(incident.organisation_id, severity)
+    old_severity = incident.severity
+    new_severity = terms.parse_severity(incident.organisation_id, severity)
     assessor_names = sorted({person.name for person in judged_with if person.pk != by.pk})
     details: dict[str, DetailValue] = {
         "together": f", together with {join_names(assessor_names, 'and')}" if assessor_names else "",
@@ -187,14 +189,8 @@ def set_privacy_risk(incident: Incident, *, by: Principal, at_risk: bool, reason
     incident.privacy_at_risk = at_risk
     incident.save(update_fields=["privacy_at_risk"])
     risk_label = "at risk" if at_risk else "not at risk"
-    record_event(
-        events.PRIVACY_ASSESSED,
-        incident,
-        by=by,
-        incident=incident,
-        whether=risk_label,
-        because=incident_fields.format_reason_suffix(reason),
-    )
+    reason_suffix = incident_fields.format_reason_suffix(reason)
+    record_event(events.PRIVACY_ASSESSED, incident, by=by, incident=incident, whether=risk_label, because=reason_suffix)
     return incident
 
 
@@ -206,13 +202,13 @@ def identify(
 
     The suspect can be changed or withdrawn later, even after the incident is resolved.
     """
-    incident = _lock(incident)
+    incident = scope.lock(incident)
     may_lead(by, incident).raise_if_denied()
     if suspect and suspect.environment_id not in scope.get_environment_ids(incident):
         raise InvalidInputError("This release was never deployed to an affected environment.", field="suspect")
     withdrawn = _list_visible_causes(incident, by) if no_release else []
     if not suspect and not withdrawn:
-        _lock_active(incident)
+        _lock_active(incident)  # a resolved incident accepts only a change of suspect
     for release in withdrawn:
         _record_suspect_event(events.SUSPECT_CLEARED, incident, release, by, reason)
     if incident.suspect in withdrawn:
@@ -230,12 +226,11 @@ def identify(
 @transaction.atomic
 def start_recovery(incident: Incident, *, by: Person | System = SYSTEM) -> Incident:
     """Move the incident to ROLLING_BACK. Called in the transaction that starts the rollback. Idempotent."""
-    incident = _lock(incident)
-    if incident.state == IncidentState.ROLLING_BACK:
-        return incident
-    transition(incident, IncidentState.ROLLING_BACK)
-    incident.save(update_fields=["state"])
-    record_event(events.RECOVERY_STARTED, incident, by=by, incident=incident)
+    incident = scope.lock(incident)
+    if incident.state != IncidentState.ROLLING_BACK:
+        transition(incident, IncidentState.ROLLING_BACK)
+        incident.save(update_fields=["state"])
+        record_event(events.RECOVERY_STARTED, incident, by=by, incident=incident)
     return incident
 
 
@@ -245,24 +240,22 @@ def halt_recovery(incident: Incident, *, reason: str, by: Person | System = SYST
 
     A person decides what is next.
     """
-    incident = _lock(incident)
-    if incident.state != IncidentState.ROLLING_BACK:
-        return incident
-    transition(incident, IncidentState.IDENTIFIED)
-    incident.save(update_fields=["state"])
-    record_event(events.RECOVERY_HALTED, incident, by=by, incident=incident, reason=reason)
+    incident = scope.lock(incident)
+    if incident.state == IncidentState.ROLLING_BACK:
+        transition(incident, IncidentState.IDENTIFIED)
+        incident.save(update_fields=["state"])
+        record_event(events.RECOVERY_HALTED, incident, by=by, incident=incident, reason=reason)
     return incident
 
 
 @transaction.atomic
 def start_monitoring(incident: Incident, *, by: Person | System = SYSTEM) -> Incident:
     """Move the incident to MONITORING after its rollback succeeded."""
-    incident = _lock(incident)
-    if incident.state != IncidentState.ROLLING_BACK:
-        return incident
-    transition(incident, IncidentState.MONITORING)
-    incident.save(update_fields=["state"])
-    record_event(events.MONITORING_STARTED, incident, by=by, incident=incident)
+    incident = scope.lock(incident)
+    if incident.state == IncidentState.ROLLING_BACK:
+        transition(incident, IncidentState.MONITORING)
+        incident.save(update_fields=["state"])
+        record_event(events.MONITORING_STARTED, incident, by=by, incident=incident)
     return incident
 
 
@@ -276,7 +269,7 @@ def resolve(
     an affected environment's threshold is breached, or while an alert is firing. `anyway` overrides the last two
     checks, which is then written to the audit log.
     """
-    incident = _lock(incident)
+    incident = scope.lock(incident)
     may_resolve(by, incident).raise_if_denied()
     ended_at = incident_fields.clean_resolved_at(resolved_at)
     incident_fields.validate_period(incident.started_at, ended_at)
@@ -295,7 +288,8 @@ def resolve(
             confirm="anyway",
         )
     transition(incident, IncidentState.RESOLVED)
-    incident.resolved_at, incident.marked_resolved_at = ended_at, database_now()
+    incident.resolved_at = ended_at
+    incident.marked_resolved_at = database_now()
     incident.next_update_at = None
     incident.save(update_fields=["state", "resolved_at", "marked_resolved_at", "next_update_at"])
     if note := clean_text(note, "note", limit=incident_fields.MAX_TEXT_LENGTH, required=False):
@@ -316,7 +310,7 @@ def reopen(incident: Incident, *, by: Actor, reason: str) -> Incident:
 
     Raises `ForbiddenError`, `InvalidInputError` without a reason, or `ApplicationError`.
     """
-    incident = _lock(incident)
+    incident = scope.lock(incident)
     may_lead(by, incident).raise_if_denied()
     reason = clean_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH)
     if incident.state != IncidentState.RESOLVED:
@@ -326,10 +320,8 @@ def reopen(incident: Incident, *, by: Actor, reason: str) -> Incident:
     detected_incidents = Incident.objects.active().filter(environment=incident.environment_id, detected=True)
     if incident.detected and (open_incident := detected_incidents.first()):
         raise ApplicationError(
-            (
-                f"{open_incident.reference} is already tracking alerts for this environment. Nothing was "
-                "changed. Use that incident instead."
-            ),
+            f"{open_incident.reference} is already tracking alerts for this environment. Nothing was changed. Use that "
+            "incident instead.",
             state=incident.state,
         )
     transition(incident, IncidentState.INVESTIGATING)
@@ -348,7 +340,7 @@ def close(incident: Incident, *, by: Principal, reason: str = "") -> Incident:
 
     Idempotent. Raises `ForbiddenError`, or `ApplicationError` listing the open follow-ups.
     """
-    incident = _lock(incident)
+    incident = scope.lock(incident)
     may_lead(by, incident).raise_if_denied()
     if incident.closed_at:
         return incident
@@ -366,14 +358,8 @@ def close(incident: Incident, *, by: Principal, reason: str = "") -> Incident:
         )
     incident.closed_at = database_now()
     incident.save(update_fields=["closed_at"])
-    record_event(
-        events.CLOSED,
-        incident,
-        by=by,
-        incident=incident,
-        because=f": {reason}" if reason else "",
-        left_open=open_titles,
-    )
+    reason_suffix = f": {reason}" if reason else ""
+    record_event(events.CLOSED, incident, by=by, incident=incident, because=reason_suffix, left_open=open_titles)
     return incident
 
 
@@ -385,14 +371,8 @@ def _record_breaches(incident: Incident, *, by: Actor) -> None:
     record_event(events.RESOLVED_WHILE_UNHEALTHY, incident, by=by, incident=incident, broken=summary)
     for environment, health in healths[1:]:
         if health.breaches:
-            record_event(
-                events.ENVIRONMENT_STILL_UNHEALTHY,
-                environment,
-                by=by,
-                incident=incident,
-                environment=str(environment),
-                breaches=health.text,
-            )
+            details = {"environment": str(environment), "breaches": health.text}
+            record_event(events.ENVIRONMENT_STILL_UNHEALTHY, environment, details, by=by, incident=incident)
 
 
 def _record_end_time(incident: Incident, *, by: Actor) -> None:
@@ -415,12 +395,8 @@ def _record_suspect_event(kind: EventKind, incident: Incident, suspect: Deployme
     record_event(kind, subject, by=by, incident=incident, release=suspect.version, because=reason_suffix)
 
 
-def _lock(incident: Incident) -> Incident:
-    return Incident.objects.select_for_update(no_key=True).get(pk=incident.pk, organisation_id=incident.organisation_id)
-
-
 def _lock_active(incident: Incident) -> Incident:
-    incident = _lock(incident)
+    incident = scope.lock(incident)
     if incident.state == IncidentState.RESOLVED:
         raise ApplicationError("This incident is already resolved. Nothing was changed.", state=incident.state)
     return incident
@@ -428,8 +404,7 @@ def _lock_active(incident: Incident) -> Incident:
 
 def _allocate_number(organisation: Organisation) -> int:
     """Return the next incident number. A transaction-level advisory lock prevents duplicates and gaps."""
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", [f"incident-number:{organisation.pk}"])
+    advisory_lock(f"incident-number:{organisation.pk}")
     numbers = Incident.objects.filter(organisation=organisation).order_by("-number").values_list("number", flat=True)
     return (numbers.first() or 0) + 1
 

@@ -15,7 +15,7 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.deployments import validation
-from apps.incidents import events
+from apps.incidents import events, scope
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.file_types import detect_file_type
 from apps.incidents.models import Attachment, Incident, Note
@@ -52,9 +52,7 @@ def add_note(
     `occurred_at` positions it on the timeline. Either all files are stored or none. Raises `ForbiddenError` or
     `InvalidInputError`.
     """
-    incident = Incident.objects.select_for_update(no_key=True).get(
-        pk=incident.pk, organisation_id=incident.organisation_id
-    )
+    incident = scope.lock(incident)
     may_lead(by, incident).raise_if_denied()
     if not text.strip():
         raise InvalidInputError("Enter a note.", field="text")
@@ -88,11 +86,7 @@ def add_files(note: Note, *, by: Person, files: Sequence[UploadedAttachment]) ->
         raise ForbiddenError("Only the author can attach files to this note. Add a new note instead.")
     if not files:
         raise InvalidInputError("Upload at least one file in the “files” field. Nothing was saved.", field="files")
-    if note.attachments.count() + len(files) > MAX_FILES_PER_NOTE:
-        raise InvalidInputError(
-            f"A note can have at most {MAX_FILES_PER_NOTE} attachments. Nothing was saved.", field="files"
-        )
-    attachments = _store_files(note, files)
+    attachments = _store_files(note, files, existing_count=note.attachments.count())
     names = ", ".join(attachment.name for attachment in attachments)
     file_details = [{"name": attachment.name, "sha256": attachment.digest} for attachment in attachments]
     record_event(events.FILES_ADDED, note, by=by, incident=note.incident, names=names, files=file_details)
@@ -115,7 +109,9 @@ def correct(note: Note, *, by: Person, text: str, occurred_at: datetime | None =
     if (text, event_time) == (note.text, note.occurred_at):
         return note
     note.backdated = note.backdated or event_time != note.occurred_at
-    note.text, note.occurred_at, note.corrections = text, event_time, note.corrections + 1
+    note.text = text
+    note.occurred_at = event_time
+    note.corrections += 1
     note.save(update_fields=["text", "occurred_at", "corrections", "backdated"])
     record_event(events.NOTE_CORRECTED, note, by=by, incident=note.incident, note=text, happened_at=event_time)
     return note
@@ -130,8 +126,8 @@ def _clean_occurred_at(occurred_at: datetime | None, now: datetime) -> datetime:
     return min(validation.clean_timestamp(occurred_at, "occurred_at"), now)
 
 
-def _store_files(note: Note, files: Sequence[UploadedAttachment]) -> list[Attachment]:
-    if len(files) > MAX_FILES_PER_NOTE:
+def _store_files(note: Note, files: Sequence[UploadedAttachment], existing_count: int = 0) -> list[Attachment]:
+    if existing_count + len(files) > MAX_FILES_PER_NOTE:
         raise InvalidInputError(
             f"A note can have at most {MAX_FILES_PER_NOTE} attachments. Nothing was saved.", field="files"
         )

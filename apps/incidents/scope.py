@@ -93,9 +93,8 @@ def require_full_view(incident: Incident) -> None:
     """Raise `ForbiddenError` if the viewer cannot see every environment and run, for documents that cover them all."""
     if incident.viewer_visibility.unrestricted:
         return
-    has_hidden_environments = len(get_environment_ids(for_viewer(incident, FULL_VISIBILITY))) > len(
-        get_environment_ids(incident)
-    )
+    all_environment_ids = get_environment_ids(for_viewer(incident, FULL_VISIBILITY))
+    has_hidden_environments = len(all_environment_ids) > len(get_environment_ids(incident))
     if has_hidden_environments or incident.rollbacks.exclude(pk__in=get_runs(incident).values("pk")).exists():
         raise ForbiddenError(
             f"This requires access to every environment of {incident.reference}. Ask an administrator."

@@ -64,7 +64,9 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
     may_declare(by, environment).raise_if_denied()
     if is_recovered != was_recovered and incident.resolved_at:
         raise ApplicationError(f"{incident.reference} is already resolved. Nothing was changed.", state=incident.state)
-    row.impact, row.recovered_at = impact, (row.recovered_at or database_now()) if is_recovered else None
+    row.impact = impact
+    if is_recovered != was_recovered:
+        row.recovered_at = database_now() if is_recovered else None
     row.save()
     event_kind = events.ENVIRONMENT_RECOVERED if is_recovered and not was_recovered else events.IMPACT_CHANGED
     label = ImpactLevel(row.effective_impact).label.lower()

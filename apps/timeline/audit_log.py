@@ -14,7 +14,8 @@ from django.utils import timezone
 
 from apps.timeline.audit import batch
 from apps.timeline.event_kinds import EventKind
-from apps.timeline.models import Event, JsonValue
+from apps.timeline.isolation.foreign_keys import OrganisationRow
+from apps.timeline.models import Event, EventQuerySet, JsonValue
 
 event_recorded = Signal()  # sent after commit; only a hint, as a sweep finds missed events
 
@@ -95,6 +96,12 @@ def get_subject_kind(subject: models.Model | type[models.Model]) -> str:
     It is the table name without the app label, which stays the same when the model class is renamed.
     """
     return subject._meta.db_table.removeprefix(f"{subject._meta.app_label}_")
+
+
+def get_events_about(subject: OrganisationRow) -> EventQuerySet:
+    """Return the events that have this subject, in no particular order."""
+    kind = get_subject_kind(subject)
+    return Event.objects.filter(organisation_id=subject.organisation_id, subject_kind=kind, subject_id=str(subject.pk))
 
 
 def _get_organisation_id(subject: models.Model) -> UUID:

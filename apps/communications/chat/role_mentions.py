@@ -100,8 +100,8 @@ def _list_people_to_mention(organisation_id: UUID, slugs: Iterable[str]) -> list
     for slug, person_id in holdings.values_list("role__slug", "person"):
         holders.setdefault(slug, []).append(person_id)
     on_call_ids = {duty.person.pk for duty in list_on_call(organisation_id)} if holders else set()
-    return [
-        person_id
-        for holder_ids in holders.values()
-        for person_id in ([holder_id for holder_id in holder_ids if holder_id in on_call_ids] or holder_ids)
-    ]
+    person_ids = []
+    for holder_ids in holders.values():
+        on_call_holder_ids = [holder_id for holder_id in holder_ids if holder_id in on_call_ids]
+        person_ids += on_call_holder_ids or holder_ids
+    return person_ids

@@ -64,9 +64,8 @@ class ApprovalMessage:
         lines += _deduplicate(remarks)[:MAX_REMARKS]
         if self.status:
             lines += group_progress.describe_stages(self.status, visibility)
-        if approvers := _deduplicate(
-            format_approvers(request.rule, self.role_names) for request in visible if not needs_no_approvers(request)
-        ):
+        rules = [request.rule for request in visible if not needs_no_approvers(request)]
+        if approvers := _deduplicate(format_approvers(rule, self.role_names) for rule in rules):
             lines.append(f"Approvers: {'; '.join(approvers)}")
         all_changes = filter(None, (self.code_changes[request] for request in visible))
         lines += _deduplicate(changes.summary_with_url for changes in all_changes)[:MAX_CHANGE_SUMMARIES]

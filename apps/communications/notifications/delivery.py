@@ -100,9 +100,8 @@ def _claim(notification_id: UUID) -> Notification | None:
         )
         notification = due.filter(pk=notification_id).first()
         if notification is not None:
-            notification.unsent = (
-                notification.unsent and notification.state == "waiting"
-            )  # a crashed worker may have sent it
+            if notification.state == "sending":  # a crashed worker may have sent it
+                notification.unsent = False
             notification.state = "sending"
             notification.attempts += 1
             notification.next_attempt_at = now + LEASE_DURATION
@@ -140,12 +139,8 @@ def _send(notification: Notification) -> Outcome:
             observation = method.find_existing(attempt)
             if observation.state is ObservedState.DESIRED:
                 permalink = str(observation.readings.get("page") or "")
-                return Outcome(
-                    OutcomeKind.SUCCEEDED,
-                    observation.summary,
-                    evidence=dict(observation.readings),
-                    external_url=permalink,
-                )
+                evidence = dict(observation.readings)
+                return Outcome(OutcomeKind.SUCCEEDED, observation.summary, evidence=evidence, external_url=permalink)
             if observation.state is ObservedState.UNREADABLE:
                 return _resend_unverified(method, attempt, notification, observation.summary)
         return method.send(attempt)
@@ -174,34 +169,32 @@ def _save_outcome(notification: Notification, outcome: Outcome) -> bool:
     queryset = Notification.objects.select_for_update(of=("self",)).select_related(
         "connection", "incident", "person", "device"
     )
-    locked_notice = queryset.filter(pk=notification.pk, state__in=["waiting", "sending"]).first()
-    holds_lease = (
-        locked_notice is not None
-        and locked_notice.state == "sending"
-        and locked_notice.attempts == notification.attempts
-    )
-    if locked_notice is None or not (holds_lease or outcome.kind is OutcomeKind.SUCCEEDED):
+    locked = queryset.filter(pk=notification.pk, state__in=["waiting", "sending"]).first()
+    if locked is None:
+        return False
+    holds_lease = locked.state == "sending" and locked.attempts == notification.attempts
+    if not holds_lease and outcome.kind is not OutcomeKind.SUCCEEDED:
         return False
     was_not_sent = outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
-    locked_notice.unsent = was_not_sent and (notification.attempts == 1 or notification.unsent)
-    locked_notice.last_error = "" if outcome.kind is OutcomeKind.SUCCEEDED else outcome.message[:500]
+    locked.unsent = was_not_sent and (notification.attempts == 1 or notification.unsent)
+    locked.last_error = "" if outcome.kind is OutcomeKind.SUCCEEDED else outcome.message[:500]
     if outcome.kind is OutcomeKind.SUCCEEDED:
-        locked_notice.state = "delivered"
-        locked_notice.delivered_at = database_now()
-        locked_notice.next_attempt_at = None
-        locked_notice.external_reference = _get_external_reference(outcome)
-        locked_notice.external_url = _get_permalink(outcome)
-        _record_final_outcome(locked_notice, outcome, events.NOTICE_DELIVERED)
-    elif _should_give_up(locked_notice, outcome):
-        locked_notice.state, locked_notice.next_attempt_at = "given_up", None
-        _record_final_outcome(locked_notice, outcome, events.NOTICE_FAILED)
+        locked.state = "delivered"
+        locked.delivered_at = database_now()
+        locked.next_attempt_at = None
+        locked.external_reference = _get_external_reference(outcome)
+        locked.external_url = _get_permalink(outcome)
+        _record_final_outcome(locked, outcome, events.NOTICE_DELIVERED)
+    elif _should_give_up(locked, outcome):
+        locked.state, locked.next_attempt_at = "given_up", None
+        _record_final_outcome(locked, outcome, events.NOTICE_FAILED)
     else:
-        mailing.prepare_retry(locked_notice, outcome)
-        locked_notice.state = "waiting"
-        locked_notice.next_attempt_at = database_now() + timedelta(seconds=_get_retry_delay(locked_notice, outcome))
-        _defer_other_emails(locked_notice, outcome)
-    locked_notice.save()
-    return locked_notice.state == "delivered"
+        mailing.prepare_retry(locked, outcome)
+        locked.state = "waiting"
+        locked.next_attempt_at = database_now() + timedelta(seconds=_get_retry_delay(locked, outcome))
+        _defer_other_emails(locked, outcome)
+    locked.save()
+    return locked.state == "delivered"
 
 
 def _defer_other_emails(notification: Notification, outcome: Outcome) -> None:

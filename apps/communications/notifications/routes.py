@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
+from uuid import UUID
 
 from django.conf import settings
 from django.core.exceptions import ValidationError
@@ -27,7 +28,7 @@ from apps.communications.permissions import may_post_update
 from apps.communications.status_labels import MessageText
 from apps.communications.time_format import format_local_time
 from apps.communications.updates.playbook_messages import list_status_page_entries
-from apps.communications.updates.posting import AUDIENCE_LABELS, VISIBLE_AUDIENCES
+from apps.communications.updates.posting import AUDIENCE_LABELS, list_receiving_audiences
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Service
@@ -74,42 +75,36 @@ def send_manually(update: Update, route: Route, *, by: Person) -> int:
 
 def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
     """Return the routes that may receive the incident's updates for this audience, sorted by name."""
-    route_audiences = [
-        route_audience
-        for route_audience, visible_audiences in VISIBLE_AUDIENCES.items()
-        if audience in visible_audiences
-    ]
-    queryset = Route.objects.filter(
-        organisation_id=incident.organisation_id, audience__in=route_audiences, retired_at=None
+    services = scope.get_services(scope.for_viewer(incident, FULL_VISIBILITY))
+    clients = incident.affected.exclude(client=None).values("client")
+    routes = Route.objects.select_related("connection").filter(
+        Q(service=None) | Q(service__in=services),
+        Q(client=None) | Q(client__in=clients),
+        organisation_id=incident.organisation_id,
+        audience__in=list_receiving_audiences(audience),
+        retired_at=None,
     )
-    queryset = queryset.filter(
-        Q(service=None) | Q(service__in=scope.get_services(scope.for_viewer(incident, FULL_VISIBILITY)))
-    ).select_related("connection")
-    queryset = queryset.filter(Q(client=None) | Q(client__in=incident.affected.exclude(client=None).values("client")))
-    return _drop_repeated([route for route in queryset if incident.externally_visible or not route.only_visible])
+    return _drop_repeated([route for route in routes if incident.externally_visible or not route.only_visible])
 
 
 def _drop_repeated(routes: list[Route]) -> list[Route]:
     """Where several affected services have the same rule, keep one, so that its destination is notified once."""
-    first_services: dict[object, object] = {}
-    return [
-        route
-        for route in routes
-        if route.service_id is None
-        or route.service_id
-        == first_services.setdefault(
-            (route.connection_id, route.timing, route.client_id, frozenset(route.recipients)), route.service_id
-        )
-    ]
+    first_service_ids: dict[Hashable, UUID] = {}
+    kept = []
+    for route in routes:
+        rule = (route.connection_id, route.timing, route.client_id, frozenset(route.recipients))
+        if route.service_id:
+            first_service_ids.setdefault(rule, route.service_id)
+        if route.service_id in (None, first_service_ids.get(rule)):
+            kept.append(route)
+    return kept
 
 
 def _should_send_now(route: Route, update: Update) -> bool:
     """Apply the route's timing. A route that received an earlier update always receives the resolution."""
     if update.phase == IncidentState.RESOLVED:
-        return (
-            Notification.objects.filter(build_incident_filter(update.incident_id), route=route).exists()
-            or route.timing == RouteTiming.AT_ONCE
-        )
+        earlier = Notification.objects.filter(build_incident_filter(update.incident_id), route=route)
+        return earlier.exists() or route.timing == RouteTiming.AT_ONCE
     if route.timing == RouteTiming.ASSESSED:
         return update.phase not in UNASSESSED_STATES
     return route.timing == RouteTiming.AT_ONCE
@@ -130,11 +125,8 @@ def send_to_newly_due_routes(incident: Incident) -> int:
         if (route.timing == RouteTiming.ASSESSED and is_assessed)
         or (route.timing == RouteTiming.AT_ONCE and route.client_id)
     ]
-    notified_route_ids = set(
-        Notification.objects.filter(build_incident_filter(incident.pk), route__in=due_routes).values_list(
-            "route_id", flat=True
-        )
-    )
+    sent = Notification.objects.filter(build_incident_filter(incident.pk), route__in=due_routes)
+    notified_route_ids = set(sent.values_list("route_id", flat=True))
     return sum(_queue_for_route(route, latest_update) for route in due_routes if route.pk not in notified_route_ids)
 
 
@@ -147,22 +139,21 @@ def build_route_message(update: Update, route_audience: str) -> MessageText:
 
 def _queue_for_route(route: Route, update: Update) -> int:
     """Queue an update for one notification rule."""
-    incident = update.incident
     subject, text = build_route_message(update, route.audience)
-    return sum(
-        enqueue(
-            route.connection,
-            text,
-            reason=f"update:{update.pk}:{route.pk}{'' if target == incident else f':{target.number}'}",
-            incident=target,
-            route=route,
-            update=update,
-            subject=subject,
-            recipients=route.recipients,
-            mentions=resolve_mentions(route.connection, update.text) if update.audience == Visibility.INTERNAL else [],
-        )
-        for target in list_target_incidents(update, route.connection)
-    )
+    mentions = resolve_mentions(route.connection, update.text) if update.audience == Visibility.INTERNAL else []
+    fields: NotificationFields = {
+        "route": route,
+        "update": update,
+        "recipients": route.recipients,
+        "mentions": mentions,
+    }
+    queued_count = 0
+    for incident in list_target_incidents(update, route.connection):
+        fields["incident"] = incident
+        suffix = "" if incident == update.incident else f":{incident.number}"
+        reason = f"update:{update.pk}:{route.pk}{suffix}"
+        queued_count += enqueue(route.connection, text, reason=reason, subject=subject, **fields)
+    return queued_count
 
 
 def _queue_for_channel(update: Update) -> int:
@@ -236,13 +227,10 @@ def create_route(
     if get_call_builder(provider) is None:
         raise InvalidInputError(f"{provider.name} cannot receive notifications.", field="connection")
     emails = _clean_emails(recipients)
-    if is_email_provider(provider.slug) != bool(emails):
-        message = (
-            "Enter at least one recipient email address."
-            if not emails
-            else f"{provider.name} does not send email. Remove the recipients."
-        )
-        raise InvalidInputError(message, field="recipients")
+    if is_email_provider(provider.slug) and not emails:
+        raise InvalidInputError("Enter at least one recipient email address.", field="recipients")
+    if emails and not is_email_provider(provider.slug):
+        raise InvalidInputError(f"{provider.name} does not send email. Remove the recipients.", field="recipients")
     try:
         with transaction.atomic():
             route = Route.objects.create(

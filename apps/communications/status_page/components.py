@@ -61,17 +61,17 @@ def list_component_statuses(
     statuses = []
     for component in components:
         states = incident_states[component.environment_id] - {OPERATIONAL}  # a recovery needs confirmation too
-        states |= {"maintenance"} if component.pk in maintenance_ids else set()
+        if component.pk in maintenance_ids:
+            states.add("maintenance")
         health = health_by_environment[component.environment_id]
         nothing_unannounced = component.environment_id not in unannounced_ids
         # An unpublished incident is not disclosed, but it prevents the component from showing as operational.
-        states = states or {"working" if health.state == "in_order" and nothing_unannounced else "unknown"}
+        if not states:
+            states.add("working" if health.state == "in_order" and nothing_unannounced else "unknown")
         state = next(state for state in WORST_FIRST if state in states)
-        last_measurement = (
-            health.primary_measurement
-            if state == "unknown" and health.state == "unmeasured" and nothing_unannounced
-            else None
-        )
-        confirmed_at = last_measurement.at if last_measurement and last_measurement.is_within_threshold else None
+        confirmed_at = None
+        if state == "unknown" and health.state == "unmeasured" and nothing_unannounced:
+            measurement = health.primary_measurement
+            confirmed_at = measurement.at if measurement and measurement.is_within_threshold else None
         statuses.append(ComponentStatus(component.environment_id, component.name, state, confirmed_at))
     return statuses

@@ -6,6 +6,7 @@ Email addresses belong to subscriptions. A notice keeps a copy only until its de
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Sequence
 from typing import Any
 from uuid import UUID
 
@@ -27,10 +28,11 @@ from apps.communications.models import (
 )
 from apps.communications.outbox.formats import is_email_provider
 from apps.communications.outbox.outbox import enqueue
+from apps.communications.status_labels import MessageText
 from apps.communications.status_page import shared_links
 from apps.communications.subscribers import email_texts, subscriptions
 from apps.communications.subscribers.email_texts import get_subscription_url
-from apps.communications.updates.posting import VISIBLE_AUDIENCES
+from apps.communications.updates.posting import list_receiving_audiences
 from apps.core.clock import database_now
 from apps.incidents import scope
 from apps.incidents.duplicates import build_incident_filter
@@ -68,35 +70,44 @@ def email_subscribers(update: Update) -> int:
     for subscription in recipients:
         by_page[_get_status_url(locked_update, subscription)].append(subscription)
     for page_url, page_recipients in by_page.items():
-        subject, text = email_texts.build_update_email(locked_update, page_url)
-        for start in range(0, len(page_recipients), BATCH_SIZE):
-            batch = page_recipients[start : start + BATCH_SIZE]
-            enqueue(
-                connection,
-                text,
-                reason=f"{REASON_PREFIX}{locked_update.pk}:{batch[0].pk}",
-                incident=locked_update.incident,
-                update=locked_update,
-                subject=subject,
-                recipients=[subscription.email for subscription in batch],
-                unsubscribe_urls=[get_subscription_url(subscription) for subscription in batch],
-                subscribers=len(batch),
-            )
+        message = email_texts.build_update_email(locked_update, page_url)
+        enqueue_batches(connection, message, page_recipients, key=str(locked_update.pk), update=locked_update)
     if recipients:
-        count_text = "1 subscriber" if len(recipients) == 1 else f"{len(recipients)} subscribers"
+        incident = locked_update.incident
         receipts = [
-            NotifiedIncident(
-                organisation_id=locked_update.organisation_id,
-                subscription=subscription,
-                incident=locked_update.incident,
-            )
+            NotifiedIncident(organisation_id=incident.organisation_id, subscription=subscription, incident=incident)
             for subscription in recipients
         ]
         NotifiedIncident.objects.bulk_create(receipts, ignore_conflicts=True)
-        record_event(
-            events.SUBSCRIBERS_EMAILED, locked_update, by=SYSTEM, incident=locked_update.incident, readers=count_text
-        )
+        count_text = "1 subscriber" if len(recipients) == 1 else f"{len(recipients)} subscribers"
+        record_event(events.SUBSCRIBERS_EMAILED, locked_update, by=SYSTEM, incident=incident, readers=count_text)
     return len(recipients)
+
+
+def enqueue_batches(
+    connection: Connection,
+    message: MessageText,
+    recipients: Sequence[Subscription],
+    key: str,
+    update: Update | None = None,
+) -> int:
+    """Queue a message for subscribers, once per `key`. Return the number of new batches."""
+    subject, text = message
+    queued_count = 0
+    for start in range(0, len(recipients), BATCH_SIZE):
+        batch = recipients[start : start + BATCH_SIZE]
+        queued_count += enqueue(
+            connection,
+            text,
+            reason=f"{REASON_PREFIX}{key}:{batch[0].pk}",
+            incident=update.incident if update else None,
+            update=update,
+            subject=subject,
+            recipients=[subscription.email for subscription in batch],
+            unsubscribe_urls=[get_subscription_url(subscription) for subscription in batch],
+            subscribers=len(batch),
+        )
+    return queued_count
 
 
 def _get_recipients(update: Update) -> QuerySet[Subscription]:
@@ -105,11 +116,7 @@ def _get_recipients(update: Update) -> QuerySet[Subscription]:
     They qualify through a share link, an account or the open status page. Anyone emailed about the incident also gets
     its resolution, even if their selection or the page has changed since. Subscribers of its duplicates are included.
     """
-    link_audiences = [
-        link_audience
-        for link_audience, visible_audiences in VISIBLE_AUDIENCES.items()
-        if update.audience in visible_audiences
-    ]
+    link_audiences = list_receiving_audiences(update.audience)
     of_incident = build_incident_filter(update.incident_id)
     active_links = shared_links.filter_active(Link.objects.filter(of_incident, audience__in=link_audiences))
     condition = of_incident & Q(link__in=active_links)
@@ -119,10 +126,10 @@ def _get_recipients(update: Update) -> QuerySet[Subscription]:
         condition |= _build_page_subscriber_filter(update)
     if update.phase == IncidentState.RESOLVED:
         was_notified = Exists(NotifiedIncident.objects.filter(of_incident, subscription=OuterRef("pk")))
-        link_not_revoked = Q(link__revoked_at=None, link__audience__in=link_audiences)
-        condition |= was_notified & (
-            link_not_revoked | Q(link=None) if update.audience == Visibility.PUBLIC else link_not_revoked
-        )
+        may_receive = Q(link__revoked_at=None, link__audience__in=link_audiences)
+        if update.audience == Visibility.PUBLIC:
+            may_receive |= Q(link=None)
+        condition |= was_notified & may_receive
     queryset = Subscription.objects.filter(organisation_id=update.organisation_id, paused_at=None)
     queryset = queryset.filter(condition, confirmed_at__isnull=False).select_related("link", "person")
     return queryset.order_by("email", F("incident").desc(nulls_last=True)).distinct("email")
@@ -131,10 +138,8 @@ def _get_recipients(update: Update) -> QuerySet[Subscription]:
 def _build_page_subscriber_filter(update: Update) -> Q:
     """Return a filter for status page subscribers. It matches none unless the page is open and shows the incident."""
     components = Component.objects.filter(environment__in=scope.get_environment_ids(update.incident))
-    if (
-        not StatusPage.objects.filter(organisation_id=update.organisation_id, open=True).exists()
-        or not components.exists()
-    ):
+    is_page_open = StatusPage.objects.filter(organisation_id=update.organisation_id, open=True).exists()
+    if not is_page_open or not components.exists():
         return Q(pk__in=[])
     follows_component = subscriptions.build_component_filter(components)
     return Q(link=None, person=None) & (
@@ -166,9 +171,8 @@ def prepare_retry(notification: Notification, outcome: Outcome) -> None:
     remaining_indexes = [
         index for index, email in enumerate(notification.recipients) if normalise_email(email) not in settled
     ]
-    notification.unsubscribe_urls = (
-        [notification.unsubscribe_urls[index] for index in remaining_indexes] if notification.unsubscribe_urls else []
-    )
+    if notification.unsubscribe_urls:
+        notification.unsubscribe_urls = [notification.unsubscribe_urls[index] for index in remaining_indexes]
     notification.recipients = [notification.recipients[index] for index in remaining_indexes]
 
 
@@ -190,12 +194,8 @@ def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
     the first failed batch of an update is logged. Pauses addresses that the server reports as unknown.
     """
     should_log = False
-    if (
-        outcome.kind is OutcomeKind.REJECTED
-        and outcome.status in BAD_RECIPIENT_STATUSES
-        and notification.subscribers > 1
-        and not is_sender_rejection(notification, outcome)
-    ):
+    may_have_bad_address = outcome.kind is OutcomeKind.REJECTED and outcome.status in BAD_RECIPIENT_STATUSES
+    if may_have_bad_address and notification.subscribers > 1 and not is_sender_rejection(notification, outcome):
         _split_batch(notification)
     elif outcome.kind is not OutcomeKind.SUCCEEDED and notification.update_id:
         failed_batches = Notification.objects.filter(update=notification.update_id, subscribers__gt=0, state="given_up")

@@ -15,8 +15,7 @@ from apps.communications.outbox.formats import get_chat_provider, is_email_provi
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.status_labels import MessageText
 from apps.communications.subscribers import subscriptions
-from apps.communications.subscribers.email_texts import get_subscription_url
-from apps.communications.subscribers.mailing import BATCH_SIZE, REASON_PREFIX
+from apps.communications.subscribers.mailing import enqueue_batches
 from apps.core.task_isolation import process_each
 
 
@@ -40,44 +39,29 @@ def _notify_of_revision(maintenance_id: UUID) -> int:
     Maintenance.objects.filter(pk=maintenance.pk).update(notified_revision=maintenance.revision)
     if not StatusPage.objects.filter(organisation=maintenance.organisation_id, open=True).exists():
         return 0
-    subject, text = _build_message(maintenance)
-    return _email_subscribers(maintenance, subject, text) + sum(
-        enqueue(
+    message = _build_message(maintenance)
+    subject, text = message
+    key = f"{maintenance.pk}:{maintenance.revision}"
+    queued_count = 0
+    if connection := subscriptions.get_email_connection(maintenance.organisation):
+        queued_count += enqueue_batches(connection, message, list(_get_recipients(maintenance)), key)
+    for route in _list_routes(maintenance):
+        reason = f"maintenance:{key}:{route.pk}"
+        queued_count += enqueue(
             route.connection,
             f"{subject}\n{text}",
-            reason=f"maintenance:{maintenance.pk}:{maintenance.revision}:{route.pk}",
-            route=route,
+            reason=reason,
             subject=subject,
+            route=route,
             recipients=route.recipients,
         )
-        for route in _list_routes(maintenance)
-    )
+    return queued_count
 
 
 def _build_message(maintenance: Maintenance) -> MessageText:
     page_url = settings.BASE_URL + reverse("communications:public", args=[maintenance.organisation.slug])
     title, body = format_announcement(maintenance)
     return MessageText(title, f"{body}\n\n{page_url}#maintenance-{maintenance.pk}")
-
-
-def _email_subscribers(maintenance: Maintenance, subject: str, text: str) -> int:
-    connection = subscriptions.get_email_connection(maintenance.organisation)
-    if connection is None:
-        return 0
-    recipients = list(_get_recipients(maintenance))
-    queued_count = 0
-    for start in range(0, len(recipients), BATCH_SIZE):
-        batch = recipients[start : start + BATCH_SIZE]
-        queued_count += enqueue(
-            connection,
-            text,
-            reason=f"{REASON_PREFIX}{maintenance.pk}:{maintenance.revision}:{batch[0].pk}",
-            subject=subject,
-            recipients=[subscription.email for subscription in batch],
-            unsubscribe_urls=[get_subscription_url(subscription) for subscription in batch],
-            subscribers=len(batch),
-        )
-    return queued_count
 
 
 def _get_recipients(maintenance: Maintenance) -> QuerySet[Subscription]:

@@ -23,7 +23,7 @@ from apps.incidents.states import IncidentState
 from apps.rollbacks.models import Step
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.states import AttemptState, StepState
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
 from apps.timeline.models import Event, Visibility
 
 SWEEP_WINDOW = timedelta(hours=1)
@@ -102,12 +102,7 @@ def _apply_update_deadline(step: Step) -> int:
     if match is None or step.finished_at is None or step.rollback.incident_id is None:
         return 0
     incident = lock_incident(step.rollback.incident_id, step.organisation_id)
-    deadline_events = Event.objects.filter(
-        organisation_id=step.organisation_id,
-        subject_kind="step",
-        subject_id=str(step.pk),
-        kind=events.UPDATE_DEADLINE_SET.name,
-    )
+    deadline_events = get_events_about(step).filter(kind=events.UPDATE_DEADLINE_SET.name)
     later_updates = incident.updates.exclude(audience=Visibility.INTERNAL).filter(created_at__gt=step.finished_at)
     if incident.state == IncidentState.RESOLVED or deadline_events.exists() or later_updates.exists():
         return 0

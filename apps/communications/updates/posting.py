@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
+from itertools import zip_longest
 from uuid import UUID
 
 from apps.accounts.actors import Actor, Principal
@@ -18,8 +19,8 @@ from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.incidents.next_step import DueItem, Reminder
 from apps.incidents.states import IncidentState
-from apps.timeline.audit_log import record_event
-from apps.timeline.models import Event, Visibility
+from apps.timeline.audit_log import get_events_about, record_event
+from apps.timeline.models import Visibility
 
 AUDIENCE_LABELS = {
     Visibility.INTERNAL: "the team",
@@ -75,15 +76,11 @@ def apply_correction(
 
     The new audit event supersedes the previous one, which is then hidden from external viewers.
     """
-    update_events = Event.objects.filter(
-        organisation_id=update.organisation_id, subject_kind="update", subject_id=str(update.pk)
-    )
-    previous_event = (
-        update_events.filter(kind__in=(events.UPDATE_POSTED.name, events.UPDATE_CORRECTED.name))
-        .order_by("-seq")
-        .first()
-    )
-    update.text, update.approval_request, update.corrected_at = text, approval_request, database_now()
+    versions = get_events_about(update).filter(kind__in=(events.UPDATE_POSTED.name, events.UPDATE_CORRECTED.name))
+    previous_event = versions.order_by("-seq").first()
+    update.text = text
+    update.approval_request = approval_request
+    update.corrected_at = database_now()
     update.save(update_fields=["text", "approval_request", "corrected_at"])
     record_event(
         events.UPDATE_CORRECTED,
@@ -127,24 +124,19 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
     external_updates = list(
         incident.updates.exclude(audience=Visibility.INTERNAL).select_related("author").order_by("created_at")
     )
-    for index, update in enumerate(external_updates):
+    for update, next_update in zip_longest(external_updates, external_updates[1:]):
         if update.next_update_at:
-            yield _build_commitment(incident, update, next(iter(external_updates[index + 1 :]), None))
+            yield _build_commitment(incident, update, next_update)
 
 
 def _build_commitment(incident: Incident, update: Update, next_update: Update | None) -> FollowUp:
     """Return the follow-up for the next update that `update` announced. Resolving the incident also completes it."""
     due_at = update.next_update_at
-    title, owner = f"Next update by {due_at:%H:%M} UTC", update.author.name if update.author else ""
+    title = f"Next update by {due_at:%H:%M} UTC"
+    owner = update.author.name if update.author else ""
     if next_update:
-        return FollowUp(
-            title,
-            owner,
-            due_at,
-            next_update.created_at,
-            next_update.text,
-            f"{incident.status_url}#update-{next_update.pk}",
-        )
+        url = f"{incident.status_url}#update-{next_update.pk}"
+        return FollowUp(title, owner, due_at, next_update.created_at, next_update.text, url)
     evidence = "Incident resolved" if incident.resolved_at else ""
     return FollowUp(title, owner, due_at, incident.resolved_at, evidence, f"{incident.get_absolute_url()}#update")
 
@@ -178,3 +170,8 @@ VISIBLE_AUDIENCES = {
     Visibility.STAKEHOLDER: (Visibility.STAKEHOLDER, Visibility.PUBLIC),
     Visibility.PUBLIC: (Visibility.PUBLIC,),
 }
+
+
+def list_receiving_audiences(audience: str) -> list[Visibility]:
+    """Return the audiences of the routes and share links that receive an update for `audience`."""
+    return [receiver for receiver, visible_audiences in VISIBLE_AUDIENCES.items() if audience in visible_audiences]

@@ -62,33 +62,31 @@ def post_resolution(incident: Incident) -> int:
 
     Requests approval instead if the rules require it. Also creates the follow-up checklist.
     """
-    locked_incident = lock_incident(incident.pk, incident.organisation_id)
+    incident = lock_incident(incident.pk, incident.organisation_id)
     external_updates = Update.objects.filter(build_incident_filter(incident.pk)).exclude(audience=Visibility.INTERNAL)
     audiences = set(external_updates.values_list("audience", flat=True))
-    audiences |= {Visibility.PUBLIC} if playbook_messages.list_status_page_entries(locked_incident) else set()
+    if playbook_messages.list_status_page_entries(incident):
+        audiences.add(Visibility.PUBLIC)
+    if incident.state != RESOLVED_PHASE or incident.merged_into_id or not audiences:
+        return 0
     audience = Visibility.PUBLIC if Visibility.PUBLIC in audiences else Visibility.STAKEHOLDER
     # Check only the latest update: the incident may have been reopened since an earlier resolution.
     # A duplicate's resolution says nothing about this incident.
-    updates = external_updates.filter(Q(incident=locked_incident) | ~Q(phase=RESOLVED_PHASE), audience=audience)
+    updates = external_updates.filter(Q(incident=incident) | ~Q(phase=RESOLVED_PHASE), audience=audience)
     latest_update = updates.order_by("-created_at").first()
-    if (
-        locked_incident.state != RESOLVED_PHASE
-        or locked_incident.merged_into_id
-        or not audiences
-        or (latest_update and latest_update.phase == RESOLVED_PHASE)
-    ):
+    if latest_update and latest_update.phase == RESOLVED_PHASE:
         return 0
-    fields = {"audience": str(audience), "phase": str(RESOLVED_PHASE), "text": _get_resolution_text(locked_incident)}
-    actor = _get_resolver(locked_incident)
-    policy_decision = approval.get_required_approval(locked_incident, audience)
-    _create_follow_up_checklist(locked_incident)
-    if policy_decision and isinstance(actor, Person):
-        approval.request_approval(
-            locked_incident, fields, by=actor, next_update_minutes=None, policy_decision=policy_decision
-        )
-    elif not policy_decision:
-        publish_update(locked_incident, fields, by=actor, next_update_minutes=None)
-    return int(not policy_decision or isinstance(actor, Person))
+    fields = {"audience": str(audience), "phase": str(RESOLVED_PHASE), "text": _get_resolution_text(incident)}
+    actor = _get_resolver(incident)
+    policy_decision = approval.get_required_approval(incident, audience)
+    _create_follow_up_checklist(incident)
+    if not policy_decision:
+        publish_update(incident, fields, by=actor, next_update_minutes=None)
+    elif isinstance(actor, Person):
+        approval.request_approval(incident, fields, by=actor, next_update_minutes=None, policy_decision=policy_decision)
+    else:
+        return 0  # only a person can request approval
+    return 1
 
 
 def _get_resolution_text(incident: Incident) -> str:

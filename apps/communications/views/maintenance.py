@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from uuid import UUID
 
 from django.contrib import messages
@@ -19,7 +18,6 @@ from apps.accounts.visibility import filter_visible_to
 from apps.approvals.models import ApprovalRequest
 from apps.communications.maintenance import lifecycle
 from apps.communications.maintenance.calendar import get_calendar
-from apps.communications.maintenance.publishing import Announcement
 from apps.communications.models import Component, Maintenance, StatusPage
 from apps.communications.status_page.components import HISTORY_PERIOD
 from apps.communications.views.maintenance_forms import MaintenanceForm
@@ -34,19 +32,12 @@ def maintenance_list(request: Request) -> HttpResponse:
     may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
     window = _get_release_window(request)
     form = MaintenanceForm(request.POST or None, components=_list_components(request), window=window)
-    if form.is_valid() and (
-        outcome := _submit_form(
-            form,
-            lambda announcement: lifecycle.announce(
-                request.organisation, announcement, by=request.person, window=window
-            ),
-        )
-    ):
-        return _redirect_after_save(
-            request,
-            outcome,
-            "Maintenance scheduled and published on the status page. Subscribers will be notified by email.",
-        )
+    if form.is_valid():
+        try:
+            outcome = lifecycle.announce(request.organisation, form.to_announcement(), by=request.person, window=window)
+            return _redirect_after_save(request, outcome, "Maintenance scheduled and published on the status page.")
+        except ApplicationError as error:
+            add_form_error(form, error)
     now = timezone.now()
     context = {
         "form": form,
@@ -62,14 +53,12 @@ def edit_maintenance(request: Request, pk: UUID) -> HttpResponse:
     may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
     maintenance = get_or_404(Maintenance, request, pk=pk)
     form = MaintenanceForm(request.POST or None, components=_list_components(request), maintenance=maintenance)
-    if form.is_valid() and (
-        outcome := _submit_form(
-            form, lambda announcement: lifecycle.revise(maintenance, announcement, by=request.person)
-        )
-    ):
-        return _redirect_after_save(
-            request, outcome, "Maintenance updated on the status page. Subscribers will be notified by email."
-        )
+    if form.is_valid():
+        try:
+            outcome = lifecycle.revise(maintenance, form.to_announcement(), by=request.person)
+            return _redirect_after_save(request, outcome, "Maintenance updated on the status page.")
+        except ApplicationError as error:
+            add_form_error(form, error)
     context = {"form": form, "maintenance": maintenance, "stage": maintenance.stage(timezone.now())}
     return render(request, "communications/edit_maintenance.html", context, status=422 if form.errors else 200)
 
@@ -84,24 +73,13 @@ def cancel_maintenance(request: Request, pk: UUID) -> HttpResponse:
     return redirect("communications:maintenance")
 
 
-def _submit_form(
-    form: MaintenanceForm, action: Callable[[Announcement], Maintenance | ApprovalRequest]
-) -> Maintenance | ApprovalRequest | None:
-    """Call `action` with the form's announcement. On an ApplicationError, add it to the form and return None."""
-    try:
-        return action(form.to_announcement())
-    except ApplicationError as error:
-        add_form_error(form, error)
-        return None
-
-
 def _redirect_after_save(
     request: Request, outcome: Maintenance | ApprovalRequest, success_message: str
 ) -> HttpResponse:
     if isinstance(outcome, ApprovalRequest):
         messages.info(request, "Approval requested. The announcement will be published once it is approved.")
         return redirect(outcome.url)
-    messages.success(request, success_message)
+    messages.success(request, f"{success_message} Subscribers will be notified by email.")
     return redirect("communications:maintenance")
 
 

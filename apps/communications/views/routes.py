@@ -25,8 +25,7 @@ from apps.communications.views.forms import ChannelMentionForm, ChatGroupsForm, 
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list, search_queryset
-from apps.incidents.page.situation import build_header_context
-from apps.incidents.views.lookup import get_internal_incident
+from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 from apps.providers.models import Connection
 
 MAX_LISTED_NOTIFICATIONS = 100
@@ -132,16 +131,14 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
         eligible_routes = notification_routes.list_eligible_routes(incident, latest_update.audience)
         unnotified_routes = [route for route in eligible_routes if route.pk not in notified_ids]
     context = {
-        "incident": incident,
         "notice_rows": notice_rows,
         "latest_update": latest_update,
         "unnotified_routes": unnotified_routes,
-        "strip": build_header_context(incident),
         "may_post_update": may_post_update(request.person, incident),
         "linked_incidents": pagerduty_incidents.list_references(incident),
         "email_counts": mailing.count_emails_by_state(incident.pk),
     }
-    return render(request, "communications/notification_log.html", context)
+    return render_incident_page(request, "communications/notification_log.html", incident, context)
 
 
 @require_POST

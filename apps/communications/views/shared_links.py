@@ -19,9 +19,8 @@ from apps.communications.subscribers import subscriptions
 from apps.communications.views.forms import LinkForm
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_header_context
 from apps.incidents.streams import anonymous_item_stream
-from apps.incidents.views.lookup import get_internal_incident
+from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 from apps.timeline.live import stream
 from apps.timeline.models import Event
 
@@ -94,8 +93,8 @@ def link_list(request: Request, pk: UUID) -> HttpResponse:
             return redirect("communications:links", incident.pk)
     links = shared_links.list_links(incident, request.person).select_related("author")
     rows = [{"link": link, "url": shared_links.get_url(link)} for link in links[::-1]]
-    context = {"incident": incident, "form": form, "rows": rows, "strip": build_header_context(incident)}
-    return render(request, "communications/links.html", context, status=422 if form.errors else 200)
+    context = {"form": form, "rows": rows}
+    return render_incident_page(request, "communications/links.html", incident, context)
 
 
 @require_POST

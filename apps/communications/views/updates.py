@@ -23,10 +23,9 @@ from apps.communications.views.forms import CorrectionForm
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import ReasonForm, capture_form_errors
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.streams import EXTERNAL, build_access_check, get_member_audience
-from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident
+from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident, render_incident_page
 from apps.timeline.live import stream
 
 
@@ -86,14 +85,12 @@ def create_update(request: Request, pk: UUID) -> HttpResponse:
             return redirect(submit_update(request, incident, form))
     context = {
         "form": form,
-        "incident": incident,
         "message_templates": templates,
         "template_problem": template.problem if template else "",
-        "strip": build_header_context(incident),
         "approvers_by_audience": approval.describe_required_approvers(incident),
         "pending_count": approval.get_pending(incident).count(),
     }
-    return render(request, "communications/update.html", context, status=422 if form.errors else 200)
+    return render_incident_page(request, "communications/update.html", incident, context)
 
 
 @require_http_methods(["GET", "POST"])
@@ -116,8 +113,8 @@ def edit_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
                 return redirect("communications:waiting", incident.pk)
             messages.success(request, "Update saved. No new emails were sent.")
             return redirect(incident)
-    context = {"form": form, "incident": incident, "update": update, "strip": build_header_context(incident)}
-    return render(request, "communications/edit_update.html", context, status=422 if form.errors else 200)
+    context = {"form": form, "update": update}
+    return render_incident_page(request, "communications/edit_update.html", incident, context)
 
 
 @require_POST
@@ -133,12 +130,8 @@ def mark_not_public(request: Request, pk: UUID) -> HttpResponse:
 def pending_updates(request: Request, pk: UUID) -> HttpResponse:
     """List the incident's updates that are pending approval. Their authors can withdraw them."""
     incident = get_internal_incident(request, pk)
-    context = {
-        "incident": incident,
-        "pending_updates": approval.get_pending(incident),
-        "strip": build_header_context(incident),
-    }
-    return render(request, "communications/pending_updates.html", context)
+    context = {"pending_updates": approval.get_pending(incident)}
+    return render_incident_page(request, "communications/pending_updates.html", incident, context)
 
 
 @require_POST

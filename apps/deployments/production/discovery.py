@@ -35,10 +35,11 @@ def get_or_create_release(
     fields: deployment_identity.IdentityFields = {
         "reference": reference[:200],
         "version": version,
-        "commit": hosted.commit[:64] if hosted else "",
-        "deployed_at": (hosted.created_at if hosted else None) or observed_at,
+        "commit": "",
+        "deployed_at": observed_at,
     }
     if hosted:
+        fields |= {"commit": hosted.commit[:64], "deployed_at": hosted.created_at or observed_at}
         fields |= deployment_identity.get_identity_fields(environment, hosted, version, observed_at)
     deployment = Deployment.objects.create(
         organisation_id=environment.organisation_id,

@@ -41,7 +41,8 @@ class LiveStatus:
 
 def get_live_status(environment: Environment, now: datetime | None = None) -> LiveStatus:
     """Return the live status of an environment. Runs no query if `environment.live` is loaded."""
-    now, host_report, live = now or timezone.now(), environment.host_report, environment.live
+    now = now or timezone.now()
+    host_report, live = environment.host_report, environment.live
     host_name = str(host_report.get("host") or "Hosting provider")
     source_labels = {
         SOURCE_HOST: host_name,
@@ -69,25 +70,22 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
 
 def _list_warnings(environment: Environment, host_name: str, now: datetime) -> list[str]:
     """Return warnings if the hosting provider's report is missing or unclear, or the public URL contradicts it."""
-    host_report, live = environment.host_report, environment.live
+    host_report, url_report, live = environment.host_report, environment.url_report, environment.live
     warnings = []
     if host_report.get("problem"):
         warnings.append(f"Could not query {host_name}: {host_report['problem']}")
-    elif host_report and not host_report.get("live") and len(set((host_report.get("addresses") or {}).values())) > 1:
-        warnings.append(f"{host_name} reports different releases on different domains.")
-    elif not host_report.get("live") and len(host_report.get("shares") or {}) > 1:
-        warnings.append(f"{host_name} splits traffic between {len(host_report['shares'])} releases.")
     elif host_report and not host_report.get("live"):
-        warnings.append(f"{host_name} did not report a live release.")
-    url_report = environment.url_report
+        addresses = host_report.get("addresses") or {}
+        shares = host_report.get("shares") or {}
+        if len(set(addresses.values())) > 1:
+            warnings.append(f"{host_name} reports different releases on different domains.")
+        elif len(shares) > 1:
+            warnings.append(f"{host_name} splits traffic between {len(shares)} releases.")
+        else:
+            warnings.append(f"{host_name} did not report a live release.")
     reported_at = parse_datetime(url_report["at"]) if url_report.get("version") else None
+    is_url_report_recent = reported_at is not None and is_recent(reported_at, now, MAX_URL_REPORT_AGE)
     has_propagated = environment.live_since is None or not is_recent(environment.live_since, now, PROPAGATION_DELAY)
-    if (
-        live
-        and reported_at
-        and has_propagated
-        and is_recent(reported_at, now, MAX_URL_REPORT_AGE)
-        and not matches_version(live, url_report["version"])
-    ):
+    if live and is_url_report_recent and has_propagated and not matches_version(live, url_report["version"]):
         warnings.append(f"The public URL is serving {url_report['version']} instead of {live.version}.")
     return warnings

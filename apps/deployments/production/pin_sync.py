@@ -25,19 +25,22 @@ def sync_pin(environment: Environment, deployment: Deployment | None, report: Ho
 
     `deployment` is what the provider keeps live if it blocks new releases. The caller holds the environment's row lock.
     """
-    pin, is_blocking = get_active_pin(environment), report.pinned is not None
+    pin = get_active_pin(environment)
+    is_blocking = report.pinned is not None
     if pin and deployment and _is_redeployment_of_pinned(pin, deployment):
         pin.deployment = deployment
         pin.save(update_fields=["deployment"])
     if pin and deployment and _has_bypassed_block(pin, deployment, report):
         return  # a new pin would void the approvals of this one, and present the fix as a rollback
     is_same_deployment = pin is not None and pin.deployment == deployment
+    is_rolled_back = deployment is not None and bool(deployment.rolled_back_by)
     if pin and is_same_deployment and pin.holds != is_blocking:
-        held_before, pin.holds = pin.holds, is_blocking
+        held_before = pin.holds
+        pin.holds = is_blocking
         pin.save(update_fields=["holds"])
         if is_blocking or held_before:
             _record_pin_event(environment, pin)
-    elif pin and not is_same_deployment and (is_blocking or not (deployment and deployment.rolled_back_by)):
+    elif pin and not is_same_deployment and (is_blocking or not is_rolled_back):
         pin.lifted_at = report.fetched_at
         pin.save(update_fields=["lifted_at"])
         record_event(events.UNPINNED, environment, by=SYSTEM, **get_deployment_names(pin.deployment))

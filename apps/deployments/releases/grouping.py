@@ -56,7 +56,8 @@ def group_by_release(deployments: Sequence[DeploymentIdentity]) -> dict[str, lis
     """
     keys = _assign_commit_keys(deployments)
     keys |= _assign_image_keys(deployments, keys)
-    keys_by_id, keys_by_version = _index(keys, _get_immutable_id), _index(keys, _get_version_number)
+    keys_by_id = _index(keys, _get_immutable_id)
+    keys_by_version = _index(keys, _get_version_number)
     for deployment in deployments:
         key = keys.get(deployment) or _get_only(keys_by_id[deployment.immutable_id])
         if not key and (number := deployment.version_number):
@@ -67,7 +68,8 @@ def group_by_release(deployments: Sequence[DeploymentIdentity]) -> dict[str, lis
     groups = defaultdict(list)
     for deployment in sorted(deployments, key=lambda deployment: (deployment.deployed_at, deployment.id)):
         own_key = f"provider:{deployment.immutable_id}" if deployment.immutable_id else f"deployment:{deployment.id}"
-        groups[keys.get(deployment) or _get_only(keys_by_id[deployment.immutable_id]) or own_key].append(deployment)
+        shared_key = keys.get(deployment) or _get_only(keys_by_id[deployment.immutable_id])
+        groups[shared_key or own_key].append(deployment)
     return {key: build for group_key, group in groups.items() for key, build in _split_builds(group_key, group).items()}
 
 

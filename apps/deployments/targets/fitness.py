@@ -27,7 +27,7 @@ class FitnessResult:
     @property
     def state(self) -> str:
         """The state shown by the finding indicator."""
-        return "unknown" if self.result is None else "ok" if self.result else "stop"
+        return {None: "unknown", True: "ok", False: "stop"}[self.result]
 
 
 @dataclass(frozen=True)

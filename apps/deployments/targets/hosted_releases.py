@@ -46,19 +46,17 @@ def list_importable(environment: Environment) -> ImportCandidates:
         return ImportCandidates([], host_report.problem)
     rated_references = set(environment.deployments.exclude(good=None).values_list("reference", flat=True))
     live = host_report.deployments.get(host_report.live.reference) if host_report.live else None
-    until = (live.created_at if live else None) or timezone.now()
+    until = live.created_at if live and live.created_at else timezone.now()
     since = timezone.now() - MAX_RELEASE_AGE
     releases = list(dict.fromkeys(host_report.deployments.values()))
     listed_after_live = releases[releases.index(live) + 1 :] if live else []  # the order stands in for missing times
-    candidates = [
-        release
-        for release in releases
-        if release is not live
-        and can_serve_again(release)
-        and not _is_faulty(release, host_report)
-        and (since < release.created_at <= until if release.created_at else release in listed_after_live)
-        and rated_references.isdisjoint(release.references)
-    ]
+    candidates = []
+    for release in releases:
+        is_earlier = since < release.created_at <= until if release.created_at else release in listed_after_live
+        if release is live or not is_earlier or rated_references.intersection(release.references):
+            continue
+        if can_serve_again(release) and not _is_faulty(release, host_report):
+            candidates.append(release)
     return ImportCandidates(candidates[:MAX_CANDIDATES])
 
 

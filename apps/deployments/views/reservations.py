@@ -64,10 +64,9 @@ def window_list(request: Request, slug: str, name: str) -> HttpResponse:
     if request.method == "POST":
         permissions.may_register(request.person, environment).raise_if_denied()
     form = WindowForm(request.POST or None)
-    if form.is_valid() and (
+    if form.is_valid():
         call_with_form_errors(form, lambda: plan_window(environment, by=request.person, **form.cleaned_data))
-        is not None
-    ):
+    if form.is_bound and not form.errors:
         show_dst_notes(request, form)
         return redirect("deployments:windows", slug, name)
     context = {

@@ -6,7 +6,6 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from statistics import median
 
 from apps.checks.models import ProbeRound
 from apps.checks.served_version import matches_deployment
@@ -18,6 +17,7 @@ from apps.detection.verification import statistics
 from apps.detection.verification.assessment import count_errors
 from apps.detection.verification.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
 from apps.detection.verification.source_changes import find_last_change
+from apps.detection.verification.statistics import compute_known_median
 
 PROBE_HISTORY = timedelta(hours=1)
 MAX_ROLLOUT_DURATION = timedelta(minutes=10)  # a release built this recently may have served before it was seen live
@@ -181,11 +181,6 @@ def _merge(samples: Sequence[VerificationSample]) -> VerificationSample:
         span_seconds=sum(sample.span_seconds for sample in samples),
         requests=sum(sample.requests for sample in samples),
         failures=sum(sample.failures for sample in samples),
-        latency_ms=_find_median([sample.latency_ms for sample in samples]),
-        error_events_per_minute=_find_median([sample.error_events_per_minute for sample in samples]),
+        latency_ms=compute_known_median([sample.latency_ms for sample in samples]),
+        error_events_per_minute=compute_known_median([sample.error_events_per_minute for sample in samples]),
     )
-
-
-def _find_median(values: Sequence[float | None]) -> float | None:
-    known_values = [value for value in values if value is not None]
-    return median(known_values) if known_values else None

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import groupby
-from statistics import median
 from typing import NamedTuple
 from uuid import UUID
 
@@ -15,6 +14,7 @@ from django.db.models import F
 
 from apps.deployments.models import Deployment, Environment
 from apps.detection.verification.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.detection.verification.statistics import compute_known_median
 from apps.detection.verification.window import Window
 
 # In the units of the SVG's view box, which is 300 by 60. The release starts at RELEASE_X.
@@ -89,15 +89,10 @@ def _compute_error_percent(samples: Sequence[Sample]) -> float | None:
     return 100 * sum(sample.failures for sample in samples) / requests if requests else None
 
 
-def _compute_median(values: Iterable[float | None]) -> float | None:
-    known_values = [value for value in values if value is not None]
-    return median(known_values) if known_values else None
-
-
 ERROR_RATE = Metric("Error rate", "%", _compute_error_percent)
-LATENCY = Metric("Latency", " ms", lambda samples: _compute_median(sample.latency_ms for sample in samples))
+LATENCY = Metric("Latency", " ms", lambda samples: compute_known_median(sample.latency_ms for sample in samples))
 ERROR_EVENTS = Metric(
-    "Error events", "/min", lambda samples: _compute_median(sample.error_events_per_minute for sample in samples)
+    "Error events", "/min", lambda samples: compute_known_median(sample.error_events_per_minute for sample in samples)
 )
 
 

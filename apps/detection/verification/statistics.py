@@ -294,3 +294,9 @@ def _sum_shrinking_terms(log_terms: Iterable[float]) -> float:
 
 def _log_comb(total: int, count: int) -> float:
     return math.lgamma(total + 1) - math.lgamma(count + 1) - math.lgamma(total - count + 1)
+
+
+def compute_known_median(values: Iterable[float | None]) -> float | None:
+    """Return the median of the values that are not None, if there are any."""
+    known_values = [value for value in values if value is not None]
+    return median(known_values) if known_values else None

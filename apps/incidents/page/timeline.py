@@ -215,11 +215,9 @@ def _build_entries(
     """Return a page's entries, newest first, with notes in their current text and backdated ones at their own time."""
     if not audience.startswith(INTERNAL):
         return [build_entry(event) for event in events]
-    notes = (
-        _load_notes(incident_id, audience, events, is_first_page=is_first_page, is_last_page=is_last_page)
-        if filters is None or filters.includes_notes
-        else {}
-    )
+    notes = {}
+    if filters is None or filters.includes_notes:
+        notes = _load_notes(incident_id, audience, events, is_first_page=is_first_page, is_last_page=is_last_page)
     entries = []
     for event in events:
         source_note = notes.pop(event.subject_id, None) if event.subject_kind == "note" else None
@@ -232,11 +230,9 @@ def _build_entries(
     search_terms = filters.query.casefold().split()[:8] if filters else []
     backdated = [note for note in notes.values() if all(term in note.text.casefold() for term in search_terms)]
     entries += [_build_backdated_entry(note) for note in backdated]
-    return (
-        sorted(entries, key=lambda timeline_entry: (timeline_entry.at, timeline_entry.seq), reverse=True)
-        if backdated
-        else entries
-    )
+    if backdated:
+        entries.sort(key=lambda entry: (entry.at, entry.seq), reverse=True)
+    return entries
 
 
 def _load_notes(

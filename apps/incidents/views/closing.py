@@ -6,7 +6,7 @@ from uuid import UUID
 
 from django.contrib import messages
 from django.http import HttpResponse
-from django.shortcuts import redirect, render
+from django.shortcuts import redirect
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
@@ -15,9 +15,8 @@ from apps.accounts.requests import Request
 from apps.core.forms import ReasonForm
 from apps.incidents import lifecycle
 from apps.incidents.commitments import list_follow_ups
-from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import may_lead
-from apps.incidents.views.lookup import get_internal_incident
+from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 
 
 @require_GET
@@ -28,9 +27,13 @@ def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
     follow_ups = list_follow_ups(incident)
     rows = [{"follow_up": follow_up, "is_late": follow_up.is_late(now)} for follow_up in follow_ups]
     open_count = sum(follow_up.completed_at is None for follow_up in follow_ups)
-    context = {"incident": incident, "rows": rows, "open_count": open_count, "strip": build_header_context(incident)}
-    context["may_read_audit_log"] = may_read_audit_log(request)
-    return render(request, "incidents/follow_ups.html", {**context, "may_lead": may_lead(request.person, incident)})
+    context = {
+        "rows": rows,
+        "open_count": open_count,
+        "may_read_audit_log": may_read_audit_log(request),
+        "may_lead": may_lead(request.person, incident),
+    }
+    return render_incident_page(request, "incidents/follow_ups.html", incident, context)
 
 
 @require_POST

@@ -7,7 +7,7 @@ from uuid import UUID
 from django.contrib import messages
 from django.forms import Form
 from django.http import HttpResponse
-from django.shortcuts import redirect, render
+from django.shortcuts import redirect
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts.requests import Request
@@ -15,10 +15,9 @@ from apps.core.forms import ReasonForm, capture_form_errors
 from apps.core.local_times import show_dst_notes
 from apps.incidents import corrections, lifecycle
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import may_lead
 from apps.incidents.views.forms import CauseForm, CommanderForm, EditIncidentForm, SeverityForm
-from apps.incidents.views.lookup import get_internal_incident
+from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 
 
 @require_http_methods(["GET", "POST"])
@@ -33,8 +32,7 @@ def edit_incident(request: Request, pk: UUID) -> HttpResponse:
             messages.success(request, "Incident updated. The original values remain in the timeline.")
             show_dst_notes(request, form)
             return redirect(incident)
-    context = {"incident": incident, "form": form, "strip": build_header_context(incident)}
-    return render(request, "incidents/correction.html", context, status=422 if form.errors else 200)
+    return render_incident_page(request, "incidents/correction.html", incident, {"form": form})
 
 
 @require_POST
@@ -92,10 +90,5 @@ def reopen_incident(request: Request, pk: UUID) -> HttpResponse:
 
 def render_invalid_form(request: Request, incident: Incident, form: Form, action_label: str) -> HttpResponse:
     """Render one of the incident page's forms on a separate page, with its errors."""
-    context = {
-        "incident": incident,
-        "form": form,
-        "action_label": action_label,
-        "strip": build_header_context(incident),
-    }
-    return render(request, "incidents/action_form.html", context, status=422)
+    context = {"form": form, "action_label": action_label}
+    return render_incident_page(request, "incidents/action_form.html", incident, context, status=422)

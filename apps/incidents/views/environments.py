@@ -7,7 +7,7 @@ from uuid import UUID
 from django import forms
 from django.contrib import messages
 from django.http import HttpResponse, QueryDict
-from django.shortcuts import redirect, render
+from django.shortcuts import redirect
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.models import Person
@@ -23,11 +23,10 @@ from apps.deployments.models import Environment
 from apps.incidents import scope, scope_changes
 from apps.incidents.environment_status import list_statuses
 from apps.incidents.models import IMPACT_BY_SEVERITY, ImpactLevel, Incident
-from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.scope_changes import ImpactChange
 from apps.incidents.views.forms import ImpactForm
-from apps.incidents.views.lookup import get_internal_incident
+from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 
 RECOVERED = "recovered"
 
@@ -143,12 +142,10 @@ def _render_page(
     status: int = 200,
 ) -> HttpResponse:
     context = {
-        "incident": incident,
-        "strip": build_header_context(incident),
         "may_lead": may_lead(request.person, incident),
         "rows": [(row, may_declare(request.person, row.environment)) for row in list_statuses(incident)],
         "impact_choices": _list_impact_choices(incident),
         "add_form": add_form or AddEnvironmentsForm(incident=incident, person=request.person),
         "move_form": move_form or MoveForm(incident=incident, person=request.person),
     }
-    return render(request, "incidents/environments.html", context, status=status)
+    return render_incident_page(request, "incidents/environments.html", incident, context, status=status)

@@ -20,7 +20,6 @@ from apps.incidents import affected, lifecycle, streams
 from apps.incidents.environment_status import describe_breaches, describe_firing_alerts
 from apps.incidents.models import Incident
 from apps.incidents.page import timeline as incident_timeline
-from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import can_see_internal, may_declare, may_lead
 from apps.incidents.views.corrections import render_invalid_form
 from apps.incidents.views.forms import (
@@ -31,7 +30,7 @@ from apps.incidents.views.forms import (
     TimelineFilterForm,
 )
 from apps.incidents.views.list_filters import IncidentFilterForm
-from apps.incidents.views.lookup import get_internal_incident
+from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 from apps.timeline import entries as audit_entries
 
 
@@ -67,8 +66,8 @@ def incident_timeline_page(request: Request, pk: UUID) -> HttpResponse:
     older_url = update_query_string(request, before=next_cursor) if next_cursor else ""
     newest_url = update_query_string(request, before="") if cursor else ""
     page = ListPage(entries, previous_url=newest_url, next_url=older_url)
-    context = {"incident": incident, "entries": page, "form": form}
-    return render(request, "incidents/timeline.html", {**context, "strip": build_header_context(incident, "timeline")})
+    context = {"entries": page, "form": form}
+    return render_incident_page(request, "incidents/timeline.html", incident, context, status=200, tab="timeline")
 
 
 @require_POST

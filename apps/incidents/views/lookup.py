@@ -1,8 +1,13 @@
-"""Looks up the incident for a view within the viewer's organisation, with permission checks."""
+"""Looks up the incident for a view, with permission checks, and renders the pages that belong to it."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from uuid import UUID
+
+from django.forms import BaseForm
+from django.http import HttpResponse
+from django.shortcuts import render
 
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
@@ -12,6 +17,7 @@ from apps.core.exceptions import NotFoundError
 from apps.incidents import scope
 from apps.incidents.duplicates import redirect_if_merged
 from apps.incidents.models import Incident
+from apps.incidents.page.situation import build_header_context
 
 
 def get_incident_or_404(request: Request, pk: UUID, *, allow_merged: bool = False) -> Incident:
@@ -33,3 +39,13 @@ def get_internal_incident(request: Request, pk: UUID, *, allow_merged: bool = Fa
     incident = get_incident_or_404(request, pk, allow_merged=allow_merged)
     may(request.person, SEE_INTERNAL, incident).raise_if_denied()
     return scope.for_viewer(incident, get_internal_visibility(request.person))
+
+
+def render_incident_page(
+    request: Request, template: str, incident: Incident, context: Mapping[str, object], status: int = 0, tab: str = ""
+) -> HttpResponse:
+    """Render a page below the incident's header. The default status is 422 if the context's `form` has errors."""
+    form = context.get("form")
+    default_status = 422 if isinstance(form, BaseForm) and form.errors else 200
+    page_context = {**context, "incident": incident, "strip": build_header_context(incident, tab)}
+    return render(request, template, page_context, status=status or default_status)

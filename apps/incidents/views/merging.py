@@ -7,7 +7,7 @@ from uuid import UUID
 from django import forms
 from django.contrib import messages
 from django.http import HttpResponse, QueryDict
-from django.shortcuts import redirect, render
+from django.shortcuts import redirect
 from django.views.decorators.http import require_http_methods
 
 from apps.accounts.models import Person
@@ -17,9 +17,8 @@ from apps.core.exceptions import ApplicationError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents import merging
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import may_lead
-from apps.incidents.views.lookup import get_internal_incident
+from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 
 
 class MergeForm(forms.Form):
@@ -40,7 +39,7 @@ def merge_incident(request: Request, pk: UUID) -> HttpResponse:
     is_post = request.method == "POST"
     may_lead(request.person, incident).raise_if_denied()
     form = MergeForm(request.POST if is_post else request.GET or None, incident=incident, person=request.person)
-    context: dict[str, object] = {"incident": incident, "form": form, "strip": build_header_context(incident)}
+    context: dict[str, object] = {"form": form}
     status = 422 if form.errors else 200
     if form.is_valid():
         survivor = form.cleaned_data["into"]
@@ -54,4 +53,4 @@ def merge_incident(request: Request, pk: UUID) -> HttpResponse:
         except ApplicationError as error:
             context["error"] = error
             status = error.status
-    return render(request, "incidents/merge.html", context, status=status if is_post else 200)
+    return render_incident_page(request, "incidents/merge.html", incident, context, status=status if is_post else 200)

@@ -8,7 +8,7 @@ from django.contrib import messages
 from django.core.files.uploadedfile import UploadedFile
 from django.forms import Form
 from django.http import HttpResponse
-from django.shortcuts import redirect, render
+from django.shortcuts import redirect
 from django.utils.http import content_disposition_header
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
@@ -18,10 +18,9 @@ from apps.core.forms import capture_form_errors
 from apps.core.local_times import show_dst_notes
 from apps.incidents import notes
 from apps.incidents.models import Attachment, Incident, Note
-from apps.incidents.page.situation import build_header_context
 from apps.incidents.views.forms import EditNoteForm, NoteForm
-from apps.incidents.views.lookup import get_internal_incident
-from apps.timeline.models import Event
+from apps.incidents.views.lookup import get_internal_incident, render_incident_page
+from apps.timeline.audit_log import get_events_about
 
 
 @require_POST
@@ -32,8 +31,7 @@ def create_note(request: Request, pk: UUID) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             return redirect(submit_note(request, incident, form))
-    context = {"incident": incident, "form": form, "strip": build_header_context(incident)}
-    return render(request, "incidents/note_not_saved.html", context, status=422)
+    return render_incident_page(request, "incidents/note_not_saved.html", incident, {"form": form}, status=422)
 
 
 def submit_note(request: Request, incident: Incident, form: Form) -> str:
@@ -57,17 +55,9 @@ def note_detail(request: Request, pk: UUID, note_id: UUID) -> HttpResponse:
         messages.success(request, "Note updated. The previous version remains in its history.")
         show_dst_notes(request, form)
         return redirect("incidents:note", pk, note_id)
-    history = Event.objects.filter(
-        organisation_id=incident.organisation_id, subject_kind="note", subject_id=str(note.pk)
-    ).order_by("-seq")
-    context = {
-        "incident": incident,
-        "note": note,
-        "history": history,
-        "form": form,
-        "strip": build_header_context(incident, "timeline"),
-    }
-    return render(request, "incidents/note.html", context, status=422 if form.errors else 200)
+    history = get_events_about(note).order_by("-seq")
+    context = {"note": note, "history": history, "form": form}
+    return render_incident_page(request, "incidents/note.html", incident, context, tab="timeline")
 
 
 @require_GET
