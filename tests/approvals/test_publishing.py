@@ -12,13 +12,13 @@ from apps.approvals.ballot import Ballot
 from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
-from apps.core.exceptions import ApplicationError
 from apps.playbooks import lifecycle, review
 from apps.playbooks.models import Revision
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import ServiceFactory
+from tests.errors import raises_code
 
 TEXT = """
 version: 1
@@ -76,7 +76,7 @@ def test_rule_defers_publication_until_approved(draft: Revision, hanna: Any, ine
     assert get_state(draft) == "draft"
     approval_request = review.get_open_requests(draft).get()
     assert approval_request.rule["because"] == "CTO must approve: required by “Two for a playbook” at any severity."
-    with pytest.raises(ApplicationError, match="is already pending"):
+    with raises_code("already_asked"):
         lifecycle.publish(draft, by=hanna, comment="Again")
     questions.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=ines)
     assert get_state(draft) == "published"
@@ -88,7 +88,7 @@ def test_editing_draft_withdraws_approval_request(draft: Revision, hanna: Any, i
     lifecycle.publish(draft, by=hanna, comment="First")
     approval_request = review.get_open_requests(draft).get()
     lifecycle.revise(draft, by=hanna, content=TEXT.replace("any_of: [incident-commander]", "all_of: []"), edits=0)
-    with pytest.raises(ApplicationError, match="withdrawn"):
+    with raises_code("decided"):
         questions.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=ines)
     assert get_state(draft) == "draft"
 
@@ -96,7 +96,7 @@ def test_editing_draft_withdraws_approval_request(draft: Revision, hanna: Any, i
 def test_publication_fails_without_eligible_approver(draft: Revision, hanna: Any, ines: Any, rule: Rule) -> None:
     ines.active = False
     ines.save()
-    with pytest.raises(ApplicationError, match="No other user can approve this request"):
+    with raises_code("nobody_else"):
         lifecycle.publish(draft, by=hanna, comment="First")
 
 

@@ -23,6 +23,7 @@ from apps.timeline.models import Event
 from tests.accounts.factories import TokenFactory
 from tests.communications.support.external_messages import cleo, rule
 from tests.db_triggers import triggers_disabled
+from tests.errors import raises_code
 from tests.html import compact_html
 
 __all__ = ["cleo", "rule"]
@@ -105,7 +106,7 @@ def test_only_author_can_withdraw_pending_update(incident, ian, cleo, rule) -> N
     approval.withdraw(pending_update, by=ian)
     with pytest.raises(ApplicationError):
         cast_vote(approval_request, cleo)
-    with pytest.raises(ApplicationError, match="approval request is closed"):
+    with raises_code("decided"):
         approval.withdraw(pending_update, by=ian)
     assert not Update.objects.exists()
 

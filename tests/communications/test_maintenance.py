@@ -18,11 +18,11 @@ from apps.communications.models import Component, Maintenance
 from apps.communications.status_page import public_page
 from apps.communications.subscribers import subscriptions
 from apps.communications.subscribers.maintenance_notifications import notify_of_maintenance
-from apps.core.exceptions import ApplicationError
 from apps.deployments.releases.windows import plan_window
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.subscribing import ADA, deliver, list_emails
+from tests.errors import raises_code
 from tests.incidents.factories import create_production_environment
 from tests.providers.factories import ConnectionFactory
 
@@ -87,7 +87,7 @@ def test_subscribers_are_emailed_on_announce_change_and_cancel(portal, ian, prov
         "Maintenance updated: Upgrade",
         "Maintenance cancelled: Upgrade",
     ]
-    with pytest.raises(ApplicationError, match="was cancelled"):
+    with raises_code("cancelled"):
         lifecycle.revise(maintenance, build_announcement(portal), by=ian)
 
 

@@ -9,7 +9,7 @@ from apps.accounts.models import Organisation, Person
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
-from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.deployments import lifecycle
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Environment, Freeze, FreezeSwitch
@@ -17,6 +17,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
+from tests.errors import raises_code
 
 
 def create_freeze(person: Person, scope: str = "organisation", stops: str = "rollbacks", **target: object) -> Freeze:
@@ -131,10 +132,10 @@ def test_lift_request_is_rejected_if_pending_or_already_lifted(
     freeze = create_freeze(ivo)
     approval_request = lifecycle.request_lift(freeze, by=ivo, reason="Looked")
 
-    with pytest.raises(ApplicationError, match="already awaiting approval"):
+    with raises_code("already_asked"):
         lifecycle.request_lift(freeze, by=ada, reason="Looked")
     approve(approval_request, ada)
-    with pytest.raises(ApplicationError, match="already been lifted"):
+    with raises_code("already_lifted"):
         lifecycle.request_lift(freeze, by=ivo, reason="Looked")
 
 
@@ -152,7 +153,7 @@ def test_lifting_can_be_requested_again_after_rejection(production: Environment,
 def test_lift_request_requires_another_approver(production: Environment, ivo: Person) -> None:
     freeze = create_freeze(ivo)
 
-    with pytest.raises(ApplicationError, match="No other user can approve"):
+    with raises_code("nobody_else"):
         lifecycle.request_lift(freeze, by=ivo, reason="Looked")
 
 

@@ -6,12 +6,13 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
-from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, Pin
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
+from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
 
 
@@ -38,7 +39,7 @@ def test_invalid_slug_is_rejected(mavericks: Organisation, slug: str) -> None:
 def test_two_services_cannot_share_a_slug(mavericks: Organisation) -> None:
     ServiceFactory(organisation=mavericks, slug="portal")
 
-    with pytest.raises(ApplicationError, match="slug “portal” already exists"):
+    with raises_code("already_there"):
         ServiceFactory(organisation=mavericks, slug="portal")
 
 
@@ -184,7 +185,7 @@ def test_deployment_from_another_environment_cannot_go_live(production: Environm
 def test_duplicate_reference_is_rejected(production: Environment) -> None:
     DeploymentFactory(environment=production, reference="dpl_x")
 
-    with pytest.raises(ApplicationError, match="already registered in portal production") as exc_info:
+    with raises_code("already_there") as exc_info:
         DeploymentFactory(environment=production, reference="dpl_x")
 
     assert exc_info.value.status == 409

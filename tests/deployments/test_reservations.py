@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.deployments import lifecycle, reservations
 from apps.deployments.releases.windows import cancel_window, find_window, list_windows, plan_window
 from apps.deployments.schedule_models import Reservation
@@ -15,6 +15,7 @@ from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory
+from tests.errors import raises_code
 
 HOUR = timedelta(hours=1)
 
@@ -32,13 +33,13 @@ def tom(mavericks):
 def test_reserved_environment_shows_holder_and_can_be_requested(staging, ivo, tom, sam) -> None:
     until = timezone.now() + HOUR
     reservation = reservations.reserve(staging, by=tom, reason="Agencies look at it.", until=until)
-    with pytest.raises(ApplicationError, match="reserved by Tom until"):
+    with raises_code("in_use"):
         reservations.reserve(staging, by=ivo, reason="A hotfix", until=until)
     # Ivo can request it from Tom, but not twice in a row.
     client = make_browser(ivo)
     assert "Send request to Tom" in client.get("/services/portal/").content.decode()
     assert client.post("/services/portal/staging/reservation-requests/", {"reason": "A hotfix"}).status_code == 302
-    with pytest.raises(ApplicationError, match="You recently sent Tom a request"):
+    with raises_code("too_often"):
         reservations.request_from_holder(staging, by=ivo, reason="Now")
     # Ivo cannot release Tom's reservation, and a stakeholder cannot reserve.
     with pytest.raises(ForbiddenError):
@@ -79,7 +80,7 @@ def test_window_lists_deployments_made_during_it(production, tom, sam) -> None:
     ) == (["v2"], ["new-links"], ["0042"])
     assert find_window(deployment_in_window) == window
     # Windows cannot overlap; the error names the existing one.
-    with pytest.raises(ApplicationError, match="Portal v2"):
+    with raises_code("overlaps"):
         plan_window(production, by=tom, name="Another", starts_at=now, ends_at=now + 3 * HOUR)
     with pytest.raises(ForbiddenError):
         cancel_window(window, by=sam)

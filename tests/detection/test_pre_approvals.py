@@ -27,6 +27,7 @@ from apps.rollbacks.models import Rollback
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.pre_approvals import declare_incident
+from tests.errors import raises_code
 from tests.racing import race_pool
 from tests.rollbacks.support.risks import declare_risk
 
@@ -120,7 +121,7 @@ def test_pre_approval_needs_start_approvers_and_ends_with_new_revision(calm_scen
     pre_approval = pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
     approval_request = pre_approval.approval_request
     assert [slot.roles for slot in approval_request.slots.all()] == [["founder"], ["client-success-lead"]]
-    with pytest.raises(ApplicationError, match="already pending"):
+    with raises_code("already_asked"):
         pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
     with pytest.raises(ForbiddenError):
         questions.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=calm_scenario.rae)
@@ -142,7 +143,7 @@ def test_destructive_playbook_cannot_be_pre_approved(calm_scenario: Any) -> None
     watch = watches.start(
         calm_scenario.publish(text).playbook, calm_scenario.environment, by=calm_scenario.rae, severity="P1"
     )
-    with pytest.raises(ApplicationError, match="each run requires approval"):
+    with raises_code("never_by_itself"):
         pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
 
 

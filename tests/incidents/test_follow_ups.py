@@ -16,6 +16,7 @@ from apps.incidents.commitments import list_follow_ups, list_open_follow_ups
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -53,7 +54,7 @@ def test_closing_with_open_follow_up_requires_reason(incident, ian):
     items = [{"text": "Hold the review", "due_at": timezone.now() + timedelta(days=1)}]
     checklist = checklists.create_checklist(incident, None, "Follow-ups", items, by=SYSTEM)
     lifecycle.resolve(incident, by=ian)
-    with pytest.raises(ApplicationError, match="Hold the review") as exc_info:
+    with raises_code("promises_open") as exc_info:
         lifecycle.close(incident, by=ian)
     assert exc_info.value.extra["open"] == ["Hold the review"]
     closed = lifecycle.close(incident, by=ian, reason="The review is part of INC-7's.")

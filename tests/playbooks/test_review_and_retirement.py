@@ -9,11 +9,12 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.playbooks import library, lifecycle, review, upkeep
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from tests.accounts.factories import PersonFactory
+from tests.errors import raises_code
 from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.support.review_and_retirement import cast_review_vote
@@ -107,7 +108,7 @@ def test_retired_playbook_is_not_offered_until_reinstated(
     browser_for(rae).post(f"/playbooks/{published_playbook.slug}/retirement/", {"reason": "The portal moved."})
     assert not library.get_available(published_playbook.organisation_id).exists()
     assert "The portal moved." in browser_for(rae).get(f"/playbooks/{published_playbook.slug}/").content.decode()
-    with pytest.raises(ApplicationError, match="already retired: The portal moved"):
+    with raises_code("already_retired"):
         upkeep.retire(published_playbook, by=rae, reason="Again")
     upkeep.reinstate(published_playbook, by=rae)
     assert library.get_available(published_playbook.organisation_id).get() == published_playbook

@@ -26,6 +26,7 @@ from apps.postmortems.meeting import list_participants, render_calendar
 from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.postmortems.public_version import render_public_document
 from apps.timeline.audit_log import SYSTEM
+from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -105,7 +106,7 @@ def test_concurrent_edits_merge_unless_same_field_changed(postmortem, ian, tom):
     lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": "The key was changed."})
     merged = lifecycle.revise(postmortem, by=tom, based_on=1, changes={"impact": "Agencies."})
     assert (merged.causes, merged.impact) == ("The key was changed.", "Agencies.")
-    with pytest.raises(ApplicationError, match="Merge both versions") as exc_info:
+    with raises_code("changed_meanwhile") as exc_info:
         lifecycle.revise(postmortem, by=tom, based_on=1, changes={"causes": "Nobody looked."})
     # "theirs" holds the saved values of the conflicting fields.
     assert exc_info.value.extra["theirs"] == {"causes": "The key was changed."}

@@ -23,6 +23,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS
 from tests.accounts.conftest import make_api_client, sign_in
+from tests.errors import raises_code
 from tests.html import compact_html
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
 from tests.rollbacks.support.operator_actions import unverifiable_rollback
@@ -84,7 +85,7 @@ def test_retry_voids_open_requests_for_step(scenario: Scenario, stuck_rollback: 
     approval_request.refresh_from_db()
     assert approval_request.state == "void"
     assert questions.list_awaiting_vote(scenario.ava) == []
-    with pytest.raises(ApplicationError, match=r"This request is closed \(withdrawn\)"):
+    with raises_code("decided"):
         approve(approval_request, scenario.ava)
     assert scenario.run(stuck_rollback).state == "succeeded"
 
@@ -125,13 +126,13 @@ def test_duplicate_skip_request_is_rejected(scenario: Scenario, stuck_rollback: 
     page = sign_in(scenario.rae).get(f"/rollbacks/{stuck_rollback.pk}/steps/1/").content.decode()
     assert "Retrying the step or cancelling the run withdraws the request." in page
     assert f"/approvals/{first_request.pk}/" in page
-    with pytest.raises(ApplicationError, match="Rae has already requested this") as exc_info:
+    with raises_code("already_asked") as exc_info:
         requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done manually")
     assert exc_info.value.extra["approval"] == str(first_request.pk)
 
 
 def test_adoption_request_is_rejected_without_eligible_approver(scenario: Scenario, stuck_rollback: Rollback) -> None:
-    with pytest.raises(ApplicationError, match="No other user can approve this"):
+    with raises_code("nobody_else"):
         requests.request_adoption(stuck_rollback, 1, by=scenario.rae, reason="Moved manually", evidence="The dashboard")
     assert ApprovalRequest.objects.filter(kind="rollback.adopt").count() == 0
 

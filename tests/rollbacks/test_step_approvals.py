@@ -13,7 +13,7 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.expiry import process_deadlines
-from apps.core.exceptions import ApplicationError, ForbiddenError
+from apps.core.exceptions import ForbiddenError
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop, step_approvals
 from apps.rollbacks.incident_progress import get_next_step
@@ -22,6 +22,7 @@ from apps.rollbacks.lease.lease import release
 from apps.rollbacks.models import Attempt, Rollback, Step
 from tests.accounts.factories import PersonFactory
 from tests.db_triggers import triggers_disabled
+from tests.errors import raises_code
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.support.step_approvals import (
     GATED_PLAYBOOK,
@@ -159,7 +160,7 @@ def test_completed_steps_can_be_compensated_after_rejection(scenario: Scenario, 
 
 def test_gate_cannot_be_skipped(scenario: Scenario, tess: Person) -> None:
     rollback = run_to_gate(scenario, HOTFIX_PLAYBOOK)
-    with pytest.raises(ApplicationError, match="cannot be skipped"):
+    with raises_code("gate"):
         requests.request_skip(rollback, 2, by=scenario.rae, reason="In a hurry")
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Step.objects.filter(rollback=rollback, position=2).update(state="skipped")

@@ -9,7 +9,7 @@ import pytest
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
-from apps.core.exceptions import ApplicationError, ForbiddenError
+from apps.core.exceptions import ForbiddenError
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment
 from apps.playbooks import library
@@ -20,6 +20,7 @@ from tests.accounts.factories import PersonFactory
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory
 from tests.deployments.support.redeploy import CAUSE, cast_vote, request_redeploy
+from tests.errors import raises_code
 from tests.html import compact_html
 
 
@@ -78,7 +79,7 @@ def test_requester_cannot_approve(pinned: Environment, ivo: Person, tess: Person
 
 
 def test_request_requires_another_approver(pinned: Environment, ivo: Person) -> None:
-    with pytest.raises(ApplicationError, match="No other user can approve"):
+    with raises_code("nobody_else"):
         request_redeploy(pinned, ivo)
 
 
@@ -91,10 +92,10 @@ def test_rejection_blocks_gate_and_allows_new_request(pinned: Environment, ivo: 
 
 def test_duplicate_request_for_version_is_rejected(pinned: Environment, ivo: Person, tess: Person) -> None:
     approval_request = request_redeploy(pinned, ivo)
-    with pytest.raises(ApplicationError, match="already has a pending approval request"):
+    with raises_code("already_asked"):
         request_redeploy(pinned, tess)
     cast_vote(approval_request, tess)
-    with pytest.raises(ApplicationError, match="is already approved"):
+    with raises_code("already_asked"):
         request_redeploy(pinned, tess)
     assert request_redeploy(pinned, ivo, "v4").state == "open"
 
@@ -110,7 +111,7 @@ def test_rolling_forward_opens_gate(pinned: Environment, ivo: Person, tess: Pers
     fixed = DeploymentFactory(environment=pinned, version="v3")
     lifecycle.record_went_live(pinned, fixed, by=SYSTEM, pinned=False)
     assert gate_passes(pinned)
-    with pytest.raises(ApplicationError, match="is not blocked by a rollback"):
+    with raises_code("not_pinned"):
         request_redeploy(pinned, ivo)
 
 

@@ -13,7 +13,7 @@ from django.utils import timezone
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
-from apps.core.exceptions import ApplicationError, ForbiddenError
+from apps.core.exceptions import ForbiddenError
 from apps.deployments.models import FreezeSwitch
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
@@ -24,6 +24,7 @@ from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.db_triggers import constraints_disabled
+from tests.errors import raises_code
 from tests.rollbacks.conftest import PLAYBOOK, Scenario
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, backdate_group, get_member, get_states
 from tests.rollbacks.time_travel import backdate_rows
@@ -60,7 +61,7 @@ def create_paused_run(scenario: Scenario, *, after: int) -> Rollback:
 
 def test_expired_run_without_attempts_must_be_replanned(scenario: Scenario) -> None:
     rollback = backdate_by_hours(create_paused_run(scenario, after=0), hours=2)
-    with pytest.raises(ApplicationError, match=r"approval expired while RB-1 was paused\. No requests were sent"):
+    with raises_code("agreement_over"):
         lifecycle.resume(rollback, by=scenario.rae, reason="Now")
     # The database enforces the same rule: a run that is resumed regardless pauses again.
     with transaction.atomic():

@@ -18,6 +18,7 @@ from apps.rollbacks.interventions import requests
 from apps.rollbacks.lease.snapshot import AttemptSnapshot, RunSnapshot, StepSnapshot
 from apps.rollbacks.models import Attempt, Rollback, Step
 from tests.accounts.conftest import make_api_client, sign_in
+from tests.errors import raises_code
 from tests.rollbacks.conftest import Scenario, deploy_externally
 from tests.rollbacks.support.decide import NOW, make_attempts, make_run, make_step
 
@@ -183,9 +184,9 @@ def test_maintenance_page_is_removed_before_run_ends(
     assert "“maintenance” has been enabled since" in page
     assert f"/rollbacks/{rollback.pk}/steps/3/" in page
     # Completing the cleanup step is the only way to continue.
-    with pytest.raises(ApplicationError, match="“maintenance” is still enabled"):
+    with raises_code("still_on"):
         incidents.resolve(scenario.incident, by=scenario.rae)
-    with pytest.raises(ApplicationError, match="cannot be skipped"):
+    with raises_code("still_on"):
         requests.request_skip(rollback, 3, by=scenario.rae, reason="Never mind")
     with pytest.raises(ApplicationError, match=r"is ending|succeeded|Completed"):
         requests.retry(rollback, 2, by=scenario.rae, reason="Once more")

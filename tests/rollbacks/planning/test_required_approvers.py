@@ -26,6 +26,7 @@ from apps.rollbacks.planning import approval_rules
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
+from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
 
@@ -164,7 +165,7 @@ def test_rule_change_voids_approval_request_and_requires_replan(derrimut: Scenar
         by=SYSTEM,
         rule_input={"name": "Two", "kinds": ["rollback.start"], "all_of": ["founder", "cto"]},
     )
-    with pytest.raises(ApplicationError, match="withdrawn"):
+    with raises_code("decided"):
         lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=greta)
     proposal_input, draft = proposals.prepare_replan(rollback, by=derrimut.rae)
     replanned = proposals.replan(rollback, proposal_input, draft)
@@ -251,7 +252,7 @@ def test_proposal_is_rejected_if_step_has_no_eligible_approver(scenario: Scenari
     text = DERRIMUT_PLAYBOOK.replace("any_of: [engineering-lead, cto]", "all_of: [founder]").replace(
         'deployment: "{target.reference}"}}', step
     )
-    with pytest.raises(ApplicationError, match=r"Step 1 \(Put the previous version back\): Technical Lead must"):
+    with raises_code("nobody_can_approve"):
         scenario.propose(text)
 
 
