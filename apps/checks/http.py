@@ -109,7 +109,7 @@ def _check_response(url: str, check: Mapping[str, Any]) -> CheckResult:
     return CheckResult(ok, _format_summary(url, response, readings), readings, response.status, milliseconds)
 
 
-def build_url(environment: Environment, check: Mapping[str, Any]) -> str:
+def build_url(environment: Environment, check: Mapping[str, object]) -> str:
     """Return the check's absolute URL, or an empty string if the environment has no public URL."""
     if url := str(check.get("url") or ""):
         return url
@@ -171,7 +171,7 @@ def fetch(url: str, method: str = "GET", limits: http_client.Limits = REQUEST_LI
     return http_client.send(request, limits)
 
 
-def json_contains(actual: Any, expected: Any) -> bool:
+def json_contains(actual: object, expected: object) -> bool:
     """Return True if `actual` contains `expected`: objects match as recursive subsets, other values by equality."""
     if isinstance(expected, Mapping):
         return isinstance(actual, Mapping) and all(
@@ -203,14 +203,14 @@ def _evaluate_conditions(response: http_client.Response, check: Mapping[str, Any
     return readings
 
 
-def _check_status(response: http_client.Response, expected: Any) -> Reading:
+def _check_status(response: http_client.Response, expected: int | str | None) -> Reading:
     is_match = response.status == int(expected) if expected else response.ok
     return _build_reading(
         is_match, f"returned {response.status}", f"returned {response.status}, expected {expected or '2xx'}"
     )
 
 
-def _check_json(response: http_client.Response, expected: Any) -> Reading:
+def _check_json(response: http_client.Response, expected: object) -> Reading:
     try:
         payload = json.loads(response.body)
     except (ValueError, RecursionError):
@@ -221,7 +221,7 @@ def _check_json(response: http_client.Response, expected: Any) -> Reading:
     )
 
 
-def _parse_expected_headers(spec: Any) -> dict[str, str]:
+def _parse_expected_headers(spec: object) -> dict[str, str]:
     """Parse expected headers, given either as a "Name: value" string or as a mapping."""
     if isinstance(spec, str) and spec:
         name, _, value = spec.partition(":")
@@ -233,8 +233,8 @@ def _build_reading(passed: bool, pass_text: str, fail_text: str) -> Reading:
     return ("done", pass_text) if passed else ("failed", fail_text)
 
 
-def _quote(text: Any) -> str:
-    return "missing" if text is None else f"“{str(text)[:MAX_EXCERPT_LENGTH]}”"
+def _quote(text: str | None) -> str:
+    return "missing" if text is None else f"“{text[:MAX_EXCERPT_LENGTH]}”"
 
 
 def _format_summary(url: str, response: http_client.Response, readings: tuple[Reading, ...]) -> str:

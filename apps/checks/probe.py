@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
 from operator import attrgetter
-from typing import Any
+from uuid import UUID
 
 from django.db import connection, transaction
 from django.db.models import QuerySet
@@ -99,15 +99,6 @@ def run_due_probes() -> int:
                 return stored_count
 
 
-def probe_environment(environment: Environment) -> ProbeRound | None:
-    """Run and store one round immediately. Return None if the environment has no public URL or storing fails."""
-    if not environment.public_url:
-        return None
-    with ThreadPoolExecutor(http.MAX_CONCURRENT_REQUESTS, thread_name_prefix="probe") as executor:
-        pending = _start_round(environment, executor, database_now())
-    return next(iter(_store_rounds([pending])), None)
-
-
 def claim_due_environments(now: datetime, limit: int) -> list[Environment]:
     """Claim due environments, most overdue first, with SKIP LOCKED so that no other process probes them.
 
@@ -122,7 +113,7 @@ def claim_due_environments(now: datetime, limit: int) -> list[Environment]:
 
 
 @transaction.atomic
-def _claim_environment_ids(now: datetime, limit: int) -> list[Any]:
+def _claim_environment_ids(now: datetime, limit: int) -> list[UUID]:
     unlocked = get_due_probes(now).select_for_update(of=("self",), no_key=True, skip_locked=True)
     claimed_ids = list(unlocked.order_by("next_at").values_list("environment_id", flat=True)[:limit])
     if claimed_ids:
@@ -180,11 +171,10 @@ def _build_probe_round(finished: PendingRound) -> ProbeRound:
     resolved = [result for result in results if result.dns_resolved]
     failures = [result for result in resolved if result.failed]
     version_response = finished.version_future.result().response if finished.version_future else None
-    version = (
-        served_version.parse_version(version_response, finished.environment.serving).version
-        if version_response
-        else None
-    )
+    version = None
+    if version_response:
+        version = served_version.parse_version(version_response, finished.environment.serving).version
+    problems = failures if resolved else results
     return ProbeRound(
         organisation_id=finished.environment.organisation_id,
         environment=finished.environment,
@@ -193,7 +183,7 @@ def _build_probe_round(finished: PendingRound) -> ProbeRound:
         failures=len(failures),
         slowest_ms=max((round(result.response.seconds * 1000) for result in resolved if result.response), default=None),
         version=version or "",
-        detail=failures[0].summary[:300] if failures else "" if resolved else results[0].summary[:300],
+        detail=problems[0].summary[:300] if problems else "",
     )
 
 
@@ -205,13 +195,13 @@ def _record_threshold_crossings(environments: Sequence[Environment]) -> None:
     for pk, was_failing in Probe.objects.filter(environment__in=list(environments_by_id)).values_list(
         "environment", "failing"
     ):
-        if pk in error_rates and _is_failing(environments_by_id[pk], *error_rates[pk], was_failing) != was_failing:
+        if pk in error_rates and _is_failing(environments_by_id[pk], error_rates[pk], was_failing) != was_failing:
             _record_threshold_crossing(environments_by_id[pk], now)
 
 
-def _is_failing(environment: Environment, error_rate: float, failed_rounds: int, was_failing: bool) -> bool:
+def _is_failing(environment: Environment, errors: readings.RecentErrors, was_failing: bool) -> bool:
     """Return True if the error rate is above the threshold. One failed round alone does not start a failure."""
-    return error_rate > environment.error_limit_percent and failed_rounds >= (1 if was_failing else 2)
+    return errors.percent > environment.error_limit_percent and errors.failed_rounds >= (1 if was_failing else 2)
 
 
 @transaction.atomic
@@ -221,7 +211,7 @@ def _record_threshold_crossing(environment: Environment, now: datetime) -> None:
     recent_errors = readings.get_error_rates_since([environment.pk], now - ERROR_RATE_WINDOW).get(environment.pk)
     if probe is None or recent_errors is None:
         return
-    failing = _is_failing(environment, *recent_errors, probe.failing)
+    failing = _is_failing(environment, recent_errors, probe.failing)
     if failing == probe.failing:
         return
     probe.failing = failing
@@ -233,10 +223,10 @@ def _record_threshold_crossing(environment: Environment, now: datetime) -> None:
         incident=_get_active_incident_id(environment),
         environment=str(environment),
         limit=f"{environment.error_limit_percent:g}%",
-        percent=f"{recent_errors[0]:.1f}%",
+        percent=f"{recent_errors.percent:.1f}%",
     )
 
 
-def _get_active_incident_id(environment: Environment) -> Any:
+def _get_active_incident_id(environment: Environment) -> UUID | None:
     incidents = Incident.objects.active().affecting(environment).order_by("-started_at")
     return incidents.values_list("pk", flat=True).first()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass
-from typing import Any
 from uuid import UUID
 
 from django.db import connection
@@ -47,9 +46,7 @@ def describe_intervals(environments: Collection[Environment]) -> dict[UUID, str]
 
 def measure_intervals(environments: Collection[Environment] | None = None) -> dict[UUID, ProbeInterval]:
     """Return the probe interval of each environment (default: all) with at least two rounds. One query."""
-    environment_ids: list[Any] | None = (
-        None if environments is None else [environment.pk for environment in environments]
-    )
+    environment_ids = None if environments is None else [environment.pk for environment in environments]
     with connection.cursor() as cursor:
         cursor.execute(
             f"""SELECT e.id, {INTERVAL_SQL},

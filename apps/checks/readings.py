@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db import connection
@@ -68,17 +68,21 @@ def get_error_rate_series(environment: Environment, since: datetime, until: date
     return list(_iter_points(windows, max(MAX_CHART_GAP, timedelta(seconds=4 * bucket_seconds))))
 
 
-def get_error_rates_since(environments: Iterable[Any], since: datetime) -> dict[Any, tuple[float, int]]:
-    """Map environment ids to (error rate from 0 to 100, number of rounds with failures) since `since`.
+class RecentErrors(NamedTuple):
+    """An environment's error rate over several probe rounds, and how many of those rounds had a failure."""
 
-    Environments without requests are omitted.
-    """
-    rounds = ProbeRound.objects.filter(environment__in=list(environments), at__gte=since).values("environment")
+    percent: float
+    failed_rounds: int
+
+
+def get_error_rates_since(environment_ids: Iterable[UUID], since: datetime) -> dict[UUID, RecentErrors]:
+    """Return each environment's errors since `since`. Environments without requests are omitted."""
+    rounds = ProbeRound.objects.filter(environment__in=list(environment_ids), at__gte=since).values("environment")
     totals = rounds.annotate(
         failed=Sum("failures"), total=Sum("requests"), failed_rounds=Count("pk", filter=Q(failures__gt=0))
     ).order_by()
     return {
-        row["environment"]: (100.0 * row["failed"] / row["total"], row["failed_rounds"])
+        row["environment"]: RecentErrors(100.0 * row["failed"] / row["total"], row["failed_rounds"])
         for row in totals
         if row["total"]
     }

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from apps.checks import http
 from apps.deployments.models import Deployment, Environment
@@ -46,7 +46,7 @@ def fetch_version(environment: Environment) -> VersionReading:
     return parse_version(response, endpoint)
 
 
-def parse_version(response: Response, endpoint: dict[str, Any]) -> VersionReading:
+def parse_version(response: Response, endpoint: Mapping[str, object]) -> VersionReading:
     """Extract the version from the response header or dotted JSON path configured in `endpoint`."""
     version = (
         _read_header(response, endpoint)
@@ -80,13 +80,13 @@ def matches_deployment(version: str, deployment: Deployment) -> bool:
     return len(shorter) >= 7 and longer.startswith(shorter)
 
 
-def _read_header(response: Response, endpoint: dict[str, Any]) -> str:
+def _read_header(response: Response, endpoint: Mapping[str, object]) -> str:
     return response.headers.get(str(endpoint["header"]).lower(), "").strip()
 
 
 def _read_json_path(response: Response, path: str) -> str:
     try:
-        node: Any = json.loads(response.body)
+        node: object = json.loads(response.body)
     except (ValueError, RecursionError):
         return ""
     for key in path.split("."):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from typing import Any
 
 from django.utils import timezone
 
@@ -15,9 +14,11 @@ from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header
 from apps.incidents.page.timeline import get_latest_entries
 from apps.incidents.streams import INTERNAL
+from apps.rollbacks.groups.models import RollbackGroup
+from apps.rollbacks.models import Rollback
 
 
-def build_context(incident: Incident, person: Person | None = None, *, oldest_first: bool = False) -> dict[str, Any]:
+def build_context(incident: Incident, person: Person | None = None, *, oldest_first: bool = False) -> dict[str, object]:
     """Return the template context for the fragments of an incident's page."""
     runs = _list_runs(incident)
     entries, has_earlier = get_latest_entries(
@@ -31,7 +32,7 @@ def build_context(incident: Incident, person: Person | None = None, *, oldest_fi
     checklists = list(visible_checklists.prefetch_related("items__completions__person"))
     follow_ups = [follow_up for follow_up in list_open_follow_ups(incident) if not follow_up.is_checklist_item]
     open_item_count = sum(item.state == "open" for checklist in checklists for item in checklist.items.all())
-    runs_by_rollback: dict[Any, list[Any]] = defaultdict(list)
+    runs_by_rollback: dict[RollbackGroup | Rollback, list[Rollback]] = defaultdict(list)
     for run in runs:
         runs_by_rollback[run.group_or_self].insert(0, run)
     return {
@@ -49,7 +50,7 @@ def build_context(incident: Incident, person: Person | None = None, *, oldest_fi
     }
 
 
-def _list_runs(incident: Incident) -> list[Any]:
+def _list_runs(incident: Incident) -> list[Rollback]:
     """Return the visible runs of the incident and of its duplicates, newest first."""
     runs = scope.get_runs_with_duplicates(incident)
     runs = runs.select_related("approval_request", "requester", "environment__service", "group__joint_approval")

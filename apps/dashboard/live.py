@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from uuid import UUID
 
 from django.template.loader import render_to_string
 
@@ -21,7 +22,7 @@ def affects_overview(event: Event, key: str) -> bool:
 
 def render_overview(key: str, audience: str, *, include_production: bool = True) -> str:
     """Render the overview fragments for the organisation whose id is `key`."""
-    context = overview.build_context(key, visibility=streams.get_audience_visibility(audience))
+    context = overview.build_context(UUID(key), visibility=streams.get_audience_visibility(audience))
     return render_to_string(
         "incidents/_home_partials.html", {**context, "is_streamed": True, "include_production": include_production}
     )

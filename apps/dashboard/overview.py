@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar, cast
+from typing import TypeVar, cast
 from uuid import UUID
 
 from django.db.models import Count, Max, Q
@@ -173,7 +173,7 @@ def _get_approvals_digest(organisation_id: UUID, visibility: Visibility) -> str:
 
 
 def build_context(
-    organisation_id: Any, person: Person | None = None, visibility: Visibility = FULL_VISIBILITY
-) -> dict[str, Any]:
+    organisation_id: UUID, person: Person | None = None, visibility: Visibility = FULL_VISIBILITY
+) -> dict[str, object]:
     """Return the template context for the page's fragments."""
     return {"overview": build_overview(UUID(str(organisation_id)), person, visibility), "now": timezone.now()}

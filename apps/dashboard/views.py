@@ -5,6 +5,7 @@ from __future__ import annotations
 from urllib.parse import urlencode
 from uuid import UUID
 
+from django import forms
 from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods
@@ -34,6 +35,19 @@ from apps.incidents.views.forms import (
 from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident
 from apps.rollbacks.advice.triage_form import get_declaration_context
 from apps.timeline.live import stream
+
+
+class DeclarationTriageForm(forms.Form):
+    """The triage answers on the declaration form, and the button that evaluates them."""
+
+    suggest_severity = forms.BooleanField(required=False)
+    wrong = forms.CharField(required=False)
+    percent = forms.CharField(required=False)
+
+    def build_query(self) -> str:
+        """Return a query string with the answers, so that they are not asked again."""
+        answers = {name: self[name].value() for name in ("wrong", "percent") if self[name].value()}
+        return f"?{urlencode({'wrong': '', **answers})}" if answers else ""
 
 
 @require_GET
@@ -70,7 +84,9 @@ def pending_actions(request: Request) -> HttpResponse:
 def new_incident(request: Request) -> HttpResponse:
     """Declare an incident."""
     may_declare(request.person).raise_if_denied()
-    form_data, is_triage_request = request.POST, request.POST.get("deed") == "weigh"
+    form_data = request.POST
+    triage_form = DeclarationTriageForm(form_data)
+    is_triage_request = triage_form["suggest_severity"].value()
     environment_id = request.GET.get("environment") or form_data.get("environment")
     form = DeclareForm(
         None if is_triage_request else form_data or None, person=request.person, environment_id=environment_id
@@ -97,7 +113,7 @@ def new_incident(request: Request) -> HttpResponse:
             add_form_error(form, error)
         else:
             show_dst_notes(request, form)
-            return redirect(f"{incident.get_absolute_url()}{_build_triage_query(request)}")
+            return redirect(f"{incident.get_absolute_url()}{triage_form.build_query()}")
     context = {"form": form, "triage": get_declaration_context(request.person, form_data)}
     return render(request, "incidents/new.html", context, status=422 if form.errors else 200)
 
@@ -155,12 +171,6 @@ def chart_fragment(request: Request, pk: UUID) -> HttpResponse:
         "incidents/_chart_partials.html",
         {"situation": current_situation, "incident": current_situation.incident},
     )
-
-
-def _build_triage_query(request: Request) -> str:
-    """Return a query string with the triage answers from the declaration form, so that they are not asked again."""
-    triage_answers = {name: request.POST[name] for name in ("wrong", "percent") if request.POST.get(name)}
-    return f"?{urlencode({'wrong': '', **triage_answers})}" if triage_answers else ""
 
 
 def _get_topic_name(request: Request) -> str:

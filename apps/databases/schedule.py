@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
@@ -16,7 +15,7 @@ from apps.core.task_isolation import process_each
 from apps.databases.models import SchemaSource
 from apps.databases.sources import get_active_bindings
 from apps.deployments import events as deployment_events
-from apps.deployments.models import Deployment, Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.incidents import events as incident_events
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.providers.models import Connection
@@ -52,11 +51,11 @@ def request_reads_of_same_database(source: SchemaSource, snapshot_id: UUID) -> N
     sources.exclude(pk=source.pk).exclude(snapshot=snapshot_id).update(next_read_at=Now())
 
 
-def on_event_recorded(sender: Any, *, kind: str, event_id: UUID, **kwargs: Any) -> None:
+def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: object) -> None:
     """Request a read when a deployment is registered or stalls, and when an incident begins, spreads or ends."""
     if kind in DEPLOYMENT_EVENT_KINDS:
         subject_id = Event.objects.get(pk=event_id).subject_id
-        _request_reads(Deployment.objects.filter(pk=UUID(subject_id)).values("environment"))
+        _request_reads(Environment.objects.filter(deployments=UUID(subject_id)))
     elif kind in INCIDENT_EVENT_KINDS:
         incident_ids = Event.objects.filter(pk=event_id).values("incident_id")
         primary = Incident.objects.filter(pk__in=incident_ids).values("environment")
@@ -101,7 +100,7 @@ def claim(source_id: UUID) -> SchemaSource | None:
     return source
 
 
-def release(source: SchemaSource, *, delay: timedelta, **fields: Any) -> bool:
+def release(source: SchemaSource, *, delay: timedelta, **fields: object) -> bool:
     """End the lease, store `fields` and schedule the next read. Return False if another worker has taken over."""
     leased = SchemaSource.objects.filter(pk=source.pk, claimed_until=source.claimed_until)
     # A request that arrived during the read has moved `next_read_at`, and must not be postponed.
@@ -122,6 +121,6 @@ def _queue(connection: Connection) -> None:
     )
 
 
-def _request_reads(environments: Iterable[Any]) -> None:
+def _request_reads(environments: QuerySet[Environment]) -> None:
     connection_ids = get_active_bindings().filter(environment__in=environments).values("connection")
     SchemaSource.objects.filter(connection__in=connection_ids).update(next_read_at=Now())

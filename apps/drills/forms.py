@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from django import forms
+from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.accounts.pickers.registry import get_picker, with_search_url
@@ -40,19 +41,16 @@ class StartForm(forms.Form):
 
     environment = PickerField(label="Environment")
 
-    def __init__(self, *args: Any, person: Person, playbook: Playbook, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, data: QueryDict | None = None, *, person: Person, playbook: Playbook) -> None:
+        super().__init__(data)
         eligible, required_roles = get_drill_environments(person, playbook.slug), get_required_roles(playbook)
         bind_pickers(self, environment=with_search_url("practice-places", playbook.slug, eligible))
         ineligible = get_non_production_environments(person).exclude(pk__in=eligible.rows.order_by().values("pk"))
-        missing_roles = [
-            (environment, required_roles - {binding.role for binding in environment.connections.all()})
-            for environment in ineligible.prefetch_related("connections")[:MAX_INELIGIBLE_ENVIRONMENTS]
-        ]
-        self.ineligible_environments = [
-            (environment, join_names([ROLES[role] for role in sorted(roles)], "and"))
-            for environment, roles in missing_roles
-        ]
+        self.ineligible_environments = []
+        for environment in ineligible.prefetch_related("connections")[:MAX_INELIGIBLE_ENVIRONMENTS]:
+            missing_roles = required_roles - {binding.role for binding in environment.connections.all()}
+            role_names = join_names([ROLES[role] for role in sorted(missing_roles)], "and")
+            self.ineligible_environments.append((environment, role_names))
 
 
 class ScheduleForm(forms.Form):
@@ -68,11 +66,17 @@ class ScheduleForm(forms.Form):
         help_text=f"Leave empty for a single drill. A recurring schedule expires after {MAX_DAYS} days.",
     )
 
-    def __init__(self, *args: Any, person: Person, playbook: Playbook, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, data: QueryDict | None = None, *, person: Person, playbook: Playbook) -> None:
+        super().__init__(data)
         self.auto_id = "schedule_%s"  # the page has another form with an environment
         eligible = get_drill_environments(person, playbook.slug)
         bind_pickers(self, environment=with_search_url("practice-places", playbook.slug, eligible))
+
+
+class CalendarFeedForm(forms.Form):
+    """The name of a calendar feed. Creating the feed validates it."""
+
+    name = forms.CharField(required=False, strip=False)
 
 
 class OutcomeForm(forms.Form):

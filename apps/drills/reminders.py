@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import date, datetime, time, timedelta
-from typing import Any
 from uuid import UUID
 
 from django.conf import settings
@@ -16,6 +15,7 @@ from apps.communications.notifications.scoped_channels import find_connection
 from apps.communications.outbox.outbox import enqueue
 from apps.core.task_isolation import process_each
 from apps.drills.models import Drill
+from apps.drills.states import DrillState
 from apps.drills.upcoming import UpcomingDrill, list_upcoming
 from apps.incidents.next_step import DueItem
 
@@ -53,40 +53,28 @@ def _remind_organisation(organisation: Organisation) -> int:
         for upcoming in list_upcoming(organisation)
         if today - MAX_OVERDUE_AGE <= upcoming.day <= today + REMINDER_LEAD_TIME
     ]
-    not_started = [upcoming for upcoming in due if upcoming.drill is None or upcoming.drill.state == "planned"]
+    not_started = [upcoming for upcoming in due if upcoming.drill is None or upcoming.drill.state == DrillState.PLANNED]
     return sum(_queue_reminder(organisation, upcoming, today) for upcoming in not_started)
 
 
 def _queue_reminder(organisation: Organisation, upcoming: UpcomingDrill, today: date) -> int:
     """Queue the chat and email reminders for one drill, and return how many are new."""
     is_overdue = upcoming.day < today
-    timing_text = (
-        f"was due on {upcoming.day:%d %B} and is overdue"
-        if is_overdue
-        else f"is scheduled for {upcoming.day:%A, %d %B}"
-    )
-    leader_note = f"Leader: {upcoming.leader.name}." if upcoming.leader else "No leader assigned."
+    if is_overdue:
+        timing_text = f"was due on {upcoming.day:%d %B} and is overdue"
+    else:
+        timing_text = f"is scheduled for {upcoming.day:%A, %d %B}"
+    leader = upcoming.leader
+    leader_note = f"Leader: {leader.name}." if leader else "No leader assigned."
     text = f"The drill of “{upcoming.playbook.name}” {timing_text}. {leader_note}\n{settings.BASE_URL}{_get_list_url()}"
-    outbox_options: dict[str, Any] = {
-        "reason": f"drill-{'late' if is_overdue else 'soon'}:{upcoming.playbook.pk}:{upcoming.day}"
-    }
-    chat_connection = find_connection("chat", None, organisation.pk)
-    queued_count = enqueue(chat_connection, text, **outbox_options) if chat_connection else 0
-    email_connection = (
-        find_connection("mail", None, organisation.pk) if upcoming.leader and upcoming.leader.email else None
-    )
-    recipients = [upcoming.leader.email] if upcoming.leader else []
-    return queued_count + (
-        enqueue(
-            email_connection,
-            text,
-            subject=f"Drill: {upcoming.playbook.name}"[:200],
-            recipients=recipients,
-            **outbox_options,
-        )
-        if email_connection
-        else 0
-    )
+    reason = f"drill-{'late' if is_overdue else 'soon'}:{upcoming.playbook.pk}:{upcoming.day}"
+    queued_count = 0
+    if chat_connection := find_connection("chat", None, organisation.pk):
+        queued_count += enqueue(chat_connection, text, reason=reason)
+    if leader and leader.email and (email_connection := find_connection("mail", None, organisation.pk)):
+        subject = f"Drill: {upcoming.playbook.name}"[:200]
+        queued_count += enqueue(email_connection, text, subject=subject, recipients=[leader.email], reason=reason)
+    return queued_count
 
 
 def _get_start_time(day: date, organisation: Organisation) -> datetime:

@@ -9,7 +9,7 @@ from uuid import UUID
 
 from apps.accounts.models import Organisation, Person
 from apps.drills.models import Drill
-from apps.drills.states import OPEN_STATES
+from apps.drills.states import OPEN_STATES, DrillState
 from apps.playbooks.definition.drill_dates import add_drill_interval, get_next_drill_date
 from apps.playbooks.library import PublishedPlaybook, list_published
 
@@ -36,7 +36,7 @@ class UpcomingDrill:
 
     def is_overdue(self, today: date) -> bool:
         """Return True if its date has passed and it has not started."""
-        return self.day < today and (self.drill is None or self.drill.state == "planned")
+        return self.day < today and (self.drill is None or self.drill.state == DrillState.PLANNED)
 
     def iter_dates(self) -> Iterable[date]:
         """Yield its date and, if the playbook has a drill interval, the recurrences within a year."""

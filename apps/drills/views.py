@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -22,11 +21,11 @@ from apps.accounts.rest_api import get_or_404
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.accounts.visibility import filter_visible_to
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.core.forms import add_form_error
+from apps.core.forms import ReasonForm, add_form_error, clean_or_raise
 from apps.core.list_pages import search_list
 from apps.detection import pre_approvals
 from apps.drills import calendar_feed, lifecycle
-from apps.drills.forms import OutcomeForm, PlanForm, ScheduleForm, StartForm
+from apps.drills.forms import CalendarFeedForm, OutcomeForm, PlanForm, ScheduleForm, StartForm
 from apps.drills.models import Calendar, Drill, DrillSchedule
 from apps.drills.states import OPEN_STATES
 from apps.drills.step_times import list_run_timings
@@ -134,7 +133,7 @@ def revoke_schedule(request: Request, pk: UUID) -> HttpResponse:
     return redirect("drills:drills")
 
 
-def _list_schedule_rows(person: Person, **filters: Any) -> list[ScheduleRow]:
+def _list_schedule_rows(person: Person, **filters: object) -> list[ScheduleRow]:
     """Return the visible active schedules whose next drill is soonest."""
     visible = filter_visible_to(schedules.get_schedules().active().filter(**filters), person)
     return [
@@ -196,7 +195,8 @@ def close_drill(request: Request, pk: UUID) -> HttpResponse:
 
 @require_POST
 def cancel_drill(request: Request, pk: UUID) -> HttpResponse:
-    lifecycle.cancel(_get_drill_or_404(request, pk), by=request.person, reason=request.POST.get("reason", ""))
+    drill = _get_drill_or_404(request, pk)
+    lifecycle.cancel(drill, by=request.person, reason=ReasonForm(request.POST).get_reason())
     messages.success(request, "Drill cancelled.")
     return redirect("drills:drills")
 
@@ -204,7 +204,7 @@ def cancel_drill(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def create_calendar(request: Request) -> HttpResponse:
     """Create a personal calendar feed URL."""
-    calendar_feed.create(by=request.person, name=request.POST.get("name", ""))
+    calendar_feed.create(by=request.person, **clean_or_raise(CalendarFeedForm(request.POST)))
     messages.success(
         request, "Feed URL created. Add it to your calendar app. Anyone with the URL can view the calendar."
     )
@@ -237,7 +237,7 @@ def _get_drill_or_404(request: Request, pk: UUID) -> Drill:
     return get_or_404(drills, request, pk=pk)
 
 
-def _build_detail_context(request: Request, drill: Drill, form: OutcomeForm) -> dict[str, Any]:
+def _build_detail_context(request: Request, drill: Drill, form: OutcomeForm) -> dict[str, object]:
     return {
         "drill": drill,
         "run_timings": list_run_timings(drill.incident),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility
 from apps.deployments.archive_guard import format_archived_reason
@@ -165,7 +164,7 @@ def check_migrations_reversible(service: Service, environment: Environment, vers
     ]
 
 
-def _is_irreversible(migration: Mapping[str, Any]) -> bool:
+def _is_irreversible(migration: Mapping[str, object]) -> bool:
     can_undo = migration.get("reversible") or str(migration.get("down") or "").strip()
     return migration.get("kind") == "destructive" and not can_undo
 

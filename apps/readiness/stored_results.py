@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import TypedDict
 
 from apps.deployments.models import Environment
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
@@ -19,6 +19,22 @@ class StoredResult:
     since: datetime
 
 
+class FixJson(TypedDict):
+    instruction: str
+    url: str
+
+
+class ResultJson(TypedDict):
+    """A serialized `StoredResult`."""
+
+    name: str
+    state: str
+    message: str
+    cause: str
+    fix: FixJson | None
+    since: str
+
+
 def merge_results(
     previous: Iterable[StoredResult], results: Iterable[CheckResult], checked_at: datetime
 ) -> list[StoredResult]:
@@ -27,12 +43,12 @@ def merge_results(
     return [StoredResult(result, since_by_key.get(_get_key(result), checked_at)) for result in results]
 
 
-def serialize_results(results: Iterable[StoredResult]) -> list[dict[str, Any]]:
+def serialize_results(results: Iterable[StoredResult]) -> list[ResultJson]:
     """Return the JSON to store."""
     return [_serialize(stored) for stored in results]
 
 
-def parse_results(entries: Iterable[dict[str, Any]]) -> list[StoredResult]:
+def parse_results(entries: Iterable[ResultJson]) -> list[StoredResult]:
     """Read stored JSON. Skips checks that only a newer version knows, which can occur during an upgrade."""
     return [_parse(entry) for entry in entries if entry["name"] in CheckName.values]
 
@@ -41,7 +57,7 @@ def _get_key(result: CheckResult) -> str:
     return f"{result.name} {result.state} {result.cause}"
 
 
-def _serialize(stored: StoredResult) -> dict[str, Any]:
+def _serialize(stored: StoredResult) -> ResultJson:
     result, fix = stored.result, stored.result.fix
     return {
         "name": result.name,
@@ -53,7 +69,7 @@ def _serialize(stored: StoredResult) -> dict[str, Any]:
     }
 
 
-def _parse(entry: dict[str, Any]) -> StoredResult:
+def _parse(entry: ResultJson) -> StoredResult:
     fix = Fix(entry["fix"]["instruction"], entry["fix"]["url"]) if entry["fix"] else None
     result = CheckResult(
         CheckName(entry["name"]), ReadinessState(entry["state"]), entry["message"], entry["cause"], fix

@@ -7,6 +7,7 @@ from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
 from apps.accounts.requests import Request
+from apps.core.forms import ReasonForm
 from apps.deployments.views.lookup import get_environment_or_404
 from apps.readiness import checking, gate_overrides
 from apps.readiness.links import get_readiness_url
@@ -24,5 +25,5 @@ def check_again(request: Request, slug: str, name: str) -> HttpResponse:
 def override_gate(request: Request, slug: str, name: str) -> HttpResponse:
     """Override the deploy gate's readiness requirement."""
     environment = get_environment_or_404(request, slug, name)
-    gate_overrides.create_override(environment, by=request.person, reason=request.POST.get("reason", ""))
+    gate_overrides.create_override(environment, by=request.person, reason=ReasonForm(request.POST).get_reason())
     return redirect(get_readiness_url(environment))

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any
 
 from apps.accounts.models import Role
 from apps.accounts.on_call.working_days import business_days_after
@@ -47,13 +46,13 @@ def record_playbook_use(run: Rollback) -> None:
     upkeep.record_use(run.revision.playbook_id, ended_at=database_now(), in_production=in_production)
 
 
-def open_checklist(run: Rollback, title: str, items: list[dict[str, Any]]) -> None:
+def open_checklist(run: Rollback, title: str, items: Sequence[Mapping[str, object]]) -> None:
     """Open a checklist on the run's incident, unless it is empty or no one attends the run. Idempotent per title."""
     if items and not run.is_unattended_drill:
         lifecycle.create_checklist(run.incident, run.pk, title, items, by=SYSTEM)
 
 
-def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetime | None) -> list[dict[str, Any]]:
+def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetime | None) -> list[dict[str, object]]:
     """Convert playbook items to checklist items, with due dates counted from `due_from`.
 
     Items that a step of the run has already verified are omitted.
@@ -67,7 +66,7 @@ def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetim
     ]
 
 
-def _build_review_item(run: Rollback, definition: Definition) -> dict[str, Any]:
+def _build_review_item(run: Rollback, definition: Definition) -> dict[str, str]:
     """Build the playbook review item. The owner is free text; if it matches a role name, that role is assigned."""
     role = Role.objects.filter(organisation_id=run.organisation_id, name__iexact=definition.owner).first()
     owner_note = f" Owner: {definition.owner}." if definition.owner and role is None else ""

@@ -112,7 +112,7 @@ def _get_deadline(attempt: Attempt) -> datetime | None:
 
 def _classify_step(step: Step, attempts: Sequence[Attempt]) -> str:
     """Return the `EffectSummary` group for a step that has no request in flight."""
-    if step.state == "skipped":
+    if step.state == StepState.SKIPPED:
         return "skipped"
     if step.compensated:
         return "undone"
@@ -120,7 +120,7 @@ def _classify_step(step: Step, attempts: Sequence[Attempt]) -> str:
         attempt.kind == "compensate" and attempt.state in POSSIBLY_APPLIED_STATES for attempt in step.attempts.all()
     ):
         return "undo_unverified"
-    if step.state == "succeeded" or step.applied_at:
+    if step.state == StepState.SUCCEEDED or step.applied_at:
         return "applied"
     applied_parts = {attempt.part for attempt in attempts if attempt.state in APPLIED_STATES}
     if any(attempt.state == AttemptState.CONFLICT and attempt.part not in applied_parts for attempt in attempts):

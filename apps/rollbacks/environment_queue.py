@@ -10,7 +10,7 @@ from django.db.models.functions import Now
 
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState
+from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState, StepState
 
 
 def list_runs_ahead(rollback: Rollback) -> list[Rollback]:
@@ -36,7 +36,7 @@ def is_only_monitoring(run: Rollback) -> bool:
     remaining_steps = list_remaining_steps(run)
     return (
         bool(remaining_steps)
-        and remaining_steps[0].state == "running"
+        and remaining_steps[0].state == StepState.RUNNING
         and bool(remaining_steps[0].hold_progress)
         and all(map(_is_passive_step, remaining_steps))
     )
@@ -49,5 +49,5 @@ def list_remaining_steps(run: Rollback) -> list[Step]:
 
 def _is_passive_step(step: Step) -> bool:
     return step.kind == "check" or (
-        step.kind == "action" and step.state == "pending" and step.role in NOTIFICATION_ROLES
+        step.kind == "action" and step.state == StepState.PENDING and step.role in NOTIFICATION_ROLES
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from uuid import UUID
 
 from django.db.models import Case, Q, When, prefetch_related_objects
@@ -31,7 +32,7 @@ from apps.rollbacks.progress.forecast import (
     estimate_recovery_at,
     get_recovery_target_at,
 )
-from apps.rollbacks.states import ACTIVE_STATES, RollbackState, StageState
+from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, RollbackState, StageState
 from apps.rollbacks.step_requests import get_open_requests
 from apps.rollbacks.views.groups import incident_summary
 from apps.rollbacks.views.groups.progress import load_progress
@@ -45,32 +46,23 @@ def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:
     if rollback.group_id:
         return _get_group_next_step(incident, rollback.group_id, person)
     url = reverse("rollbacks:detail", args=[rollback.pk])
-    if rollback.state == "awaiting_approval":
+    if rollback.state == RollbackState.AWAITING_APPROVAL:
         return _get_start_approval_prompt(rollback, person, url)
     if rollback.state in ACTIVE_STATES and (approval_step := _get_step_approval_prompt(rollback, person)):
         return approval_step
-    if rollback.state == "needs_operator" and (failure := load_summary(rollback)):
+    if rollback.state == RollbackState.NEEDS_OPERATOR and (failure := load_summary(rollback)):
         action = f"Review step {failure.step.position}"
         return NextStep("Action needed", failure.brief, "needs_operator", "rollback", url, action)
     if rollback.state in ACTIVE_STATES:
-        state_label = rollback.get_state_display()
-        return NextStep(
-            state_label,
-            f"In progress: {rollback.approval_request.title}.",
-            rollback.state,
-            "rollback",
-            url,
-            "View rollback",
-        )
-    was_cancelled_after_approval = rollback.state == "cancelled" and rollback.approved_at is not None
-    if (rollback.state == "failed" or was_cancelled_after_approval) and not incident.resolved_at:
+        text = f"In progress: {rollback.title}."
+        return NextStep(rollback.get_state_display(), text, rollback.state, "rollback", url, "View rollback")
+    was_cancelled_after_approval = rollback.state == RollbackState.CANCELLED and rollback.approved_at is not None
+    if (rollback.state == RollbackState.FAILED or was_cancelled_after_approval) and not incident.resolved_at:
         return _get_failure_prompt(rollback, person, url)
     failed_stage = rollback.stages.filter(state=StageState.FAILED).last()
-    if failed_stage and not (
-        incident.resolved_at and failed_stage.finished_at and incident.resolved_at > failed_stage.finished_at
-    ):
-        return NextStep("Follow-up checks failed", failed_stage.message, "failed", "rollback", url, "View checks")
-    return None
+    if failed_stage is None or failed_stage.ended_before(incident.resolved_at):
+        return None
+    return NextStep("Follow-up checks failed", failed_stage.message, "failed", "rollback", url, "View checks")
 
 
 def _get_group_next_step(incident: Incident, group_id: UUID, person: Person | None) -> NextStep | None:
@@ -93,7 +85,7 @@ def _get_step_approval_prompt(rollback: Rollback, person: Person | None) -> Next
         None,
     )
     approval_request = votable_request or approval_requests[0]
-    approver_phrase = "you" if votable_request else f"{permissions.format_needed_roles(approval_request)}"
+    approver_phrase = "you" if votable_request else permissions.format_needed_roles(approval_request)
     return NextStep(
         "Waiting for your approval" if votable_request else "Waiting for approval",
         f"{approval_request.title}. {rollback.reference} needs approval from {approver_phrase} to continue.",
@@ -116,7 +108,7 @@ def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> 
         elif reproposal := find_reproposal(rollback, plan):
             url, action = reproposal.url, "Propose again"
     failure = load_summary(rollback)
-    title = "Rollback failed" if rollback.state == "failed" else "Rollback cancelled"
+    title = "Rollback failed" if rollback.state == RollbackState.FAILED else "Rollback cancelled"
     return NextStep(title, failure.brief if failure else rollback.reason, rollback.state, "rollback", url, action)
 
 
@@ -144,26 +136,12 @@ def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: s
     summary += " The request is overdue but can still be approved." if approval_request.is_overdue else ""
     short_title = build_run_title(rollback, load_plan(rollback)).short
     permission = permissions.may_vote(person, approval_request, now=timezone.now()) if person else None
-    if permission:
-        return NextStep(
-            "Waiting for your approval",
-            summary,
-            "awaiting_approval",
-            "rollback",
-            url,
-            f"Review {short_title}",
-            "undo-2",
-            until=until,
-        )
-    return NextStep(
-        "Waiting for approval",
-        summary,
-        "awaiting_approval",
-        "rollback",
-        url,
-        f"View {short_title}",
-        until=until,
+    prompt = NextStep(
+        "Waiting for approval", summary, rollback.state, "rollback", url, f"View {short_title}", until=until
     )
+    if permission:
+        return replace(prompt, title="Waiting for your approval", action=f"Review {short_title}", icon="undo-2")
+    return prompt
 
 
 def get_forecast(incident: Incident) -> RecoveryForecast | None:
@@ -171,7 +149,7 @@ def get_forecast(incident: Incident) -> RecoveryForecast | None:
     rollback = _get_latest_run(incident, related="revision")
     if rollback and rollback.group_id:
         return incident_summary.get_forecast(load_progress(rollback.group_id, incident.viewer_visibility))
-    if rollback is None or rollback.state in {"rejected", "expired", "cancelled", "failed", "superseded"}:
+    if rollback is None or rollback.state in FINAL_STATES - {RollbackState.SUCCEEDED}:
         return None
     steps = list(rollback.steps.all())
     freeze_switch = FreezeSwitch.objects.get(environment_id=rollback.environment_id)
@@ -183,7 +161,7 @@ def get_forecast(incident: Incident) -> RecoveryForecast | None:
     else:
         marks = ({"at": rollback.proposed_at, "label": "requested"},)
     sentence = ""
-    if rollback.state == "awaiting_approval":
+    if rollback.state == RollbackState.AWAITING_APPROVAL:
         sentence = (
             f"Estimated duration if approved now: {max(1, round(estimate_duration(steps).total_seconds() / 60))} min."
         )

@@ -6,7 +6,7 @@ Their invariants (step order, fencing, votes, freezes, final states) are enforce
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from django.contrib.postgres.fields import ArrayField
@@ -282,6 +282,9 @@ class FollowUpStage(OrganisationRow):
             ),
         ]
         indexes = [models.Index(fields=["wake_at"], name="stages_due", condition=Q(finished_at=None))]
+
+    def ended_before(self, timestamp: datetime | None) -> bool:
+        return bool(timestamp and self.finished_at and self.finished_at < timestamp)
 
 
 class Attempt(FrequentRow):

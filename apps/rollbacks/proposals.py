@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db import connection, transaction
@@ -46,8 +46,16 @@ from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.target_check import require_reason_for_verdict
 from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.states import FINAL_STATES, RollbackState
+from apps.rollbacks.stored_types import Finding
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, record_event
+
+
+class PreparedProposal(NamedTuple):
+    """A proposal and the plan that was built for it, neither of them stored yet."""
+
+    proposal_input: ProposalInput
+    draft: PlanDraft
 
 
 def select_target(incident: Incident, revision: Revision, target_ref: str | None) -> Deployment:
@@ -68,13 +76,13 @@ def prepare(
     by: Person,
     revision: Revision,
     target: Deployment,
-    inputs: Mapping[str, Any],
+    inputs: Mapping[str, object],
     environment: Environment | None = None,
     rollback_id: UUID | None = None,
     automatic: bool = False,
     is_unattended_drill: bool = False,
     reason: str = "",
-) -> tuple[ProposalInput, PlanDraft]:
+) -> PreparedProposal:
     """Build the plan for a proposal. Calls providers (read-only), so it must run outside a transaction.
 
     `reason` justifies a target that was rolled back or is known bad. Raises `ForbiddenError`, `ApplicationError`
@@ -93,7 +101,8 @@ def prepare(
         automatic=automatic,
         is_unattended_drill=is_unattended_drill,
     )
-    return proposal_input, _require_approvable(proposal_input, build_plan(proposal_input))
+    draft = _require_approvable(proposal_input, build_plan(proposal_input))
+    return PreparedProposal(proposal_input, draft)
 
 
 def build_input(
@@ -153,10 +162,8 @@ def _require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> Plan
         )
     if not blockers.start:
         return draft
-    return replace(
-        draft,
-        findings=[*draft.findings, {"level": "warning", "text": f"No one can approve this plan. {blockers.start}"}],
-    )
+    warning = Finding(level="warning", text=f"No one can approve this plan. {blockers.start}")
+    return replace(draft, findings=[*draft.findings, warning])
 
 
 @transaction.atomic
@@ -191,7 +198,8 @@ def propose(
         causes=causes,
         group=group,
     )
-    now, auto_start = database_now(), approval_request.state == ApprovalState.GRANTED
+    now = database_now()
+    auto_start = approval_request.state == ApprovalState.GRANTED
     rollback = Rollback(
         id=proposal_input.rollback_id,
         organisation_id=requester.organisation_id,
@@ -298,7 +306,7 @@ def _cancel_and_repropose(rollback: Rollback, proposal_input: ProposalInput, dra
     return propose(proposal_input, draft, review_first=True)
 
 
-def prepare_replan(rollback: Rollback, *, by: Person) -> tuple[ProposalInput, PlanDraft]:
+def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
     """Build a new plan from the same inputs. Calls providers, so it must run outside a transaction."""
     permissions.may_propose(by, rollback).raise_if_denied()
     approval_expired = paused_runs.is_approval_expired(rollback)
@@ -341,7 +349,7 @@ def _require_can_replan(rollback: Rollback, by: Person) -> None:
         )
 
 
-def validate_inputs(definition: Definition, raw_inputs: Mapping[str, Any]) -> dict[str, Any]:
+def validate_inputs(definition: Definition, raw_inputs: Mapping[str, object]) -> dict[str, str | list[str]]:
     """Return the inputs with the playbook's defaults applied. Raises `InvalidInputError` naming the field."""
     try:
         return resolve_inputs(definition, raw_inputs)

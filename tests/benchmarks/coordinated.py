@@ -14,7 +14,6 @@ from itertools import product
 from statistics import median
 
 from apps.approvals.ballot import Ballot
-from apps.checks.probe import probe_environment
 from apps.deployments.models import Environment
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
@@ -27,6 +26,7 @@ from apps.rollbacks.planning.available_playbooks import list_available
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.benchmarks.helpers import start_workers, wait_until
 from tests.benchmarks.stack import BenchmarkStack
+from tests.checks.support.probing import probe_environment
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 

@@ -12,12 +12,13 @@ from django.utils import timezone
 
 from apps.checks import probe_interval, readings
 from apps.checks.models import Probe, ProbeRound
-from apps.checks.probe import probe_environment, run_due_probes
+from apps.checks.probe import run_due_probes
 from apps.checks.templatetags.probe_intervals import describe_probe_intervals
 from apps.deployments.views.service_page import build_environment_panels
 from apps.incidents.health import get_health
 from apps.rollbacks.progress.chart import build_chart
 from apps.timeline.models import Event
+from tests.checks.support.probing import probe_environment
 from tests.incidents.factories import IncidentFactory, create_live_deployment, create_production_environment
 
 

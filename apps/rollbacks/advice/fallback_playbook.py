@@ -17,7 +17,7 @@ from apps.rollbacks.causes import is_fixable
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.replaced_credentials import find_replacement
-from apps.rollbacks.states import StepState
+from apps.rollbacks.states import RollbackState, StepState
 
 FAILED_STEP_STATES = frozenset({StepState.FAILED, StepState.UNKNOWN})
 MAX_URL_INPUT_LENGTH = 500  # characters per input
@@ -48,7 +48,7 @@ def find_fallback(rollback: Rollback, plan: PlanDocument, steps: Iterable[Step])
     ]
     fallback_slugs = {spec["position"]: spec.get("if_it_fails", "") for spec in plan["steps"]}
     step = next((step for step in failed_steps if fallback_slugs[step.position]), None)
-    run_stopped = rollback.state == "failed" or any(step.on_failure != "continue" for step in failed_steps)
+    run_stopped = rollback.state == RollbackState.FAILED or any(step.on_failure != "continue" for step in failed_steps)
     if step:
         slug = fallback_slugs[step.position]
     else:

@@ -109,7 +109,7 @@ def _add_partial_plan(preview: PlanPreview, proposal_input: ProposalInput, *, ha
     )
 
 
-def _get_default_inputs(definition: Definition, incident: Incident) -> dict[str, object]:
+def _get_default_inputs(definition: Definition, incident: Incident) -> Mapping[str, object]:
     """Return the defaults, and a sample for each required input whose value cannot make a provider refuse the plan."""
     decisive_names = _list_decisive_placeholders(definition)
     known_specs = tuple(spec for spec in definition.inputs if not _needs_real_value(spec, decisive_names))

@@ -6,7 +6,6 @@ Claim (a short transaction) → fetch (no transaction) → store.
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import Any
 from uuid import UUID
 
 from django.db import transaction
@@ -85,13 +84,13 @@ def _store_failure(comparison: Comparison, status: ComparisonStatus, message: st
     _store(comparison, status=status, error=message, next_attempt_at=next_attempt_at)
 
 
-def _store(comparison: Comparison, **fields: Any) -> None:
+def _store(comparison: Comparison, **fields: object) -> None:
     """Store the outcome of an attempt, unless another worker has stored a result since the lease expired."""
     unfinished = Comparison.objects.filter(pk=comparison.pk).exclude(status=ComparisonStatus.READY)
     unfinished.update(attempt_count=comparison.attempt_count + 1, **fields)
 
 
-def _fetch(comparison: Comparison) -> dict[str, Any]:
+def _fetch(comparison: Comparison) -> dict[str, object]:
     link = get_repository_links().filter(environment_id=comparison.environment_id).select_related("connection").first()
     if link is None:
         raise ProviderError("The repository was disconnected.")
@@ -107,7 +106,7 @@ def _fetch(comparison: Comparison) -> dict[str, Any]:
     }
 
 
-def _serialize_range(commit_range: CommitRange) -> dict[str, Any]:
+def _serialize_range(commit_range: CommitRange) -> dict[str, object]:
     return {
         "total": commit_range.total,
         "url": sanitise_url(commit_range.url),

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any
 from uuid import UUID
 
 from django.db import connection, connections, transaction
@@ -52,7 +51,7 @@ class MemberRequest:
     environment: Environment
     revision: Revision | None = None
     target: str | None = None
-    inputs: Mapping[str, Any] = field(default_factory=dict)
+    inputs: Mapping[str, object] = field(default_factory=dict)
     reason: str = ""
 
 
@@ -155,7 +154,7 @@ def _validate_stages(stages: Sequence[Sequence[MemberRequest]]) -> None:
         raise InvalidInputError("Every stage needs at least one environment.", field="stages")
 
 
-Planner = Callable[[], tuple[ProposalInput, PlanDraft]]
+Planner = Callable[[], proposals.PreparedProposal]
 
 
 def _plan_concurrently(planners: Sequence[tuple[int, Environment, Planner]]) -> list[MemberDraft]:
@@ -208,7 +207,7 @@ def _run_planner(stage: int, environment: Environment, planner: Planner) -> Memb
         connections.close_all()
 
 
-def _plan_member(incident: Incident, by: Person, member: MemberRequest) -> tuple[ProposalInput, PlanDraft]:
+def _plan_member(incident: Incident, by: Person, member: MemberRequest) -> proposals.PreparedProposal:
     environment = host_polling.poll_now(member.environment)
     focused_incident = scope.focus_on(incident, environment)
     revision = member.revision or select_default(focused_incident)

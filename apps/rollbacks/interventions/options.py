@@ -31,7 +31,13 @@ from apps.rollbacks.progress.pending_cleanup import (
     is_abandoned,
     list_active_toggles,
 )
-from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES, STUCK_STEP_STATES
+from apps.rollbacks.states import (
+    FINAL_STATES,
+    STEP_IN_PROGRESS_STATES,
+    STUCK_STEP_STATES,
+    RollbackState,
+    StepState,
+)
 from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
 from rollback_portal.sdk.contract import IdempotencyClass
 
@@ -84,7 +90,7 @@ def list_options(rollback: Rollback, step: Step, person: Person | None) -> list[
         choices = _list_manual_step_options(rollback, step, denial_reason)
     else:
         choices = _list_automated_step_options(rollback, step, denial_reason)
-    if rollback.state == "needs_operator" and (replacement := find_replacement(rollback, step.position)):
+    if rollback.state == RollbackState.NEEDS_OPERATOR and (replacement := find_replacement(rollback, step.position)):
         choices = [
             _build_credentials_option(rollback, step, person, replacement),
             *(choice for choice in choices if choice.name != "retry"),
@@ -116,18 +122,22 @@ def needs_decision(rollback: Rollback, step: Step) -> bool:
     """Return True if an operator can make a decision about the step now."""
     if awaits_resume(rollback, step):
         return True
-    if rollback.state in FINAL_STATES or rollback.state == "awaiting_approval" or is_abandoned(rollback, step):
+    if (
+        rollback.state in FINAL_STATES
+        or rollback.state == RollbackState.AWAITING_APPROVAL
+        or is_abandoned(rollback, step)
+    ):
         return False
     return (
         step.state in STUCK_STEP_STATES
         or is_approval_denied(step)
-        or (step.kind == "human" and step.state == "running")
+        or (step.kind == "human" and step.state == StepState.RUNNING)
     )
 
 
 def is_in_hold_period(rollback: Rollback, step: Step) -> bool:
     """Return True if the step is a check in its hold period. It completes automatically, or can be skipped."""
-    return rollback.state == "running" and step.state == "running" and bool(step.hold_progress)
+    return rollback.state == RollbackState.RUNNING and step.state == StepState.RUNNING and bool(step.hold_progress)
 
 
 def list_operators(rollback: Rollback) -> list[tuple[str, str]]:
@@ -294,7 +304,7 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
             "retry", title, text, "No approval needed", denial_reason, icon="play", short_title=label, is_suggested=True
         )
     ]
-    if step.state == "pending" and step.kind != "gate":
+    if step.state == StepState.PENDING and step.kind != "gate":
         choices.append(_build_skip_option(rollback, step, denial_reason))
     return choices
 

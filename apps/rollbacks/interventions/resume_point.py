@@ -23,7 +23,7 @@ from apps.rollbacks.lifecycle import lock_step
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import ActiveToggle, list_active_toggles, map_cleanup_steps
-from apps.rollbacks.states import STUCK_STEP_STATES, RollbackState
+from apps.rollbacks.states import STUCK_STEP_STATES, RollbackState, StepState
 from apps.rollbacks.transitions import record_run_event
 
 
@@ -35,7 +35,9 @@ def find_current_step(rollback: Rollback, steps: Sequence[Step], active_toggles:
     next_undo = list_undoable_positions(rollback)[:1] if rollback.compensating else []
     cleanup_positions = map_cleanup_steps(active_toggles)
     cleanup_steps = [
-        step for step in steps if step.position in cleanup_positions and step.state != "pending" and not step.is_done
+        step
+        for step in steps
+        if step.position in cleanup_positions and step.state != StepState.PENDING and not step.is_done
     ]
     candidates = [
         *(step for step in steps if step.position in next_undo),
@@ -47,7 +49,7 @@ def find_current_step(rollback: Rollback, steps: Sequence[Step], active_toggles:
 
 def awaits_resume(rollback: Rollback, step: Step) -> bool:
     """Return True if the run only needs an operator to resume it, and the step itself needs no decision."""
-    step_needs_decision = step.state in STUCK_STEP_STATES or step.state == "running" or is_approval_denied(step)
+    step_needs_decision = step.state in STUCK_STEP_STATES or step.state == StepState.RUNNING or is_approval_denied(step)
     if rollback.state != RollbackState.NEEDS_OPERATOR or (step_needs_decision and not rollback.compensating):
         return False
     steps = list(rollback.steps.prefetch_related("attempts"))

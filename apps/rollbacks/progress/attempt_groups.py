@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import groupby
-from typing import Any
 
 from apps.rollbacks.effects import format_ranges
 from apps.rollbacks.models import Attempt
@@ -58,6 +57,6 @@ def group_attempts(attempts: Iterable[Attempt]) -> list[AttemptGroup]:
     return [AttemptGroup(tuple(group)) for _, group in groupby(ordered, key=_get_identity)]
 
 
-def _get_identity(attempt: Attempt) -> tuple[Any, ...]:
+def _get_identity(attempt: Attempt) -> Hashable:
     """Messages are left out, because providers often include a request ID in them."""
     return attempt.kind, attempt.part, attempt.state, attempt.status, attempt.cause and attempt.cause["category"]

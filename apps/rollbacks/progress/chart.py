@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Any
 
 from django.db.models import Case, DateTimeField, F, OuterRef, Subquery, TextField, UUIDField, When
 from django.db.models.functions import Cast
@@ -44,7 +43,7 @@ class ChartData:
     """The data for the chart. Field names match the arguments of the `error_chart` tag."""
 
     points: list[Point]
-    marks: list[dict[str, Any]]
+    marks: list[dict[str, object]]
     limit: float
     now: datetime
     readings: Readings = field(default_factory=Readings)
@@ -85,7 +84,8 @@ def build_chart(
     until = min(now, incident.resolved_at or now)
     go_live = get_go_live(suspect, incident.started_at) if suspect else None
     live_at = go_live.at if go_live and go_live.is_known else None
-    since = max(min(filter(None, (live_at, incident.started_at))) - LEAD_IN, until - MAX_CHART_SPAN)
+    first_event_at = min(live_at or incident.started_at, incident.started_at)
+    since = max(first_event_at - LEAD_IN, until - MAX_CHART_SPAN)
     environment = incident.environment
     threshold = environment.error_limit_percent
     points = get_error_rate_series(environment, since, until)
@@ -101,7 +101,7 @@ def build_chart(
     return ChartData(points, markers, threshold, until, readings)
 
 
-def _build_markers(incident: Incident, external: bool) -> list[dict[str, Any]]:
+def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]]:
     """Return chart markers for the latest marked events, oldest first."""
     styles = {kind: style for kind, style in MARKER_STYLES.items() if style.external_label or not external}
     # Of a coordinated rollback, only the member in the charted environment can explain a change in the curve.
@@ -114,7 +114,7 @@ def _build_markers(incident: Incident, external: bool) -> list[dict[str, Any]]:
     marked_at = Case(*time_cases, default=F("occurred_at"), output_field=DateTimeField())
     timed_events = marked_events.annotate(marked_at=marked_at)
     latest_events = timed_events.filter(marked_at__isnull=False).order_by("-marked_at")[:MAX_MARKERS]
-    markers: list[dict[str, Any]] = []
+    markers: list[dict[str, object]] = []
     for event in reversed(list(latest_events)):
         style = styles[event.kind]
         if external:

@@ -14,7 +14,7 @@ from apps.playbooks.definition.durations import estimate_step_seconds
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.library import get_definition
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES
+from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepApprovalState, StepState
 
 STALLED_STATES = frozenset({"paused", "needs_operator", "cancelling"})
 
@@ -28,13 +28,13 @@ def estimate_recovery_at(rollback: Rollback, steps: Iterable[Step], now: datetim
     `blocker` is the result of `describe_blocker`.
     """
     if rollback.state in FINAL_STATES:
-        return rollback.finished_at if rollback.state == "succeeded" else None
+        return rollback.finished_at if rollback.state == RollbackState.SUCCEEDED else None
     steps = list(steps)
     if rollback.state in STALLED_STATES or blocker or find_step_awaiting_approval(steps):
         return None
     seconds_left = 0.0
     for step in steps:
-        if step.state == "pending":
+        if step.state == StepState.PENDING:
             seconds_left += step.typical_seconds
         elif step.state in STEP_IN_PROGRESS_STATES and step.started_at:
             seconds_left += max(0.0, step.typical_seconds - (now - step.started_at).total_seconds())
@@ -45,13 +45,15 @@ def describe_blocker(steps: Iterable[Step], *, frozen: bool, worker_count: int) 
     """Describe what blocks the run indefinitely (no worker, or a freeze before a request), or return ""."""
     if not worker_count:
         return "The background worker is not running. The run cannot continue."
-    if frozen and any(step.kind == "action" and step.state in {"pending", "running"} for step in steps):
+    if frozen and any(step.kind == "action" and step.state in {StepState.PENDING, StepState.RUNNING} for step in steps):
         return "The run is blocked until the rollback freeze is lifted."
     return ""
 
 
 def find_step_awaiting_approval(steps: Iterable[Step]) -> Step | None:
-    return next((step for step in steps if step.state == "pending" and step.agreement == "asked"), None)
+    return next(
+        (step for step in steps if step.state == StepState.PENDING and step.agreement == StepApprovalState.ASKED), None
+    )
 
 
 def get_recovery_target_at(rollback: Rollback) -> datetime | None:

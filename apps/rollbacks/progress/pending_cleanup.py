@@ -32,7 +32,10 @@ class ActiveToggle:
 
 def list_active_toggles(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step]) -> list[ActiveToggle]:
     """Return the run's active toggles. Runs no queries if the steps' attempts are prefetched."""
-    snapshots, steps_by_position = _snapshot_if_toggled(rollback, plan, steps), {step.position: step for step in steps}
+    if not any("turns_on" in spec for spec in plan["steps"]):
+        return []
+    snapshots = _snapshot_steps(rollback, {spec["position"]: PlannedStep(spec) for spec in plan["steps"]}, steps)
+    steps_by_position = {step.position: step for step in steps}
     toggles = []
     for toggle_step in scheduler.list_active_toggles(snapshots):
         step_row = steps_by_position[toggle_step.position]
@@ -70,7 +73,7 @@ def is_abandoned(rollback: Rollback, step: Step) -> bool:
         return True
     if not cleanup_positions:
         return False
-    failed = step.state == "failed" and step.on_failure not in {"continue", "ask"}
+    failed = step.state == StepState.FAILED and step.on_failure not in {"continue", "ask"}
     started_cleanups = rollback.steps.filter(position__in=cleanup_positions, position__gt=step.position).exclude(
         state="pending"
     )
@@ -92,12 +95,6 @@ def get_required_cleanup(rollback: Rollback, step: Step) -> str:
     snapshots = _snapshot_steps(rollback, planned_steps, steps)
     cleanup_step = next(snapshot for snapshot in snapshots if snapshot.position == step.position)
     return toggle_name if scheduler.is_cleanup_needed(cleanup_step, snapshots) else ""
-
-
-def _snapshot_if_toggled(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step]) -> Sequence[StepSnapshot]:
-    if not any("turns_on" in spec for spec in plan["steps"]):
-        return ()
-    return _snapshot_steps(rollback, {spec["position"]: PlannedStep(spec) for spec in plan["steps"]}, steps)
 
 
 def _snapshot_steps(

@@ -8,6 +8,7 @@ from datetime import datetime
 from apps.rollbacks.environment_queue import is_only_monitoring, list_runs_ahead
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.forecast import estimate_recovery_at
+from apps.rollbacks.states import RollbackState
 
 
 @dataclass(frozen=True)
@@ -21,7 +22,7 @@ class RunAhead:
 
 def find_run_ahead(rollback: Rollback, now: datetime) -> RunAhead | None:
     """Return the run ahead of a rollback that has not started, or None. One query if there is none."""
-    if rollback.state not in {"awaiting_approval", "queued"}:
+    if rollback.state not in {RollbackState.AWAITING_APPROVAL, RollbackState.QUEUED}:
         return None
     candidates = [(is_only_monitoring(run), run) for run in list_runs_ahead(rollback)]
     if not candidates:

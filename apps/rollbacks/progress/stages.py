@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from apps.rollbacks.models import FollowUpStage, Rollback
-from apps.rollbacks.states import StageState
+from apps.rollbacks.states import RollbackState, StageState
 from apps.rollbacks.stored_types import StoredCheckStatus
 
 PENDING_STAGE_STATES = frozenset({StageState.WAITING, StageState.ASKING})
@@ -21,7 +21,9 @@ STAGE_MARKS = {
 
 def list_stage_rows(rollback: Rollback) -> list[dict[str, object]]:
     """Return a row for each stage. One query, none before the run has succeeded."""
-    return [build_stage_row(stage) for stage in rollback.stages.all()] if rollback.state == "succeeded" else []
+    return (
+        [build_stage_row(stage) for stage in rollback.stages.all()] if rollback.state == RollbackState.SUCCEEDED else []
+    )
 
 
 def build_stage_row(stage: FollowUpStage) -> dict[str, object]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from django.core.exceptions import ObjectDoesNotExist
 from django.db.models import F, Window
@@ -22,7 +22,15 @@ from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import describe_step, format_step_approvers, get_executor_name
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec
 from apps.rollbacks.progress.runner_jobs import StepJobs
-from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, STEP_IN_PROGRESS_STATES, AttemptState, StepApprovalState
+from apps.rollbacks.states import (
+    ACTIVE_STATES,
+    FINAL_STATES,
+    STEP_IN_PROGRESS_STATES,
+    STUCK_STEP_STATES,
+    AttemptState,
+    StepApprovalState,
+    StepState,
+)
 from apps.rollbacks.stored_types import Indicator
 from apps.rollbacks.verification import hold_time, row_counts
 
@@ -45,8 +53,7 @@ RESPONSE_INDICATORS: dict[str, tuple[str, str, str]] = {
     AttemptState.CONFLICT: ("Unconfirmed", "cannot_tell", "no conclusive response from {provider}"),
 }
 DIRECTIONS = {"→": "sent", "←": "answered"}
-FAILED_STATES = frozenset({"failed", "unknown"})
-EXPANDED_STATES = STEP_IN_PROGRESS_STATES | FAILED_STATES
+EXPANDED_STATES = STEP_IN_PROGRESS_STATES | STUCK_STEP_STATES
 
 
 def build_step_rows(
@@ -55,7 +62,7 @@ def build_step_rows(
     plan: PlanDocument,
     role_labels: Mapping[str, str],
     jobs: Mapping[int, StepJobs],
-) -> list[dict[str, Any]]:
+) -> list[dict[str, object]]:
     """Return the `parts/_step_row.html` context for each step. The steps' attempts should be prefetched."""
     logs = _load_logs(rollback)
     return [
@@ -68,7 +75,7 @@ def build_step_rows(
     ]
 
 
-def build_step_outlines(rollback: Rollback, steps: list[Step], plan: PlanDocument) -> list[dict[str, Any]]:
+def build_step_outlines(rollback: Rollback, steps: list[Step], plan: PlanDocument) -> list[dict[str, object]]:
     """Return only each step's state and how cancelling affects it. Runs no queries."""
     return [_build_outline(rollback, step, spec) for step, spec in zip(steps, plan["steps"], strict=True)]
 
@@ -96,7 +103,7 @@ def replace_references(text: str, environment: Environment) -> str:
     return text
 
 
-def build_indicators(step: Step, rollback: Rollback) -> list[dict[str, Any]] | None:
+def build_indicators(step: Step, rollback: Rollback) -> list[dict[str, object]] | None:
     """Return an action step's three status indicators, or None if nothing was requested yet."""
     if step.kind != "action" or not step.indicators:
         return None
@@ -113,12 +120,16 @@ def build_indicators(step: Step, rollback: Rollback) -> list[dict[str, Any]] | N
 
 def get_display_state(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, str]:
     """Return the step's `mark` and, if the stored state would mislead, the `word` to show instead of its label."""
-    if step.state == "pending" and rollback.state in FINAL_STATES:
+    if step.state == StepState.PENDING and rollback.state in FINAL_STATES:
         return {"mark": step.state, "word": "Not finished" if has_run(step) else "Not run"}
     if is_marked_done(step):
         return {"mark": "unknown", "word": "Marked done"}
     # "unknown" is also the stored state of a step that waits for an operator although its outcome is known.
-    if step.state == "unknown" and step.kind == "action" and get_step_change(step, spec).effect != Effect.UNKNOWN:
+    if (
+        step.state == StepState.UNKNOWN
+        and step.kind == "action"
+        and get_step_change(step, spec).effect != Effect.UNKNOWN
+    ):
         return {"mark": "failed", "word": "Failed" if has_run(step) else "Blocked"}
     return {"mark": step.state}
 
@@ -142,7 +153,7 @@ def count_verified(step: Step | None) -> LocationCount:
 
 def get_support_url(step: Step) -> str:
     """Return the provider's support link if the step failed or its outcome is unknown."""
-    return registry.get_provider(step.provider).support if step.provider and step.state in FAILED_STATES else ""
+    return registry.get_provider(step.provider).support if step.provider and step.state in STUCK_STEP_STATES else ""
 
 
 def _has_progress_lines(step: Step) -> bool:
@@ -150,9 +161,14 @@ def _has_progress_lines(step: Step) -> bool:
     return step.kind == "action" and not step.applied_at and all(line["mark"] == "running" for line in step.proof)
 
 
-def _build_outline(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, Any]:
+def _build_outline(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, object]:
     """Return a step's state and, while it is in progress, its timeout and whether it can be interrupted."""
-    row = {"position": step.position, "title": step.name, "state": step.state, "by_hand": step.kind == "human"}
+    row: dict[str, object] = {
+        "position": step.position,
+        "title": step.name,
+        "state": step.state,
+        "by_hand": step.kind == "human",
+    }
     if step.state not in STEP_IN_PROGRESS_STATES or rollback.state in FINAL_STATES:
         return {**row, "runs_on": ""}
     return {
@@ -162,20 +178,21 @@ def _build_outline(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, 
     }
 
 
-def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[str, Any]]) -> dict[str, Any]:
+def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[str, object]]) -> dict[str, object]:
     in_progress = step.state in STEP_IN_PROGRESS_STATES and rollback.state not in FINAL_STATES
     counts = row_counts.build_table_rows(step.baseline) if step.kind == "check" else []
-    elapsed_seconds = (
-        (step.finished_at - step.started_at).total_seconds() if step.started_at and step.finished_at else None
-    )
-    row: dict[str, Any] = {
+    is_expanded = step.state in EXPANDED_STATES
+    elapsed_seconds = None
+    if step.started_at and step.finished_at:
+        elapsed_seconds = (step.finished_at - step.started_at).total_seconds()
+    row: dict[str, object] = {
         "line": _format_summary(rollback, step, spec),
-        "to_do": spec["instructions"] if step.kind == "human" and step.state in EXPANDED_STATES else "",
+        "to_do": spec["instructions"] if step.kind == "human" and is_expanded else "",
         "used": elapsed_seconds,
         "usual": step.typical_seconds,
         "limit": step.timeout_seconds,
         "since": step.started_at if in_progress and rollback.state in ACTIVE_STATES else None,
-        "open": step.state in EXPANDED_STATES,
+        "open": is_expanded,
         "lamps": build_indicators(step, rollback),
         "proofs": [] if counts else list_readings(step, rollback) or list_part_results(step, spec),
         "counts": counts,
@@ -191,15 +208,12 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
             "needed": hold_progress.required,
             "early": decision_url,
         }
-    return {
-        **row,
-        **get_display_state(rollback, step, spec),
-        **_build_outline(rollback, step, spec),
-        **(_build_provider_link(rollback, spec) if step.state in EXPANDED_STATES else {}),
-    }
+    if is_expanded:
+        row |= _build_provider_link(rollback, spec)
+    return {**row, **get_display_state(rollback, step, spec), **_build_outline(rollback, step, spec)}
 
 
-def _build_job_fields(step: Step, jobs: StepJobs | None) -> dict[str, Any]:
+def _build_job_fields(step: Step, jobs: StepJobs | None) -> dict[str, object]:
     """Add the step's runner jobs, whose output makes the progress lines redundant."""
     return {"jobs": jobs, "proofs": []} if jobs and _has_progress_lines(step) else {"jobs": jobs}
 
@@ -208,11 +222,10 @@ def _build_approval_fields(
     rollback: Rollback, step: Step, spec: StepSpec, role_labels: Mapping[str, str]
 ) -> dict[str, str]:
     """Describe the approval status of a step that has not started."""
-    if (
-        step.state != "pending"
-        or rollback.state in FINAL_STATES
-        or not (approvers := format_step_approvers(spec, role_labels))
-    ):
+    if step.state != StepState.PENDING or rollback.state in FINAL_STATES:
+        return {}
+    approvers = format_step_approvers(spec, role_labels)
+    if not approvers:
         return {}
     lines = {
         StepApprovalState.NEEDED: f"requires approval from {approvers}",
@@ -240,9 +253,9 @@ def _format_summary(rollback: Rollback, step: Step, spec: StepSpec) -> str:
         segments.append("undone")
     elif step.undo_until:
         segments.append("undo requested, not yet verified")
-    if step.state == "pending":
+    if step.state == StepState.PENDING:
         segments.append(format_with_versions(describe_step(spec), rollback))
-    elif step.state == "running" and step.kind == "human":
+    elif step.state == StepState.RUNNING and step.kind == "human":
         segments.append(spec.get("expect", ""))
     elif step.message and step.state not in STEP_IN_PROGRESS_STATES:
         segments.append(format_with_versions(step.message, rollback))
@@ -295,7 +308,7 @@ def _format_pending_indicator(step: Step, rollback: Rollback, key: str, text: st
         return f"{verified} of {total} verified"
     if text:
         return format_with_versions(text, rollback)
-    return "not reached" if rollback.state in FINAL_STATES or step.state in FAILED_STATES else "pending"
+    return "not reached" if rollback.state in FINAL_STATES or step.state in STUCK_STEP_STATES else "pending"
 
 
 def _parse_reading(mark: str, text: str) -> dict[str, str]:
@@ -308,7 +321,7 @@ def _parse_reading(mark: str, text: str) -> dict[str, str]:
     return {"state": READING_MARKS.get(mark, mark), "fact": location, "text": description}
 
 
-def _build_timeout_fields(step: Step) -> dict[str, Any]:
+def _build_timeout_fields(step: Step) -> dict[str, object]:
     """Describe when a step in progress times out, and what happens then."""
     since = step.applied_at or step.started_at
     if since is None or not step.timeout_seconds:
@@ -319,7 +332,7 @@ def _build_timeout_fields(step: Step) -> dict[str, Any]:
     return {"gives_up": consequence, "gives_up_at": since + timedelta(seconds=step.timeout_seconds)}
 
 
-def _build_long_call_fields(step: Step, spec: StepSpec) -> dict[str, Any]:
+def _build_long_call_fields(step: Step, spec: StepSpec) -> dict[str, object]:
     """Describe the time limit of a long-running call in flight, and how cancelling affects it."""
     in_flight = next((attempt for attempt in step.attempts.all() if attempt.state == AttemptState.IN_FLIGHT), None)
     if in_flight is None or not spec.get("call_seconds"):
@@ -350,13 +363,13 @@ def _build_provider_link(rollback: Rollback, spec: StepSpec) -> dict[str, str]:
     return {"url": url, "link": f"Open in {planned_step.provider.name}"} if url.startswith("https://") else {}
 
 
-def _load_logs(rollback: Rollback) -> dict[int, list[dict[str, Any]]]:
+def _load_logs(rollback: Rollback) -> dict[int, list[dict[str, object]]]:
     """Return each step's latest log lines, oldest first. One query, or none before the run is approved."""
     if rollback.approved_at is None:
         return defaultdict(list)
     recency_rank = Window(RowNumber(), partition_by=[F("position")], order_by=F("number").desc())
     lines = LogLine.objects.filter(rollback=rollback).annotate(age=recency_rank).filter(age__lte=MAX_LOG_LINES)
-    logs: dict[int, list[dict[str, Any]]] = defaultdict(list)
+    logs: dict[int, list[dict[str, object]]] = defaultdict(list)
     for line in lines.order_by("number"):
         direction = DIRECTIONS.get(line.direction, "")
         text = line.text if direction or not line.direction else f"{line.direction} {line.text}"

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django import template
 
 from apps.incidents.models import Incident
@@ -14,6 +12,6 @@ register = template.Library()
 
 
 @register.inclusion_tag("rollbacks/_still_running.html", takes_context=True)
-def still_running(context: template.RequestContext, subject: Incident | Rollback) -> dict[str, Any]:
+def still_running(context: template.RequestContext, subject: Incident | Rollback) -> dict[str, object]:
     """Render the viewer's warnings for an incident or a run."""
     return build_context(subject, context["person"])

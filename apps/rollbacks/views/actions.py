@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -95,7 +94,7 @@ def _render_changes(request: Request, rollback: Rollback, viewed_hash: str, *, s
     return render(request, "rollbacks/changed.html", context, status=status)
 
 
-def _describe_production_change(rollback: Rollback) -> dict[str, Any]:
+def _describe_production_change(rollback: Rollback) -> dict[str, object]:
     live, planned_live = rollback.environment.live, rollback.previous
     fact = f"The live release is now {live.version if live else 'unknown'}."
     if desired := rollback.environment.desired:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from urllib.parse import urlencode
 from uuid import UUID
 
@@ -86,7 +85,7 @@ def _select_environment(request: Request, incident: Incident) -> EnvironmentSele
     return selection
 
 
-def _build_context(request: Request, incident: Incident) -> dict[str, Any]:
+def _build_context(request: Request, incident: Incident) -> dict[str, object]:
     selection = _select_environment(request, incident)
     focused = selection.focused_incident
     form = _build_form(focused, request.GET)

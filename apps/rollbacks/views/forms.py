@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django import forms
 from django.db.models import Q
+from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.accounts.pickers.registry import get_picker
@@ -25,8 +24,8 @@ class FilterForm(forms.Form):
     state = forms.ChoiceField(label="Status", required=False)
     service = PickerField(label="Service", required=False, empty="All services", by_value=True)
 
-    def __init__(self, *args: Any, person: Person, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, data: QueryDict | None, *, person: Person) -> None:
+        super().__init__(data)
         self.fields["state"].choices = [("", "All statuses"), *RollbackState.choices]  # type: ignore[attr-defined]
         self.person = person
         bind_pickers(self, service=get_picker("services", person))

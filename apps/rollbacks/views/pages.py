@@ -23,6 +23,7 @@ from apps.rollbacks.api.log import build_log_csv_response, get_log_queryset, ite
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.title import format_environments
+from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views import run_page
 from apps.rollbacks.views.forms import FilterForm
 from apps.rollbacks.views.viewer_context import (
@@ -129,7 +130,7 @@ def worker_status_fragment(request: Request, pk: UUID) -> HttpResponse:
 def actions_fragment(request: Request, pk: UUID) -> HttpResponse:
     """The actions available to the viewer, reloaded after each change."""
     run = get_minimal_rollback_or_404(request, pk)
-    awaiting_approval = run.state == "awaiting_approval"  # the mobile bar then shows the ballot
+    awaiting_approval = run.state == RollbackState.AWAITING_APPROVAL  # the mobile bar then shows the ballot
     context = (
         build_viewer_context(request, get_rollback_or_404(request, pk))
         if awaiting_approval

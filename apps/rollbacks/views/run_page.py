@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.db.models import Q, QuerySet
 from django.template.loader import render_to_string
@@ -15,6 +15,7 @@ from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.states import ApprovalState
+from apps.checklists.models import Checklist
 from apps.deployments.events import MARKED_GOOD, MARKED_UNFIT
 from apps.deployments.models import Freeze, Pin
 from apps.deployments.releases.windows import find_window
@@ -53,7 +54,14 @@ from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_
 from apps.rollbacks.progress.stages import list_stage_rows
 from apps.rollbacks.progress.steps import build_step_rows, count_verified, format_with_versions
 from apps.rollbacks.progress.timeline import list_run_entries
-from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, OPEN_ATTEMPT_STATES, STEP_IN_PROGRESS_STATES
+from apps.rollbacks.states import (
+    ACTIVE_STATES,
+    FINAL_STATES,
+    OPEN_ATTEMPT_STATES,
+    STEP_IN_PROGRESS_STATES,
+    RollbackState,
+    StepState,
+)
 from apps.rollbacks.views.groups.membership import find_membership
 from apps.timeline.live import stream
 from apps.timeline.models import Event
@@ -88,9 +96,10 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
     approval_card = build_card(rollback.approval_request)
     health = build_chart(focus_on(rollback.incident, rollback.environment), suspect, now)
     active_toggles = list_active_toggles(rollback, plan, steps)
-    changes_release, traffic_steps = makes_target_live(rollback), _list_traffic_steps(steps, plan)
-    blocker, blocker_context = _find_blocker(rollback, steps)
-    recovery_at = estimate_recovery_at(rollback, steps, now, blocker=blocker)
+    changes_release = makes_target_live(rollback)
+    traffic_steps = _list_traffic_steps(steps, plan)
+    blockers = _find_blockers(rollback, steps)
+    recovery_at = estimate_recovery_at(rollback, steps, now, blocker=blockers.reason)
     is_awaiting_votes = rollback.approval_request.state == ApprovalState.OPEN
     step_rows = build_step_rows(rollback, steps, plan, approval_card["names"], load_step_jobs(plan, steps))
     return {
@@ -117,10 +126,10 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "propose_again_url": reproposal.url if (reproposal := find_reproposal(rollback, plan)) else "",
         "fallback": find_fallback(rollback, plan, steps),
         "title": build_run_title(rollback, plan).full,
-        "status_summary": _format_status_summary(rollback, steps, traffic_steps, health, blocker),
+        "status_summary": _format_status_summary(rollback, steps, traffic_steps, health, blockers.reason),
         "rollout_progress": _get_rollout_progress(traffic_steps),
         "pin": _get_active_pin(rollback),
-        **blocker_context,
+        **blockers.context,
         "forward_url": reverse("rollbacks:forward", args=[rollback.environment_id]),
         "entries": list_run_entries(rollback, plan),
         "approval_card": approval_card,
@@ -138,25 +147,28 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
     }
 
 
-def _find_blocker(rollback: Rollback, steps: list[Step]) -> tuple[str, dict[str, Any]]:
-    """Return why the run cannot advance, or "", and the context for the banners that explain it."""
+class Blockers(NamedTuple):
+    """Why the run cannot advance, or "", and the context for the banners that explain it."""
+
+    reason: str
+    context: dict[str, object]
+
+
+def _find_blockers(rollback: Rollback, steps: list[Step]) -> Blockers:
     freezes, worker_count = _list_freezes(rollback), count_live_workers()
-    frozen_steps = (
-        [] if rollback.state in FINAL_STATES else list_frozen_steps(rollback, steps, rollback.environment.freeze_switch)
-    )
+    frozen_steps = []
+    if rollback.state not in FINAL_STATES:
+        frozen_steps = list_frozen_steps(rollback, steps, rollback.environment.freeze_switch)
     membership = find_membership(rollback)
     is_frozen = bool(freezes or frozen_steps or (membership and membership.is_sibling_frozen))
     blocker = describe_blocker(steps, frozen=is_frozen, worker_count=worker_count)
-    blocker = blocker or (membership.wait_reason if membership else "")
-    return blocker, {
-        "freezes": freezes,
-        "frozen_steps": frozen_steps,
-        "worker_count": worker_count,
-        "membership": membership,
-    }
+    if membership and not blocker:
+        blocker = membership.wait_reason
+    context = {"freezes": freezes, "frozen_steps": frozen_steps, "worker_count": worker_count, "membership": membership}
+    return Blockers(blocker, context)
 
 
-def _get_checklists(rollback: Rollback) -> QuerySet[Any]:
+def _get_checklists(rollback: Rollback) -> QuerySet[Checklist]:
     """Return the checklists of the runs in this environment and, if it is the primary one, the incident's own."""
     runs = Rollback.objects.filter(incident=rollback.incident_id, environment=rollback.environment_id)
     condition = Q(rollback_id__in=runs.values("pk"))
@@ -175,8 +187,8 @@ def _build_plan_context(
     role_labels: Mapping[str, str],
     *,
     changes_release: bool,
-) -> dict[str, Any]:
-    is_pending = rollback.state == "awaiting_approval"
+) -> dict[str, object]:
+    is_pending = rollback.state == RollbackState.AWAITING_APPROVAL
     new_verdict = describe_new_verdict(rollback) if is_pending else ""
     return {
         "plan_rows": [formatting.build_plan_row(spec, role_labels) for spec in plan["steps"]],
@@ -198,8 +210,8 @@ def _build_plan_context(
 
 
 def _build_source_context(
-    rollback: Rollback, plan: Mapping[str, Any], health: ChartData, *, changes_release: bool
-) -> dict[str, Any]:
+    rollback: Rollback, plan: PlanDocument, health: ChartData, *, changes_release: bool
+) -> dict[str, object]:
     """Return the context for the release that was live when the rollback was planned."""
     keeps_release = not changes_release and not any(can_change_release(spec) for spec in plan["steps"])
     label = _get_source_label(rollback, changes_release=changes_release, keeps_release=keeps_release)
@@ -233,16 +245,22 @@ def _build_error_note(health: ChartData) -> dict[str, str]:
 FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
 
 
-def _build_rto_context(rollback: Rollback, now: datetime) -> dict[str, Any]:
+def _build_rto_context(rollback: Rollback, now: datetime) -> dict[str, object]:
     """Return the RTO progress bar's context: elapsed time, the deadline and the playbook's target."""
     recovery_at = get_recovered_at(rollback.incident)
-    deadline, ended_at = get_recovery_deadline(rollback.incident), recovery_at or rollback.incident.resolved_at
+    deadline = get_recovery_deadline(rollback.incident)
+    ended_at = recovery_at or rollback.incident.resolved_at
     marks = [{"at": rollback.approved_at, "label": "approved"}] if rollback.approved_at else []
-    end_label = "merged" if rollback.incident.merged_into_id else "resolved"
+    if recovery_at:
+        label = "recovered"
+    elif ended_at:
+        label = "merged" if rollback.incident.merged_into_id else "resolved"
+    else:
+        label = "now"
     return {
         "recovery_deadline": deadline,
         "rail_now": min(ended_at or now, deadline),
-        "rail_label": "recovered" if recovery_at else end_label if ended_at else "now",
+        "rail_label": label,
         "is_counting_down": ended_at is None and now < deadline,
         "rail_marks": marks,
         "target_at": get_recovery_target_at(rollback),
@@ -279,7 +297,7 @@ def _get_incident_id(rollback_id: str) -> str:
     return _incident_id_cache[rollback_id]
 
 
-def _list_step_approval_cards(rollback: Rollback, steps: list[Step]) -> list[dict[str, Any]]:
+def _list_step_approval_cards(rollback: Rollback, steps: list[Step]) -> list[dict[str, object]]:
     """Return cards for open requests about unfinished steps, such as skipping one or marking it as done."""
     step_ids = [str(step.pk) for step in steps if not step.is_done]
     if rollback.state in FINAL_STATES or rollback.approved_at is None or not step_ids:
@@ -295,7 +313,7 @@ def _list_step_approval_cards(rollback: Rollback, steps: list[Step]) -> list[dic
 
 def _get_notification_failure(rollback: Rollback) -> str:
     """Return why no operator was notified of the pending decision, or "". One query while the run waits."""
-    if rollback.state != "needs_operator":
+    if rollback.state != RollbackState.NEEDS_OPERATOR:
         return ""
     notification_events = Event.objects.filter(
         organisation_id=rollback.organisation_id,
@@ -317,7 +335,7 @@ def _list_freezes(rollback: Rollback) -> list[Freeze]:
 
 def _get_active_pin(rollback: Rollback) -> Pin | None:
     """Return the production pin created by this rollback if it is still active, or None."""
-    if rollback.state != "succeeded" or rollback.kind != "rollback":
+    if rollback.state != RollbackState.SUCCEEDED or rollback.kind != "rollback":
         return None
     pins = Pin.objects.filter(environment_id=rollback.environment_id, rollback_id=rollback.pk, lifted_at=None)
     return pins.select_related("deployment").first()
@@ -334,11 +352,11 @@ def _format_status_summary(
     rollback: Rollback, steps: list[Step], traffic_steps: list[Step], health: ChartData, blocker: str
 ) -> str:
     """Return one or two sentences on what the run is doing and whether it is having an effect."""
-    if rollback.state == "succeeded" and rollback.is_unattended_drill:
+    if rollback.state == RollbackState.SUCCEEDED and rollback.is_unattended_drill:
         return "All required steps completed. This was an unattended drill, so the changes were then undone."
-    if rollback.state == "succeeded":
+    if rollback.state == RollbackState.SUCCEEDED:
         return f"All required steps completed. {_describe_error_rate(health)}"
-    if rollback.state not in {"queued", "running"}:
+    if rollback.state not in {RollbackState.QUEUED, RollbackState.RUNNING}:
         return format_with_versions(rollback.reason, rollback)
     if waiting_step_row := find_step_awaiting_approval(steps):
         return f"Step {waiting_step_row.position} is waiting for approval: {waiting_step_row.name}."
@@ -361,7 +379,7 @@ def _describe_error_rate(health: ChartData) -> str:
 
 def _is_progressing(step: Step) -> bool:
     """Return True if a started step is active. A freeze can block it before its next request."""
-    is_sending = step.kind == "action" and step.state == "running"
+    is_sending = step.kind == "action" and step.state == StepState.RUNNING
     return not is_sending or any(attempt.state in OPEN_ATTEMPT_STATES for attempt in step.attempts.all())
 
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django import forms
 from django.contrib import messages
-from django.http import HttpResponse
+from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
@@ -34,7 +33,7 @@ class ExemptionForm(forms.Form):
     all_releases = forms.BooleanField(label="Apply to every release, including future ones", required=False)
     reason = forms.CharField(label="Reason", max_length=MAX_REASON_LENGTH)
 
-    def __init__(self, environment: Environment, report: SchemaReport, data: Any = None) -> None:
+    def __init__(self, environment: Environment, report: SchemaReport, data: QueryDict | None = None) -> None:
         super().__init__(data)
         self.target = report.target
         self.statements = _list_statements(environment, report)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 from uuid import UUID
 
 from django.http import HttpResponse
@@ -71,7 +70,7 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
         if selected == "adoption" and evidence and reason
         else []
     )
-    actions: dict[str, Callable[[], Any]] = {
+    actions: dict[str, Callable[[], object]] = {
         "retry": lambda: requests.retry(rollback, position, by=request.person, reason=reason),
         "skip": lambda: requests.request_skip(rollback, position, by=request.person, reason=reason),
         "adoption": lambda: requests.request_adoption(
@@ -146,7 +145,7 @@ def _render_page(
     return render(request, "rollbacks/decision.html", context, status=422 if error else 200)
 
 
-def _build_readings_context(rollback: Rollback, step: Step) -> dict[str, Any]:
+def _build_readings_context(rollback: Rollback, step: Step) -> dict[str, object]:
     """Return the stored and live readings. Call outside a transaction."""
     readings = [*diagnosis.list_stored_readings(rollback, step), *diagnosis.fetch_readings(rollback, step)]
     return {

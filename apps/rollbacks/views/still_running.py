@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Iterable
 from urllib.parse import urlencode
 from uuid import UUID
 
@@ -59,17 +59,18 @@ def run_warnings_fragment(request: Request, pk: UUID) -> HttpResponse:
     return render(request, "rollbacks/_still_running.html", context)
 
 
-def build_context(subject: Incident | Rollback, person: Person) -> dict[str, Any]:
+def build_context(subject: Incident | Rollback, person: Person) -> dict[str, object]:
     """Return the warnings about releases that the run or the incident's runs rolled back.
 
     An open incident shows every warning of its services, since a rollback may have been made outside the portal.
     """
     if isinstance(subject, Rollback):
-        url_name, selection = "rollbacks:still_running", _rolled_back_to([subject.target_id])
+        selection = _rolled_back_to([subject.target_id])
     elif subject.resolved_at:
-        url_name, selection = "rollbacks:incident_still_running", _rolled_back_to(subject.rollbacks.values("target"))
+        selection = _rolled_back_to(subject.rollbacks.values_list("target", flat=True))
     else:
-        url_name, selection = "rollbacks:incident_still_running", Q(service__in=scope.get_services(subject))
+        selection = Q(service__in=scope.get_services(subject))
+    url_name = "rollbacks:still_running" if isinstance(subject, Rollback) else "rollbacks:incident_still_running"
     visibility = get_internal_visibility(person)
     environments = Environment.objects.filter(selection, organisation_id=subject.organisation_id)
     return {
@@ -78,7 +79,7 @@ def build_context(subject: Incident | Rollback, person: Person) -> dict[str, Any
     }
 
 
-def _rolled_back_to(targets: Any) -> Q:
+def _rolled_back_to(targets: Iterable[UUID]) -> Q:
     """Match environments whose live code was replaced, somewhere, by a rollback to one of these deployments."""
     rolled_back = Deployment.objects.filter(rolled_back_to__in=targets).exclude(rolled_back_by="")
     commits = rolled_back.exclude(release__commit="").values("release__commit")
@@ -107,7 +108,7 @@ def _find_incident(environment: Environment, origin: RollbackOrigin | None, pers
     return own_incidents[0] if own_incidents else None
 
 
-def _get_declaration_values(environment: Environment, origin: RollbackOrigin | None) -> dict[str, Any]:
+def _get_declaration_values(environment: Environment, origin: RollbackOrigin | None) -> dict[str, object]:
     if origin is None:
         return {"environment": environment.pk}
     location = f"in {origin.environment_name} by {origin.rolled_back_by}" if origin.environment_id else "elsewhere"

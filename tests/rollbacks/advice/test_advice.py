@@ -101,7 +101,7 @@ def test_declare_form_shows_advice_without_javascript_and_keeps_input(incident, 
         "percent": "100",
     }
     # The "Suggest severity" button shows advice without validating or submitting the form.
-    response = client.post("/incidents/new/", {**form_data, "title": "", "wrong": "errors", "deed": "weigh"})
+    response = client.post("/incidents/new/", {**form_data, "title": "", "wrong": "errors", "suggest_severity": "on"})
     page = response.content.decode()
     assert (response.status_code, "Declare P0 incident" in page, "Since lunch" in page) == (200, True, True)
     assert "This field is required" not in page

@@ -95,7 +95,9 @@ def test_triage_asks_for_the_error_rate_only_where_a_rule_needs_it(donations, sh
 def test_declaration_form_uses_the_rules_of_the_selected_environment(donations, shop, commander):
     client = browser_for(commander)
     for environment_id, severity in ((donations.environment_id, "P2"), (shop.environment_id, ""), ("", "")):
-        response = client.post("/incidents/new/", {"deed": "weigh", "wrong": "slow", "environment": environment_id})
+        response = client.post(
+            "/incidents/new/", {"suggest_severity": "on", "wrong": "slow", "environment": environment_id}
+        )
         assert response.context["triage"]["assessment"].severity == severity
 
 

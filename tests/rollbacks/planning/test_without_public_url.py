@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from apps.checks import probe
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import lifecycle
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
+from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 
 FOLLOW_UP = """
@@ -52,7 +52,7 @@ def test_rollback_succeeds_and_skipped_checks_are_not_counted(scenario: Scenario
 
 
 def test_version_and_error_rate_checks_are_skipped_after_the_url_was_removed(scenario: Scenario) -> None:
-    probe.probe_environment(scenario.environment)
+    probe_environment(scenario.environment)
     remove_public_url(scenario)
     rollback = scenario.propose(ONLY_HOSTING)
 

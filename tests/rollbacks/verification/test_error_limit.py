@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from apps.checks.models import ProbeRound
-from apps.checks.probe import probe_environment
 from apps.deployments.models import Deployment
 from apps.rollbacks.models import Rollback
+from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING
 
 ERROR_LIMIT_STEP = "Error rate is at most 1%"

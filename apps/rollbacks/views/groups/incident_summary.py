@@ -60,10 +60,11 @@ def _get_approval_step(progress: GroupProgress, person: Person | None, step: Nex
     prefetch_related_objects(requests, "slots", "votes")
     approvers = {vote.person_id for request in requests for vote in request.votes.all()}
     progress_text = f"{len(approvers)} {'approval' if len(approvers) == 1 else 'approvals'} so far."
+    if progress.is_stale:
+        progress_text = "The plans are out of date."
     step = replace(
         step,
-        text=f"{group.title}. {'The plans are out of date.' if progress.is_stale else progress_text} "
-        f"Requested by {group.requester.name}.",
+        text=f"{group.title}. {progress_text} Requested by {group.requester.name}.",
         action=f"View {group.reference}",
         until=min(request.current_deadline for request in requests),
     )
@@ -85,8 +86,7 @@ def _get_failed_check_step(progress: GroupProgress) -> NextStep | None:
     resolved_at = progress.group.incident.resolved_at
     for member in progress.members:
         for stage in member.failed_checks:
-            is_outdated = resolved_at and stage.finished_at and resolved_at > stage.finished_at
-            if stage.state == StageState.FAILED and not is_outdated:
+            if stage.state == StageState.FAILED and not stage.ended_before(resolved_at):
                 url = reverse("rollbacks:detail", args=[member.run.pk])
                 text = f"{member.run.environment}: {stage.message}"
                 return NextStep("Follow-up checks failed", text, "failed", "rollback", url, "View checks")

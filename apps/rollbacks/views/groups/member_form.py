@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
 
 from django import forms
 from django.urls import reverse
@@ -79,7 +78,8 @@ class MemberForm(forms.Form):
         super().__init__(data if is_submitted and self.is_selected else None, initial=self.values, prefix=prefix)
         self._set_choices("stage", [(number, f"Stage {number}") for number in range(1, max_stage + 1)])
         self._set_choices("playbook", [(playbook.slug, playbook.name) for playbook, _ in playbooks])
-        target_choices = [*map(_build_target_choice, self.targets), *map(_build_hosted_choice, self.unstored_releases)]
+        target_choices = [(str(target.deployment.pk), _format_target(target)) for target in self.targets]
+        target_choices += [(release.reference, _format_hosted_release(release)) for release in self.unstored_releases]
         self._set_choices("target", [("", "Select a release"), *target_choices])
         if self.values.get("include_unregistered") and not self.unstored_releases:
             self.fields["include_unregistered"].help_text = "The hosting provider lists no others, or did not respond."
@@ -157,7 +157,7 @@ class MemberForm(forms.Form):
         is_requested = self.values.get("include_unregistered") or has_unstored_target
         return list_unstored_releases(self.environment) if is_requested and not self.keeps_release else []
 
-    def _set_choices(self, field_name: str, choices: list[tuple[Any, str]]) -> None:
+    def _set_choices(self, field_name: str, choices: Sequence[tuple[int | str, str]]) -> None:
         self.fields[field_name].choices = choices  # type: ignore[attr-defined]
 
 
@@ -173,12 +173,12 @@ def _has_identifier(target: Target, identifier: str) -> bool:
     return identifier in (str(deployment.pk), deployment.reference, *map(str, deployment.merged_ids))
 
 
-def _build_hosted_choice(release: HostedDeployment) -> tuple[str, str]:
+def _format_hosted_release(release: HostedDeployment) -> str:
     reference = "" if release.version == release.reference else f"{release.reference}; "
-    return release.reference, f"{release.version} ({reference}not registered)"
+    return f"{release.version} ({reference}not registered)"
 
 
-def _build_target_choice(target: Target) -> tuple[str, str]:
+def _format_target(target: Target) -> str:
     verdict = target.eligibility.status.label.lower() if target.is_eligible else target.rejection_reason.rstrip(".")
     label = "configuration only; " if target.is_configuration_only else ""
-    return str(target.deployment.pk), f"{target.deployment.version} ({label}{verdict})"
+    return f"{target.deployment.version} ({label}{verdict})"

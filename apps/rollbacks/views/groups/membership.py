@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
 from django.urls import reverse
 
@@ -37,7 +36,7 @@ def find_membership(rollback: Rollback) -> Membership | None:
     return Membership(status, rollback.group_stage, _describe_wait(rollback, status), is_sibling_frozen)
 
 
-def get_controls(person: Person, status: GroupStatus) -> dict[str, Any]:
+def get_controls(person: Person, status: GroupStatus) -> dict[str, object]:
     """Return whether the person may pause, resume or cancel the group now, with a reason if not."""
     may_control, is_active = permissions.may_control(person, status), status.group.finished_at is None
     return {
@@ -48,7 +47,7 @@ def get_controls(person: Person, status: GroupStatus) -> dict[str, Any]:
     }
 
 
-def build_cancel_dialog(status: GroupStatus) -> dict[str, Any]:
+def build_cancel_dialog(status: GroupStatus) -> dict[str, object]:
     """Return the context of `rollbacks/_cancel.html` for cancelling the whole group."""
     group, total = status.group, len(status.members)
     dialog = {"url": reverse("rollbacks:create_group_cancellation", args=[group.pk]), "points": []}

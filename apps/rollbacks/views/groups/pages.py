@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.http import HttpResponse, QueryDict, StreamingHttpResponse
@@ -63,7 +62,7 @@ def render_page(request: Request, pk: UUID, *, error_field: str = "", status: in
     cursor = stream.get_latest_seq(request.organisation.pk)
     progress = get_progress_or_404(request, pk)
     incident = progress.group.incident
-    context: dict[str, Any] = {
+    context: dict[str, object] = {
         **build_shared_context(progress, get_internal_visibility(request.person)),
         **build_viewer_context(request, progress),
         "cursor": cursor,

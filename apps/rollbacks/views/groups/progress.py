@@ -240,7 +240,8 @@ def load_progress(group_id: UUID, visibility: Visibility) -> GroupProgress:
 def describe_progress(progress: GroupProgress) -> str:
     """Return one or two sentences on what the group is doing. They name only visible environments."""
     group, status = progress.group, progress.status
-    total, verified = len(status.members), f"{progress.verified_count} of {len(status.members)} environments verified."
+    total = len(status.members)
+    verified = f"{progress.verified_count} of {total} environments verified."
     if group.state == RollbackState.AWAITING_APPROVAL:
         order = f"in {status.stage_count} stages" if status.stage_count > 1 else "in parallel"
         return f"One approval covers {total} environments, rolled back {order}. Nothing changes until then."

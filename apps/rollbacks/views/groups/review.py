@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 from django.db.models import prefetch_related_objects
 
@@ -13,18 +14,21 @@ from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.rules.slots import join_names
 from apps.playbooks.library import get_definition
 from apps.rollbacks.commits.code_changes import replaces_release
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import formatting, schema_compatibility
+from apps.rollbacks.planning.plan_types import SchemaVerdictSpec
 from apps.rollbacks.views.groups.progress import MemberProgress
 from apps.rollbacks.views.run_page import FINDING_MARKS
 
+T = TypeVar("T", covariant=True)
 MIN_MEMBERS_FOR_ALL = 4  # fewer are easier to read by name
 
 
 @dataclass(frozen=True)
-class SharedItem:
+class SharedItem(Generic[T]):
     """A value and the members that it applies to. `applies_to_all` refers to the members that were compared."""
 
-    value: Any
+    value: T
     members: Sequence[MemberProgress]
     applies_to_all: bool
 
@@ -38,18 +42,23 @@ class SharedItem:
 
 def collect(
     members: Sequence[MemberProgress],
-    list_values: Callable[[MemberProgress], Iterable[Any]],
-    key: Callable[[Any], Hashable] = repr,
-) -> list[SharedItem]:
+    list_values: Callable[[MemberProgress], Iterable[T]],
+    key: Callable[[T], Hashable] = repr,
+) -> list[SharedItem[T]]:
     """Return the members' distinct values in order of first appearance."""
-    owners_by_key: dict[Hashable, tuple[Any, list[MemberProgress]]] = {}
+    first_values: dict[Hashable, T] = {}
+    owners: dict[Hashable, list[MemberProgress]] = defaultdict(list)
     for member in members:
         for value_key, value in {key(value): value for value in list_values(member)}.items():
-            owners_by_key.setdefault(value_key, (value, []))[1].append(member)
-    return [SharedItem(value, owners, len(owners) == len(members)) for value, owners in owners_by_key.values()]
+            first_values.setdefault(value_key, value)
+            owners[value_key].append(member)
+    return [
+        SharedItem(value, owners[value_key], applies_to_all=len(owners[value_key]) == len(members))
+        for value_key, value in first_values.items()
+    ]
 
 
-def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem]:
+def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem[Mapping[str, Any]]]:
     """Return one approval card for each set of members that have the same rule and the same decisions."""
     requests = [member.run.approval_request for member in members]
     prefetch_related_objects(requests, *CARD_PREFETCHES, "confirmed_by")
@@ -59,16 +68,16 @@ def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem
     ]
 
 
-def list_code_changes(members: Sequence[MemberProgress]) -> list[SharedItem]:
+def list_code_changes(members: Sequence[MemberProgress]) -> list[SharedItem[Rollback]]:
     """Return one run for each distinct pair of replaced and restored code."""
     return collect(
         members,
         lambda member: [member.run] if member.run.previous and replaces_release(member.run) else [],
-        lambda run: (run.service_id, run.previous.commit or run.previous_id, run.target.commit or run.target_id),
+        _get_code_key,
     )
 
 
-def list_failures(stopped: Sequence[MemberProgress]) -> list[SharedItem]:
+def list_failures(stopped: Sequence[MemberProgress]) -> list[SharedItem[MemberProgress]]:
     """Return one member for each distinct way in which members stopped."""
     failures = collect(
         stopped,
@@ -78,7 +87,9 @@ def list_failures(stopped: Sequence[MemberProgress]) -> list[SharedItem]:
     return [SharedItem(failure.value, failure.members, applies_to_all=False) for failure in failures]
 
 
-def build_review(members: Sequence[MemberProgress], role_labels: Mapping[str, str]) -> dict[str, list[SharedItem]]:
+def build_review(
+    members: Sequence[MemberProgress], role_labels: Mapping[str, str]
+) -> dict[str, Sequence[SharedItem[object]]]:
     """Return the members' data loss, risks, findings, irreversible steps, schema verdicts, precautions and plans."""
     findings = collect(members, _list_findings)
     return {
@@ -102,6 +113,11 @@ def _get_approval_key(approval_request: ApprovalRequest) -> Hashable:
     )
 
 
+def _get_code_key(run: Rollback) -> Hashable:
+    assert run.previous is not None
+    return run.service_id, run.previous.commit or run.previous_id, run.target.commit or run.target_id
+
+
 def _list_findings(member: MemberProgress) -> list[dict[str, str]]:
     return [
         {"mark": FINDING_MARKS.get(finding["level"], "unknown"), "text": finding["text"]}
@@ -109,7 +125,7 @@ def _list_findings(member: MemberProgress) -> list[dict[str, str]]:
     ]
 
 
-def _list_schema_verdicts(member: MemberProgress) -> list[Any]:
+def _list_schema_verdicts(member: MemberProgress) -> list[SchemaVerdictSpec]:
     verdict = schema_compatibility.get_plan_verdict(member.plan)
     return [verdict] if verdict and (verdict["migrations"] or verdict.get("changes")) else []
 
@@ -119,7 +135,7 @@ def _list_precautions(member: MemberProgress) -> list[Sequence[str]]:
     return [precautions] if precautions else []
 
 
-def _build_plan(member: MemberProgress, role_labels: Mapping[str, str]) -> dict[str, Any]:
+def _build_plan(member: MemberProgress, role_labels: Mapping[str, str]) -> dict[str, object]:
     """Return the plan's display context. The target is named by version, since its ID differs in each environment."""
     run, plan = member.run, member.plan
     rows = [formatting.build_plan_row(spec, role_labels) for spec in plan["steps"]]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any
 
 from django.db.models import Q
 from django.template.loader import render_to_string
@@ -34,7 +33,7 @@ from apps.timeline.models import Event
 TOPIC = "rollback-group"  # keyed by the audience's first visible member, against which access is checked
 
 
-def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dict[str, Any]:
+def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dict[str, object]:
     """Return the context for all viewers with this internal visibility."""
     group, members, now = progress.group, progress.members, timezone.now()
     sections = review.list_approval_sections(members)
