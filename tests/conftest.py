@@ -19,6 +19,7 @@ from django.db import connection, connections
 from django.test import TransactionTestCase, client
 from django.test.client import store_rendered_templates
 
+from apps.approvals.requests.handlers import register_decision_handlers
 from tests import db_cleanup, prepared_statements, template
 
 ANCHOR_DIR_COUNTER = itertools.count(1)
@@ -138,6 +139,13 @@ def fast_engine(settings: Any) -> None:
     settings.ENGINE_LEASE_SECONDS = 3.0
     settings.ENGINE_HEARTBEAT_SECONDS = 0.5
     settings.ENGINE_POLL_SECONDS = 0.2
+
+
+@pytest.fixture(autouse=True, scope="session")
+def approval_kinds_without_action() -> None:
+    """Register the approval request kinds that tests use when the approved action does not matter."""
+    for kind in ("test", "test.question", "rollback.example"):
+        register_decision_handlers(kind, granted=lambda approval_request, by: None)
 
 
 @pytest.fixture(autouse=True)

@@ -11,6 +11,7 @@ from typing import Any
 from urllib.parse import quote
 
 import pytest
+from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, transaction
 from django.test import Client
 
@@ -268,3 +269,12 @@ def test_vote_with_unrequired_role_is_forbidden(team: Any, name: str) -> None:
             approve(approval_request, team.ava, role=name)
     else:
         assert approve(approval_request, team.ava, role=name).role == "founder"
+
+
+def test_request_of_unregistered_kind_cannot_be_granted(team: Any) -> None:
+    approval_request = team.request_approval({"all_of": ["founder"]}, kind="unregistered")
+    with pytest.raises(ImproperlyConfigured):
+        lifecycle.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=team.ava)
+    approval_request.refresh_from_db()
+    assert approval_request.state == "open"
+    assert not approval_request.votes.exists()

@@ -15,8 +15,7 @@ from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.approvals.requests import acknowledgements
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
-from apps.approvals.requests.vote_consumption import consume_votes
-from apps.approvals.requests.votes import require_acceptance, require_current_content
+from apps.approvals.requests.votes import require_acceptance, require_current_content, run_granted_handler
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
@@ -81,10 +80,7 @@ def start_without_approval(
     approval_request.save(update_fields=["break_glass"])
     close(approval_request, ApprovalState.GRANTED)
     _record_bypass(approval_request, session, by)
-    handlers = DECISION_HANDLERS[approval_request.kind]
-    if handlers.consumes_votes:
-        consume_votes(approval_request)
-    handlers.granted(approval_request, by)
+    run_granted_handler(approval_request, by)
     return session
 
 

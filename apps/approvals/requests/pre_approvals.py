@@ -7,8 +7,8 @@ from django.db.models import prefetch_related_objects
 
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.handlers import DECISION_HANDLERS, close
-from apps.approvals.requests.vote_consumption import consume_votes
+from apps.approvals.requests.handlers import close
+from apps.approvals.requests.votes import run_granted_handler
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError
@@ -45,10 +45,7 @@ def grant_from_pre_approval(approval_request: ApprovalRequest, pre_approval: App
         standing=str(pre_approval.pk),
         content_hash=approval_request.content_hash,
     )
-    handlers = DECISION_HANDLERS[approval_request.kind]
-    if handlers.consumes_votes:
-        consume_votes(approval_request)
-    handlers.granted(approval_request, SYSTEM)
+    run_granted_handler(approval_request, SYSTEM)
 
 
 def format_approver_names(approval_request: ApprovalRequest) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Protocol
 
+from django.core.exceptions import ImproperlyConfigured
 from django.db import models, transaction
 
 from apps.accounts.models import Person
@@ -20,7 +21,7 @@ from apps.approvals.voters.involvement import record_suspected_duplicates
 from apps.approvals.voters.voters import SlotAssignment
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 
 
 class StaleRequestError(ApplicationError):
@@ -201,10 +202,14 @@ def mark_granted(approval_request: ApprovalRequest, by: Person) -> None:
     )
 
 
-def run_granted_handler(approval_request: ApprovalRequest, by: Person) -> None:
-    """Consume the granted request's votes and perform its action."""
+def run_granted_handler(approval_request: ApprovalRequest, by: Person | System) -> None:
+    """Consume the granted request's votes and perform its action.
+
+    Raises ImproperlyConfigured if its kind has no handlers, which rolls back the grant.
+    """
     handlers = DECISION_HANDLERS.get(approval_request.kind)
-    if handlers is None or handlers.consumes_votes:
+    if handlers is None:
+        raise ImproperlyConfigured(f"No handlers are registered for approval requests of kind {approval_request.kind}.")
+    if handlers.consumes_votes:
         consume_votes(approval_request)
-    if handlers:
-        handlers.granted(approval_request, by)
+    handlers.granted(approval_request, by)
