@@ -37,7 +37,7 @@ class SensitiveChange:
     action: str
     subject: Model
     title: str
-    arguments: Mapping[str, Any]
+    arguments: Mapping[str, object]
     affected_permissions: frozenset[str]
     detail: str = ""
     involved_people: Mapping[str, str] = field(default_factory=dict)

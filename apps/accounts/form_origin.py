@@ -34,16 +34,14 @@ def render_hidden_field(request: HttpRequest | None) -> str:
     return format_html('<input type="hidden" name="{}" value="{}">', FIELD_NAME, organisation.pk)
 
 
-def resolve_person(request: Any, view: Any, people: list[Person]) -> Person:
+def resolve_person(request: Any, view: object, people: list[Person]) -> Person:
     """Return the entry of `people` (the user's memberships) for the organisation the form was opened in.
 
     Raises ApplicationError if the organisation cannot be determined or the user no longer belongs to it. A form without
     the field, as scripts send it, is accepted only from a user with a single organisation.
     """
-    if (
-        without_base_path(request.path).startswith(AUTH_PATH_PREFIX)
-        or request.resolver_match.view_name in ACCOUNT_LEVEL_VIEWS
-    ):
+    is_auth_path = without_base_path(request.path).startswith(AUTH_PATH_PREFIX)
+    if is_auth_path or request.resolver_match.view_name in ACCOUNT_LEVEL_VIEWS:
         return request.person
     if getattr(view, "csrf_exempt", False):  # not submitted from one of our pages
         return request.person

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from typing import Any
 
 from django.contrib.auth.models import Group
 from django.db import connection
@@ -61,7 +60,7 @@ def create_group(role: Role) -> Group:
 def sync_permissions(roles: Iterable[Role]) -> None:
     """Make the group permissions match `Role.permission_codes` and the roles' `Grant` rows exactly."""
     roles_by_group = {role.group_id: role for role in roles if role.group_id is not None}
-    desired: dict[Any, set[ObjectPermission]] = {
+    desired: dict[int | None, set[ObjectPermission]] = {
         group_id: _get_organisation_permissions(role) for group_id, role in roles_by_group.items()
     }
     for grant in Grant.objects.filter(role__in=roles_by_group.values()).select_related("role"):
@@ -106,12 +105,12 @@ def _get_organisation_permissions(role: Role) -> set[ObjectPermission]:
     return {(ORGANISATION_LABEL, str(role.organisation_id), codename) for codename in role.permission_codes}
 
 
-def _to_object_permission(row: Any) -> ObjectPermission:
+def _to_object_permission(row: GroupObjectPermission) -> ObjectPermission:
     content_type = row.permission.content_type
     return f"{content_type.app_label}.{content_type.model}", row.object_pk, row.permission.codename
 
 
-def _insert_permissions(group_permissions: list[tuple[Any, ObjectPermission]]) -> None:
+def _insert_permissions(group_permissions: list[tuple[int | None, ObjectPermission]]) -> None:
     if not group_permissions:
         return
     rows = [

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from allauth.mfa.models import Authenticator
 from django.db import transaction
@@ -68,7 +67,7 @@ def set_required(organisation: Organisation, required: bool, *, by: Person) -> O
     return _save_requirement(organisation, required, by)
 
 
-def apply_approved_disable(by: Person, arguments: Mapping[str, Any]) -> None:
+def apply_approved_disable(by: Person, arguments: Mapping[str, object]) -> None:
     """Disable the MFA requirement after a second person has approved it."""
     may(by, ADMINISTER, by.organisation).raise_if_denied()
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=by.organisation_id)

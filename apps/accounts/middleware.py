@@ -59,7 +59,7 @@ class PersonMiddleware(MiddlewareMixin):
         _activate_person(request, _select_person(request, people))
         return None
 
-    def process_view(self, request: Request, view: Any, args: Any, kwargs: Any) -> HttpResponseBase | None:
+    def process_view(self, request: Request, view: object, args: object, kwargs: object) -> HttpResponseBase | None:
         """Switch to the organisation that a submitted form was opened in, or reject the form if that is impossible."""
         if request.person is None:
             return None

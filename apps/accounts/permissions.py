@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple, Protocol
 from uuid import UUID
 
 from django.db import connection
@@ -40,6 +40,14 @@ ROLE_PERMISSIONS_SQL = """
 """
 
 
+class OrganisationOwned(Protocol):
+    @property
+    def organisation_id(self) -> UUID: ...
+
+
+PermissionTarget = Organisation | OrganisationOwned
+
+
 class RolePermissions(NamedTuple):
     """A role's organisation-wide and scoped permissions, and the alphabetically first name among its holders.
 
@@ -60,7 +68,7 @@ class ScopeIds(NamedTuple):
     environments: frozenset[str]
 
 
-def may(person: Actor | None, permission: str, target: Any = None) -> PermissionResult:
+def may(person: Actor | None, permission: str, target: PermissionTarget | None = None) -> PermissionResult:
     """Check whether `person` (a Person, a service account or SYSTEM) has `permission`, optionally on `target`.
 
     A permission applies where it was granted: organisation-wide, or in the service or environment of `target`. Costs
@@ -76,9 +84,9 @@ def may(person: Actor | None, permission: str, target: Any = None) -> Permission
         return deny(f"{person.name} has been deactivated and can no longer {action_label}.")
     if target is not None and _get_organisation_id(target) != person.organisation_id:
         return deny("This resource belongs to another organisation.")
-    if permission in get_permissions(person) or (
-        target is not None and permission in get_scoped_permissions(person, get_scope(target))
-    ):
+    if permission in get_permissions(person):
+        return ALLOWED
+    if target is not None and permission in get_scoped_permissions(person, get_scope(target)):
         return ALLOWED
     scope = get_scope(target) if permission in SCOPED_PERMISSIONS else Scope()
     return deny(_build_denial_reason(person, permission, action_label, scope))
@@ -104,9 +112,8 @@ def get_scoped_permissions(person: Principal, scope: Scope) -> frozenset[str]:
         return frozenset()
     granted = _get_granted_permissions(person)
     service_permissions = granted.get((SERVICE_LABEL, str(scope.service)), frozenset())
-    return (
-        service_permissions | granted.get((ENVIRONMENT_LABEL, str(scope.environment)), frozenset())
-    ) & SCOPED_PERMISSIONS
+    environment_permissions = granted.get((ENVIRONMENT_LABEL, str(scope.environment)), frozenset())
+    return (service_permissions | environment_permissions) & SCOPED_PERMISSIONS
 
 
 def get_scopes_with_permission(person: Person, permission: str) -> ScopeIds:
@@ -121,7 +128,7 @@ def get_scopes_with_permission(person: Person, permission: str) -> ScopeIds:
     return ScopeIds(service_ids, environment_ids)
 
 
-def list_roles_with_permission(organisation_id: UUID, permission: str, target: Any = None) -> list[RolePermissions]:
+def list_roles_with_permission(organisation_id: UUID, permission: str, target: object = None) -> list[RolePermissions]:
     """Return the roles with `permission` organisation-wide or in the scope of `target`, by name. One query."""
     return [role for role in _load_roles(organisation_id) if _role_has_permission(role, permission, get_scope(target))]
 
@@ -151,7 +158,7 @@ def _load_permissions(person: Person) -> PermissionsByObject:
         }
 
 
-def _get_organisation_id(target: Any) -> Any:
+def _get_organisation_id(target: PermissionTarget) -> UUID:
     return target.pk if isinstance(target, Organisation) else target.organisation_id
 
 

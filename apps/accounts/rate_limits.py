@@ -5,10 +5,9 @@ The counters are allauth's and live in the Postgres-backed cache, so losing Valk
 
 from __future__ import annotations
 
-from typing import Any
-
 from allauth.account.adapter import get_adapter
 from django.core.exceptions import PermissionDenied
+from django.forms import BaseForm
 from django.http import HttpRequest, HttpResponse
 
 RATE_LIMIT_ERROR_CODE = "too_many_login_attempts"
@@ -26,8 +25,8 @@ def get_client_ip(request: HttpRequest) -> str:
         return ""
 
 
-def apply_rate_limit_status(response: HttpResponse, form: Any) -> HttpResponse:
-    """Set status 429 and Retry-After on the response if `form` (which may be None) has a rate limit error."""
+def apply_rate_limit_status(response: HttpResponse, form: BaseForm | None) -> HttpResponse:
+    """Set status 429 and Retry-After on the response if `form` has a rate limit error."""
     error_lists = form.errors.as_data().values() if form is not None else ()
     if any(error.code == RATE_LIMIT_ERROR_CODE for errors in error_lists for error in errors):
         response.status_code = 429

@@ -41,19 +41,22 @@ def get_scope(instance: Any) -> Scope:
     Runs a query only if the object refers to just an environment or a parent, and that relation is not loaded.
     """
     label = get_model_label(instance)
+    service_id = getattr(instance, "service_id", None)
     if label == SERVICE_LABEL:
         return Scope(service=instance.pk)
     if label == ENVIRONMENT_LABEL:
-        return Scope(instance.service_id, instance.pk)
-    service_id, environment_id = getattr(instance, "service_id", None), getattr(instance, "environment_id", None)
-    if service_id is None and environment_id is not None:
-        return get_scope(instance.environment)
+        return Scope(service_id, instance.pk)
     if service_id is not None:
-        return Scope(service_id, environment_id)
-    parents = (parent for name in PARENT_FIELDS if (parent := getattr(instance, name, None)) is not None)
-    return next((scope for parent in parents if (scope := get_scope(parent))), ORGANISATION_SCOPE)
+        return Scope(service_id, getattr(instance, "environment_id", None))
+    if getattr(instance, "environment_id", None) is not None:
+        return get_scope(instance.environment)
+    for name in PARENT_FIELDS:
+        parent = getattr(instance, name, None)
+        if parent is not None and (scope := get_scope(parent)):
+            return scope
+    return ORGANISATION_SCOPE
 
 
-def get_model_label(instance: Any) -> str:
+def get_model_label(instance: object) -> str:
     """Return the lowercase "app.model" label of a model instance, or "" for anything else."""
     return instance._meta.label_lower if isinstance(instance, Model) else ""

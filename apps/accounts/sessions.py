@@ -48,7 +48,7 @@ class SessionInfo:
     started_at: datetime
 
 
-def list_active(user: Any) -> list[SessionInfo]:
+def list_active(user: User) -> list[SessionInfo]:
     """Return the user's active sessions, latest first."""
     user_sessions = UserSession.objects.filter(user=user).order_by("-created_at")
     unexpired = Session.objects.filter(
@@ -102,7 +102,7 @@ def _is_user_initiated(request: HttpRequest) -> bool:
     return request.headers.get("Sec-Fetch-Mode", "navigate") == "navigate" and "HX-Request" not in request.headers
 
 
-def revoke(user: Any, *, except_key: str | None = None, only_keys: Collection[str] | None = None) -> int:
+def revoke(user: User, *, except_key: str | None = None, only_keys: Collection[str] | None = None) -> int:
     """Delete the user's sessions (all, all but `except_key`, or just `only_keys`) and return the count."""
     user_sessions = UserSession.objects.filter(user=user).exclude(session_key=except_key or "")
     if only_keys is not None:

@@ -19,7 +19,7 @@ from apps.accounts.permissions import get_permissions, get_scopes_with_permissio
 from apps.accounts.scopes import ENVIRONMENT_LABEL, PARENT_FIELDS, SERVICE_LABEL, Scope, get_scope
 from apps.timeline.audit_log import System
 
-QuerySetT = TypeVar("QuerySetT", bound=QuerySet[Any])
+QuerySetT = TypeVar("QuerySetT", bound=QuerySet[Model, object])
 IdSet = frozenset[UUID]
 NO_IDS: IdSet = frozenset()
 
@@ -118,7 +118,7 @@ def filter_by_visibility(queryset: QuerySetT, visibility: Visibility) -> QuerySe
     return queryset.filter(_build_filter(queryset.model, visibility))
 
 
-def can_see(person: Actor, instance: Any) -> bool:
+def can_see(person: Actor, instance: object) -> bool:
     """Return whether the scope of `instance`, a row of the person's organisation, is visible to them."""
     return get_visibility(person).includes(get_scope(instance))
 

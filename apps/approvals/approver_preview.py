@@ -8,14 +8,17 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import chain
 from typing import Any
+from uuid import UUID
 
 from apps.accounts.models import Organisation, Person
-from apps.accounts.permissions import may
+from apps.accounts.permissions import PermissionTarget, may
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
+from apps.approvals.rules.matching import EnvironmentLike
 from apps.approvals.rules.procedures import Procedure, list_procedures
-from apps.approvals.rules.slots import expand_slots, join_names
+from apps.approvals.rules.slots import expand_slots, join_role_names
 from apps.approvals.rules.vocabulary import REQUEST_KINDS, SEVERITIES
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.core.exceptions import InvalidInputError
@@ -28,7 +31,7 @@ class PreviewQuery:
     kind: str = "rollback.start"
     severity: str = "P1"
     procedure: Procedure | None = None
-    environment: Any = None
+    environment: EnvironmentLike | None = None
     impacts: frozenset[str] = frozenset()
 
 
@@ -99,8 +102,8 @@ def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPr
     )
     pool = _CandidatePool(organisation, policy_decision, query.environment or organisation)
     slot_roles = expand_slots(policy_decision.required_approvers)
-    eligible_ids = [pool.list_eligible_ids(roles) for roles in slot_roles]
-    unfillable_indexes = set(find_unfillable_slots(eligible_ids))
+    eligible_by_slot = [pool.list_eligible(roles) for roles in slot_roles]
+    unfillable_indexes = set(find_unfillable_slots(eligible_by_slot))
     slots = tuple(
         _build_slot_preview(index, roles, pool, index in unfillable_indexes) for index, roles in enumerate(slot_roles)
     )
@@ -110,11 +113,13 @@ def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPr
         slots=slots,
         acknowledgers=acknowledgers,
         escalation_levels=pool.describe_escalation(policy_decision),
-        blocking_requesters=pool.find_blocking_requesters(eligible_ids),
+        blocking_requesters=_find_blocking_requesters(eligible_by_slot),
     )
 
 
-def parse_query(organisation: Organisation, params: Mapping[str, Any], environment: Any) -> PreviewQuery:
+def parse_query(
+    organisation: Organisation, params: Mapping[str, Any], environment: EnvironmentLike | None
+) -> PreviewQuery:
     """Build the query from page or API parameters. Raises InvalidInputError naming the field."""
     kind, severity = params.get("kind") or "rollback.start", params.get("severity") or "P1"
     if kind not in REQUEST_KINDS:
@@ -131,79 +136,46 @@ def parse_query(organisation: Organisation, params: Mapping[str, Any], environme
 class _CandidatePool:
     """The holders and substitutes of the relevant roles, and whether each may vote in the scope."""
 
-    def __init__(self, organisation: Organisation, policy_decision: PolicyDecision, scope: Any) -> None:
+    def __init__(self, organisation: Organisation, policy_decision: PolicyDecision, scope: PermissionTarget) -> None:
         self.names_by_role = get_role_names(organisation.pk)
-        self.permission, self.scope = policy_decision.required_permission, scope
-        relevant_roles = {
-            role
-            for roles in (*expand_slots(policy_decision.required_approvers), policy_decision.acknowledgement_roles)
-            for role in roles
-        }
-        active_people = (
-            Person.objects.filter(organisation=organisation, active=True).select_related("user").order_by("name")
-        )
-        holders = active_people.filter(roles__slug__in=relevant_roles).distinct().prefetch_related("roles")
-        substitutes = active_people.filter(substitutes_for__role__slug__in=relevant_roles).distinct()
-        substitutes = substitutes.prefetch_related("substitutes_for__role")
-        self.holders = {person.pk: (person, {role.slug for role in person.roles.all()}) for person in holders}
-        self.substitutes = [
-            (person, {substitution.role.slug: substitution.position for substitution in person.substitutes_for.all()})
-            for person in substitutes
-        ]
-        self._denial_reasons: dict[Any, str] = {}
+        self.permission = policy_decision.required_permission
+        self.scope = scope
+        slot_roles = expand_slots(policy_decision.required_approvers)
+        relevant_roles = set(policy_decision.acknowledgement_roles).union(*slot_roles)
+        people = Person.objects.filter(organisation=organisation, active=True).select_related("user").order_by("name")
+        holders = people.filter(roles__slug__in=relevant_roles).distinct()
+        self.holders = list(holders.prefetch_related("roles"))
+        substitutes = people.filter(substitutes_for__role__slug__in=relevant_roles).distinct()
+        self.substitutes = list(substitutes.prefetch_related("substitutes_for__role"))
+        self._denial_reasons: dict[UUID, str] = {}
 
     def list_holders(self, roles: Sequence[str]) -> tuple[Candidate, ...]:
         """Return all holders of the roles, including those who cannot vote, with the reason."""
-        candidates = [
-            Candidate(person, self._format_roles(roles, held_roles), self._get_denial_reason(person))
-            for person, held_roles in self.holders.values()
-            if held_roles & set(roles)
-        ]
+        candidates = []
+        for person in self.holders:
+            if held_roles := {role.slug for role in person.roles.all()}.intersection(roles):
+                role_names = self._format_roles(roles, held_roles)
+                candidates.append(Candidate(person, role_names, self._get_denial_reason(person)))
         return tuple(sorted(candidates, key=lambda candidate: (not candidate.can_vote, candidate.person.name)))
 
     def list_substitutes(self, roles: Sequence[str]) -> tuple[Candidate, ...]:
         """Return the substitutes for the roles, in their configured order."""
-        matches = [
-            (min(position for role, position in positions_by_role.items() if role in roles), person, positions_by_role)
-            for person, positions_by_role in self.substitutes
-            if set(positions_by_role) & set(roles)
-        ]
-        sorted_matches = sorted(matches, key=lambda match: (match[0], match[1].name))
-        return tuple(
-            Candidate(
-                person,
-                self._format_roles(roles, set(positions_by_role)),
-                self._get_denial_reason(person),
-                is_substitute=True,
-            )
-            for _, person, positions_by_role in sorted_matches
-        )
+        positions: dict[Candidate, int] = {}
+        for person in self.substitutes:
+            if substitutions := [row for row in person.substitutes_for.all() if row.role.slug in roles]:
+                role_names = self._format_roles(roles, {row.role.slug for row in substitutions})
+                candidate = Candidate(person, role_names, self._get_denial_reason(person), is_substitute=True)
+                positions[candidate] = min(row.position for row in substitutions)
+        return tuple(sorted(positions, key=lambda candidate: (positions[candidate], candidate.person.name)))
 
-    def list_eligible_ids(self, roles: Sequence[str]) -> list[Any]:
-        """Return the IDs of the people who could fill a slot for these roles immediately."""
-        return [candidate.person.pk for candidate in self.list_holders(roles) if candidate.can_vote]
-
-    def find_blocking_requesters(self, eligible_ids: Sequence[Sequence[Any]]) -> tuple[Person, ...]:
-        """Return the people whose own request would make a slot unfillable, since they cannot approve it themselves."""
-        if find_unfillable_slots(eligible_ids):
-            return ()
-        person_ids = dict.fromkeys(person_id for slot_ids in eligible_ids for person_id in slot_ids)
-        blocking_ids = [
-            person_id
-            for person_id in person_ids
-            if find_unfillable_slots(
-                [[other_id for other_id in slot_ids if other_id != person_id] for slot_ids in eligible_ids]
-            )
-        ]
-        return tuple(self.holders[person_id][0] for person_id in blocking_ids)
+    def list_eligible(self, roles: Sequence[str]) -> list[Person]:
+        """Return the people who could fill a slot for these roles immediately."""
+        return [candidate.person for candidate in self.list_holders(roles) if candidate.can_vote]
 
     def describe_escalation(self, policy_decision: PolicyDecision) -> tuple[str, ...]:
         """Describe each escalation level: after how many minutes it applies and whom it notifies."""
         return tuple(
-            (
-                f"After {level['minutes']} minutes: "
-                f"{join_names([self.names_by_role.get(role, role) for role in level['roles']], 'or')}"
-            )
+            f"After {level['minutes']} minutes: {join_role_names(level['roles'], self.names_by_role, 'or')}"
             for level in policy_decision.escalation_policy
         )
 
@@ -213,12 +185,24 @@ class _CandidatePool:
         return self._denial_reasons[person.pk]
 
     def _format_roles(self, roles: Sequence[str], held_roles: set[str]) -> str:
-        return join_names([self.names_by_role.get(role, role) for role in roles if role in held_roles], "and")
+        return join_role_names([role for role in roles if role in held_roles], self.names_by_role, "and")
+
+
+def _find_blocking_requesters(eligible_by_slot: Sequence[Sequence[Person]]) -> tuple[Person, ...]:
+    """Return the people whose own request would make a slot unfillable, since they cannot approve it themselves."""
+    if find_unfillable_slots(eligible_by_slot):
+        return ()
+    blocking_requesters = []
+    for requester in dict.fromkeys(chain.from_iterable(eligible_by_slot)):
+        others_by_slot = [[person for person in people if person != requester] for people in eligible_by_slot]
+        if find_unfillable_slots(others_by_slot):
+            blocking_requesters.append(requester)
+    return tuple(blocking_requesters)
 
 
 def _build_slot_preview(index: int, roles: Sequence[str], pool: _CandidatePool, is_unfillable: bool) -> SlotPreview:
     candidates, substitutes = pool.list_holders(roles), pool.list_substitutes(roles)
-    role_labels = join_names([pool.names_by_role.get(role, role) for role in roles], "or")
+    role_labels = join_role_names(roles, pool.names_by_role, "or")
     gap = _describe_gap(candidates, substitutes) if is_unfillable else ""
     return SlotPreview(position=index + 1, roles=role_labels, candidates=candidates, substitutes=substitutes, gap=gap)
 

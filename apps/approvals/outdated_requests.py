@@ -6,7 +6,6 @@ Each request stores the inputs of its policy decision, so that it can be re-eval
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 from uuid import UUID
 
 from django.db import OperationalError, connection, transaction
@@ -32,7 +31,7 @@ def lock_rules_shared(organisation_id: UUID) -> None:
     _take_advisory_lock("pg_advisory_xact_lock_shared", organisation_id)
 
 
-def lock_rules_exclusive(organisation: Organisation) -> set[Any]:
+def lock_rules_exclusive(organisation: Organisation) -> set[UUID]:
     """Block new requests, votes and other rule changes until the transaction ends.
 
     Locks the open requests first, in the same order as voters do, and returns their IDs.
@@ -84,7 +83,7 @@ def void_unverified_requests(person: Person) -> None:
         approval_requests.void(approval_request, by=SYSTEM, reason=reason)
 
 
-def get_effective_terms(stored_decision: Mapping[str, Any]) -> dict[str, Any]:
+def get_effective_terms(stored_decision: Mapping[str, object]) -> dict[str, object]:
     """Strip the display and explanatory fields, so that a renamed or redundant matching rule is not a change."""
     return {key: value for key, value in stored_decision.items() if key not in {"name", "because", "decided_by"}}
 

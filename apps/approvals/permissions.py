@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
+from typing import NamedTuple
 from uuid import UUID
 
 from django.utils import timezone
@@ -14,7 +15,7 @@ from django.utils import timezone
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.approvals.models import ApprovalRequest, ApproverSlot
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules.slots import join_role_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.involvement import get_last_slot_denial_reason
 from apps.approvals.voters.slot_matching import choose_slot
@@ -23,22 +24,27 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 
 
+class VoterSlot(NamedTuple):
+    """Whether a person may vote and, if so, the slot and role that they would vote in."""
+
+    permission: PermissionResult
+    assignment: SlotAssignment | None = None
+
+
 def may_vote(person: Person | None, approval_request: ApprovalRequest, *, now: datetime) -> PermissionResult:
     """Check whether `person` could fill an open approver slot at `now` (database time)."""
-    return resolve_voter_slot(person, approval_request, now=now)[0]
+    return resolve_voter_slot(person, approval_request, now=now).permission
 
 
-def resolve_voter_slot(
-    person: Person | None, approval_request: ApprovalRequest, *, now: datetime
-) -> tuple[PermissionResult, SlotAssignment | None]:
-    """Return the result of `may_vote` and, if allowed, the slot and role that `person` would vote in."""
+def resolve_voter_slot(person: Person | None, approval_request: ApprovalRequest, *, now: datetime) -> VoterSlot:
+    """Like `may_vote`, but also choose the slot."""
     denial_reason = _get_denial_reason(person, approval_request, now)
     if denial_reason or person is None:
-        return deny(denial_reason), None
-    candidate = load_voter(person)
-    if assignment := choose_slot(candidate, approval_request, list_eligible_slots(candidate, approval_request, now)):
-        return ALLOWED, assignment
-    return deny(_explain_no_slot(candidate, approval_request)), None
+        return VoterSlot(deny(denial_reason))
+    voter = load_voter(person)
+    if assignment := choose_slot(voter, approval_request, list_eligible_slots(voter, approval_request, now)):
+        return VoterSlot(ALLOWED, assignment)
+    return VoterSlot(deny(_explain_no_slot(voter, approval_request)))
 
 
 def _get_denial_reason(person: Person | None, approval_request: ApprovalRequest, now: datetime) -> str:
@@ -59,13 +65,14 @@ def _get_denial_reason(person: Person | None, approval_request: ApprovalRequest,
     return ""
 
 
-def _explain_no_slot(candidate: Voter, approval_request: ApprovalRequest) -> str:
+def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
     """Explain why no slot fits: conflict of interest, a substitute's waiting time, a missing permission or role."""
-    if denial_reason := get_last_slot_denial_reason(candidate.person, approval_request):
+    if denial_reason := get_last_slot_denial_reason(voter.person, approval_request):
         return denial_reason
-    open_slots, names = list_open_slots(approval_request), get_role_names(approval_request.organisation_id)
-    substitute_slots = [slot for slot in open_slots if candidate.is_substitute_for(slot) and slot.substitutes_from]
-    if substitute_slots and not candidate.get_permitted_roles(approval_request):
+    open_slots = list_open_slots(approval_request)
+    names = get_role_names(approval_request.organisation_id)
+    substitute_slots = [slot for slot in open_slots if voter.is_substitute_for(slot) and slot.substitutes_from]
+    if substitute_slots and not voter.get_permitted_roles(approval_request):
         return (
             f"You are a backup approver for {_format_slot_roles(substitute_slots, names)}, but you do not "
             f"have permission to {PERMISSION_LABELS[approval_request.required_permission]} here."
@@ -78,8 +85,8 @@ def _explain_no_slot(candidate: Voter, approval_request: ApprovalRequest) -> str
             f"{time_text} if no one has responded by then."
         )
     needed_slugs = {role for slot in open_slots for role in slot.roles}
-    if held_slugs := sorted(needed_slugs & candidate.role_slugs):
-        held_names = join_names([names.get(role, role) for role in held_slugs], "and")
+    if held_slugs := sorted(needed_slugs & voter.role_slugs):
+        held_names = join_role_names(held_slugs, names, "and")
         action = PERMISSION_LABELS[approval_request.required_permission]
         return f"As {held_names}, you do not have permission to {action} here."
     if any(not slot.roles for slot in open_slots):
@@ -95,22 +102,22 @@ def find_slot(
     `role` restricts the search to that role. Otherwise a person with several roles gets the slot that others need
     least.
     """
-    candidate = load_voter(person)
+    voter = load_voter(person)
     return choose_slot(
-        candidate, approval_request, list_eligible_slots(candidate, approval_request, now or database_now(), role)
+        voter, approval_request, list_eligible_slots(voter, approval_request, now or database_now(), role)
     )
 
 
 def list_eligible_slots(
-    candidate: Voter, approval_request: ApprovalRequest, now: datetime, role: str = ""
+    voter: Voter, approval_request: ApprovalRequest, now: datetime, role: str = ""
 ) -> list[SlotAssignment]:
     """Return the open slots that the voter could fill: their own roles first, then those where they substitute."""
-    if get_last_slot_denial_reason(candidate.person, approval_request):
+    if get_last_slot_denial_reason(voter.person, approval_request):
         return []
     assignments = [
         assignment
         for slot in list_open_slots(approval_request)
-        if (assignment := candidate.match_slot(approval_request, slot, now, role))
+        if (assignment := voter.match_slot(approval_request, slot, now, role))
     ]
     return sorted(assignments, key=lambda assignment: assignment.is_substitute)
 
@@ -124,7 +131,7 @@ def _format_slot_roles(slots: Sequence[ApproverSlot], names: dict[str, str]) -> 
     if not slots:
         return "no one"
     slugs = dict.fromkeys(role for slot in slots for role in slot.roles)
-    return join_names([names.get(slug, slug) for slug in slugs], "or") or "any approver"
+    return join_role_names(slugs, names, "or") or "any approver"
 
 
 def get_role_names(organisation_id: UUID) -> dict[str, str]:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from datetime import datetime
-from typing import Any
 from uuid import UUID
 
 from django.utils import timezone
@@ -15,7 +13,7 @@ from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.request_deadlines import list_acknowledgements, list_escalation_levels
 from apps.approvals.requests.reminders import find_unreachable, get_reminder_times
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules.slots import join_names, join_role_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.substitutes import get_names_by_slot
 from apps.approvals.voters import involvement
@@ -27,9 +25,10 @@ CARD_PREFETCHES = (
     "pre_approval__slots",
 )  # fmt: skip
 MAX_LISTED_ROLES = 3
+MAX_LISTED_APPROVERS = 4
 
 
-def build_card(approval_request: ApprovalRequest, viewer: Person | None = None) -> dict[str, Any]:
+def build_card(approval_request: ApprovalRequest, viewer: Person | None = None) -> dict[str, object]:
     """Return the card context: countdown, slots with votes, escalation, rule and requester.
 
     Costs three queries if `CARD_PREFETCHES` were prefetched, and one more if there are substitutes. `viewer` only
@@ -38,13 +37,15 @@ def build_card(approval_request: ApprovalRequest, viewer: Person | None = None) 
     votes_by_slot = {vote.slot_id: vote for vote in approval_request.vote_source.votes.all()}
     slots = list(approval_request.vote_source.slots.all())
     names_by_role = get_role_names(approval_request.organisation_id)
+    awaits_votes = approval_request.state == ApprovalState.OPEN and slots
+    all_needed_label = "both required" if len(slots) == 2 else "all required"
     return {
         "approval_request": approval_request,
         "names": names_by_role,
         "rows": _build_slot_rows(approval_request, slots, votes_by_slot, names_by_role),
         "approval_count": sum(vote.decision == "approve" for vote in votes_by_slot.values()),
         "needed": len(slots),
-        "all_needed": "both required" if len(slots) == 2 else "all required" if len(slots) > 2 else "",
+        "all_needed": all_needed_label if len(slots) > 1 else "",
         "requester": approval_request.requester,
         "mark": STATE_BADGES.get(approval_request.state, approval_request.state),
         "has_substitutes": any(slot.substitutes for slot in slots),
@@ -54,9 +55,7 @@ def build_card(approval_request: ApprovalRequest, viewer: Person | None = None) 
         "acknowledgements": list_acknowledgements(approval_request, names_by_role),
         "break_glass": approval_request.break_glass,
         "pre_approval": approval_request.pre_approval,
-        "unreachable": find_unreachable(approval_request, viewer=viewer)
-        if approval_request.state == ApprovalState.OPEN and slots
-        else None,
+        "unreachable": find_unreachable(approval_request, viewer=viewer) if awaits_votes else None,
     }
 
 
@@ -69,23 +68,23 @@ def _build_slot_rows(
     slots: Sequence[ApproverSlot],
     votes_by_slot: Mapping[UUID, Vote],
     names_by_role: Mapping[str, str],
-) -> list[dict[str, Any]]:
+) -> list[dict[str, object]]:
     """Return one row per slot: its vote, or its pending approvers, substitutes and last reminder."""
     unvoted_slots = [slot for slot in slots if slot.pk not in votes_by_slot]
     pending_slots = unvoted_slots if approval_request.state == ApprovalState.OPEN else []
     holders = _get_holder_names(approval_request, pending_slots)
     reminder_times = get_reminder_times(approval_request) if pending_slots else {}
     substitutes_by_slot = get_names_by_slot(approval_request, pending_slots)
-    return [
-        _build_vote_row(votes_by_slot[slot.pk], names_by_role)
-        if slot.pk in votes_by_slot
-        else {
-            **_build_unvoted_row(approval_request, slot.roles, names_by_role, holders),
-            **_build_reminder_fields(approval_request, slot.position, reminder_times),
-            **_build_substitute_fields(slot, substitutes_by_slot, names_by_role),
-        }
-        for slot in slots
-    ]
+    rows = []
+    for slot in slots:
+        if slot.pk in votes_by_slot:
+            rows.append(_build_vote_row(votes_by_slot[slot.pk], names_by_role))
+            continue
+        row = _build_unvoted_row(approval_request, slot.roles, names_by_role, holders)
+        if slot in pending_slots:  # for the reminder button
+            row |= {"slot_position": slot.position, "reminded": reminder_times.get(slot.position)}
+        rows.append(row | _build_substitute_fields(slot, substitutes_by_slot, names_by_role))
+    return rows
 
 
 def _get_holder_names(approval_request: ApprovalRequest, pending_slots: Sequence[ApproverSlot]) -> dict[str, list[str]]:
@@ -105,8 +104,8 @@ def _build_unvoted_row(
     roles: Sequence[str],
     names_by_role: Mapping[str, str],
     holders: Mapping[str, list[str]],
-) -> dict[str, Any]:
-    role_label = join_names([names_by_role.get(role, role) for role in roles], "or") or "Any approver"
+) -> dict[str, object]:
+    role_label = join_role_names(roles, names_by_role, "or") or "Any approver"
     if len(roles) > MAX_LISTED_ROLES:
         role_label = f"any of {len(roles)} roles"
     if approval_request.state != ApprovalState.OPEN:
@@ -116,38 +115,27 @@ def _build_unvoted_row(
     if roles and not approver_names:
         vacancy_label = "This role has no other members" if approval_request.involved else "This role has no members"
         return {"state": "waiting", "name": vacancy_label, "role": role_label, "line": "assign the role to a user"}
-    names_label = ", ".join(approver_names[:4]) + (
-        f" and {len(approver_names) - 4} more" if len(approver_names) > 4 else ""
-    )
+    names_label = ", ".join(approver_names[:MAX_LISTED_APPROVERS])
+    if len(approver_names) > MAX_LISTED_APPROVERS:
+        names_label += f" and {len(approver_names) - MAX_LISTED_APPROVERS} more"
     return {"state": "waiting", "name": names_label or "Anyone but the requester", "role": role_label}
-
-
-def _build_reminder_fields(
-    approval_request: ApprovalRequest, position: int, reminder_times: Mapping[int, datetime]
-) -> dict[str, Any]:
-    """Return the data for a pending slot's reminder button, with the time of the last reminder."""
-    return (
-        {"seat": position, "reminded": reminder_times.get(position)}
-        if approval_request.state == ApprovalState.OPEN
-        else {}
-    )
 
 
 def _build_substitute_fields(
     slot: ApproverSlot, substitutes_by_slot: Mapping[UUID, list[str]], names_by_role: Mapping[str, str]
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Return who may substitute in a pending slot, and from when."""
     if slot.pk not in substitutes_by_slot or slot.substitutes_from is None:
         return {}
     return {
         "substitutes": join_names(substitutes_by_slot[slot.pk], "or"),
-        "substitutes_for": join_names([names_by_role.get(role, role) for role in slot.roles], "or"),
+        "substitutes_for": join_role_names(slot.roles, names_by_role, "or"),
         "substitutes_from": slot.substitutes_from,
         "substitutes_now": timezone.now() >= slot.substitutes_from,
     }
 
 
-def _build_vote_row(vote: Vote, names_by_role: Mapping[str, str]) -> dict[str, Any]:
+def _build_vote_row(vote: Vote, names_by_role: Mapping[str, str]) -> dict[str, object]:
     return {
         "state": "approved" if vote.decision == "approve" else "rejected",
         "name": vote.person.name,

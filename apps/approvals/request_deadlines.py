@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules.slots import join_role_names
 from apps.approvals.states import ApprovalState
 
 
-def list_escalation_levels(approval_request: ApprovalRequest, names_by_role: Mapping[str, str]) -> list[dict[str, Any]]:
+def list_escalation_levels(
+    approval_request: ApprovalRequest, names_by_role: Mapping[str, str]
+) -> list[dict[str, object]]:
     """Return each escalation level with whom it notifies, when, and whether it was reached.
 
     For a closed request, only the levels that were reached are included.
@@ -23,7 +24,7 @@ def list_escalation_levels(approval_request: ApprovalRequest, names_by_role: Map
     next_level = next((level for level in levels if level.reached_at is None), None)
     return [
         {
-            "who": join_names([names_by_role.get(role, role) for role in level.roles], "and"),
+            "who": join_role_names(level.roles, names_by_role, "and"),
             "at": level.at,
             "reached_at": level.reached_at,
             "next": level is next_level,
@@ -33,7 +34,9 @@ def list_escalation_levels(approval_request: ApprovalRequest, names_by_role: Map
     ]
 
 
-def list_acknowledgements(approval_request: ApprovalRequest, names_by_role: Mapping[str, str]) -> list[dict[str, Any]]:
+def list_acknowledgements(
+    approval_request: ApprovalRequest, names_by_role: Mapping[str, str]
+) -> list[dict[str, object]]:
     """Return each required acknowledgement with its person, role, due time and acknowledgement time."""
     return [
         {

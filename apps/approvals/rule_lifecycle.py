@@ -20,6 +20,7 @@ from apps.accounts.permissions import may
 from apps.approvals import events
 from apps.approvals.models import Rule
 from apps.approvals.outdated_requests import lock_rules_exclusive, void_outdated_requests
+from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.descriptions import describe_rule
 from apps.approvals.rules.validation import clean_rule
 from apps.approvals.rules.weakening import find_weakened_situation
@@ -28,13 +29,13 @@ from apps.timeline.audit_log import System, record_event
 
 
 @transaction.atomic
-def create_rule(organisation: Organisation, *, by: Person | System, rule_input: Mapping[str, Any]) -> Rule | None:
+def create_rule(organisation: Organisation, *, by: Person | System, rule_input: Mapping[str, object]) -> Rule | None:
     """Create a rule, or return None if a second approval is needed first.
 
     See `rules.validation.clean_rule` for `rule_input`. Raises ForbiddenError or InvalidInputError.
     """
     may(by, ADMINISTER, organisation).raise_if_denied()
-    rule = Rule(organisation=organisation, **clean_rule(organisation.pk, rule_input, _get_role_names(organisation)))
+    rule = Rule(organisation=organisation, **clean_rule(organisation.pk, rule_input, get_role_names(organisation.pk)))
     if _request_approval_if_weaker(
         organisation, by, "rule.make", rule, rule, f"Create the approval rule “{rule.name}”"
     ):
@@ -43,11 +44,11 @@ def create_rule(organisation: Organisation, *, by: Person | System, rule_input: 
 
 
 @transaction.atomic
-def change_rule(rule: Rule, *, by: Person | System, rule_input: Mapping[str, Any]) -> Rule:
+def change_rule(rule: Rule, *, by: Person | System, rule_input: Mapping[str, object]) -> Rule:
     """Replace the rule's definition. The previous one remains in the audit log."""
     organisation = rule.organisation
     may(by, ADMINISTER, organisation).raise_if_denied()
-    fields = clean_rule(organisation.pk, rule_input, _get_role_names(organisation))
+    fields = clean_rule(organisation.pk, rule_input, get_role_names(organisation.pk))
     # Two separate instances: one keeps the old definition and the other receives the new one.
     rule, updated_rule = _reload_active_rule(rule), _reload_active_rule(rule)
     for name, value in fields.items():
@@ -109,18 +110,18 @@ def _request_approval_if_weaker(
         "rule": "" if old_rule is new_rule else str(old_rule.pk),
         "fields": _serialize_rule_fields(new_rule) if new_rule else {},
     }
-    names_by_role = _get_role_names(organisation)
+    names_by_role = get_role_names(organisation.pk)
     detail = describe_rule(new_rule or old_rule, names_by_role)
     affected_permissions = frozenset({weakened_situation.elevated_permission or APPROVE})
     subject = organisation if old_rule is new_rule else old_rule
-    return (
-        request_second_approval(SensitiveChange(action, subject, title, arguments, affected_permissions, detail), by=by)
-        is not None
-    )
+    change = SensitiveChange(action, subject, title, arguments, affected_permissions, detail)
+    pending_change = request_second_approval(change, by=by)
+    return pending_change is not None
 
 
 def _apply_creation(rule: Rule, by: Person | System) -> Rule:
-    names_by_role, locked_ids = _get_role_names(rule.organisation), lock_rules_exclusive(rule.organisation)
+    names_by_role = get_role_names(rule.organisation.pk)
+    locked_ids = lock_rules_exclusive(rule.organisation)
     _save_rule(rule)
     record_event(events.RULE_CREATED, rule, by=by, name=rule.name, says=describe_rule(rule, names_by_role))
     void_outdated_requests(rule.organisation, by=by, rule_name=rule.name, locked_ids=locked_ids)
@@ -128,7 +129,8 @@ def _apply_creation(rule: Rule, by: Person | System) -> Rule:
 
 
 def _apply_change(rule: Rule, updated_rule: Rule, by: Person | System) -> Rule:
-    names_by_role, locked_ids = _get_role_names(rule.organisation), lock_rules_exclusive(rule.organisation)
+    names_by_role = get_role_names(rule.organisation.pk)
+    locked_ids = lock_rules_exclusive(rule.organisation)
     _reload_active_rule(rule)  # raises if the rule was retired before the lock was taken
     _save_rule(updated_rule)
     record_event(
@@ -149,7 +151,7 @@ def _apply_retirement(rule: Rule, by: Person | System) -> Rule:
     rule.active = False
     rule.save(update_fields=["active"])
     record_event(
-        events.RULE_RETIRED, rule, by=by, name=rule.name, says=describe_rule(rule, _get_role_names(rule.organisation))
+        events.RULE_RETIRED, rule, by=by, name=rule.name, says=describe_rule(rule, get_role_names(rule.organisation.pk))
     )
     void_outdated_requests(rule.organisation, by=by, rule_name=rule.name, locked_ids=locked_ids)
     return rule
@@ -163,15 +165,15 @@ EDITABLE_FIELDS_BY_COLUMN = {
 }
 
 
-def _to_json_value(value: Any) -> Any:
+def _to_json_value(value: object) -> object:
     return str(value) if isinstance(value, UUID) else value
 
 
-def _serialize_rule_fields(rule: Rule) -> dict[str, Any]:
+def _serialize_rule_fields(rule: Rule) -> dict[str, object]:
     return {column: _to_json_value(getattr(rule, name)) for column, name in EDITABLE_FIELDS_BY_COLUMN.items()}
 
 
-def _extract_rule_fields(arguments: Mapping[str, Any]) -> dict[str, Any]:
+def _extract_rule_fields(arguments: Mapping[str, Any]) -> dict[str, object]:
     stored = arguments["fields"]
     return {name: stored[column] for column, name in EDITABLE_FIELDS_BY_COLUMN.items() if column in stored}
 
@@ -182,10 +184,6 @@ def _get_rule_from_arguments(by: Person, arguments: Mapping[str, Any]) -> Rule:
     if rule is None:
         raise ApplicationError("The rule no longer exists. Nothing was changed.")
     return _reload_active_rule(rule)
-
-
-def _get_role_names(organisation: Organisation) -> dict[str, str]:
-    return dict(Role.objects.filter(organisation=organisation).values_list("slug", "name"))
 
 
 def _reload_active_rule(rule: Rule) -> Rule:

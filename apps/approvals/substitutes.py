@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from itertools import chain
 from typing import NamedTuple
 from uuid import UUID
 
 from apps.accounts.models import Substitute
 from apps.approvals.models import ApprovalRequest, ApproverSlot
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules.slots import join_names, join_role_names
 from apps.approvals.voters.voters import get_roles_with_permission, list_open_slots
 
 
@@ -31,7 +32,11 @@ def list_substitute_ids(approval_request: ApprovalRequest, slot_roles: Sequence[
     ids_by_role: dict[str, list[UUID]] = defaultdict(list)
     for slug, person_id in substitutes.order_by("position", "pk").values_list("role__slug", "person_id"):
         ids_by_role[slug].append(person_id)
-    return [list(dict.fromkeys(person_id for role in roles for person_id in ids_by_role[role])) for roles in slot_roles]
+    ids_by_slot = []
+    for roles in slot_roles:
+        person_ids = chain.from_iterable(ids_by_role[role] for role in roles)
+        ids_by_slot.append(list(dict.fromkeys(person_ids)))
+    return ids_by_slot
 
 
 def get_names_by_slot(approval_request: ApprovalRequest, slots: Sequence[ApproverSlot]) -> dict[UUID, list[str]]:
@@ -73,7 +78,7 @@ def describe_available(approval_request: ApprovalRequest) -> AvailableSubstitute
     for slot in open_slots:
         if slot.pk in names_by_slot:
             people = join_names(names_by_slot[slot.pk], "or")
-            roles = join_names([names_by_role.get(role, role) for role in slot.roles], "or")
+            roles = join_role_names(slot.roles, names_by_role, "or")
             clauses.append(f"{people} can now approve as backup for {roles}")
             person_ids += slot.substitutes
     return AvailableSubstitutes(list(dict.fromkeys(person_ids)), join_names(clauses, "and"))

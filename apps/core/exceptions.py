@@ -16,7 +16,7 @@ class ApplicationError(Exception):
     status = 409
     code = "conflict"
 
-    def __init__(self, message: str, *, code: str | None = None, **extra: Any) -> None:
+    def __init__(self, message: str, *, code: str | None = None, **extra: object) -> None:
         super().__init__(message)
         self.message = message
         self.code = code or self.code

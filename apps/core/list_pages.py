@@ -10,12 +10,13 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, TypeVar
 
 from django.core.paginator import Page, Paginator
-from django.db.models import Q, QuerySet
+from django.db.models import Model, Q, QuerySet
 from django.http import HttpRequest
 
+RowT = TypeVar("RowT")
 PAGE_SIZE = 20
 SEARCH_PARAM, ANCHOR_PARAM = "find", "at"
 MAX_QUERY_LENGTH, MAX_QUERY_WORDS = 100, 8
@@ -43,7 +44,7 @@ class ListPage:
     def __len__(self) -> int:
         return len(self.rows)
 
-    def with_rows(self, rows: Sequence[Any]) -> ListPage:
+    def with_rows(self, rows: Sequence[object]) -> ListPage:
         """Return a copy of the page with its rows replaced, such as by their display form."""
         return replace(self, rows=rows)
 
@@ -75,7 +76,7 @@ class ListPage:
 
 def search_queryset(
     request: HttpRequest,
-    queryset: QuerySet[Any],
+    queryset: QuerySet[Model],
     *,
     search_fields: Sequence[str],
     singular: str,
@@ -101,13 +102,13 @@ def search_queryset(
 
 def search_list(
     request: HttpRequest,
-    rows: Sequence[Any],
+    rows: Sequence[RowT],
     *,
     singular: str = "row",
     plural: str = "rows",
-    get_text: Callable[[Any], str] = str,
+    get_text: Callable[[RowT], str] = str,
     page_param: str = "page",
-    key: Callable[[Any], str] | None = None,
+    key: Callable[[RowT], str] | None = None,
 ) -> ListPage:
     """Like `search_queryset`, for in-memory rows. `get_text` returns the searchable text of a row.
 
@@ -116,11 +117,12 @@ def search_list(
     query = get_search_query(request)
     terms = [term.casefold() for term in split_query(query)]
     matches = [row for row in rows if all(term in get_text(row).casefold() for term in terms)] if terms else rows
+    page_number: str | int | None = request.GET.get(page_param)
     anchor_key = request.GET.get(ANCHOR_PARAM)
-    anchor_index = next(
-        (index for index, row in enumerate(matches) if key and anchor_key and key(row) == anchor_key), None
-    )
-    page_number = request.GET.get(page_param) if anchor_index is None else anchor_index // PAGE_SIZE + 1
+    if key and anchor_key:
+        keys = [key(row) for row in matches]
+        if anchor_key in keys:
+            page_number = keys.index(anchor_key) // PAGE_SIZE + 1
     page = Paginator(matches, PAGE_SIZE).get_page(page_number)
     return _build_list_page(
         request, page, ListPage(rows=(), singular=singular, plural=plural, query=query, total=len(rows)), page_param
@@ -147,7 +149,7 @@ def split_query(query: str) -> list[str]:
     return [word for word in WORD_SEPARATOR_RE.split(query) if word][:MAX_QUERY_WORDS]
 
 
-def _build_list_page(request: HttpRequest, page: Page[Any], base_page: ListPage, page_param: str) -> ListPage:
+def _build_list_page(request: HttpRequest, page: Page[RowT], base_page: ListPage, page_param: str) -> ListPage:
     last_number, current_number = page.paginator.num_pages, page.number
     preserved_params = [
         (name, str(value))

@@ -6,7 +6,7 @@ Such a time is accepted and resolved to the most plausible instant, and the user
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
-from typing import Any
+from typing import Any, NamedTuple
 
 from django import forms
 from django.contrib import messages
@@ -23,30 +23,34 @@ PAST_RANGE_MESSAGE = f"The time must not be in the future or before the year {ti
 NAIVE_MARKER_ZONE = timezone(timedelta(0), "typed")  # marks input without a zone
 
 
+class ResolvedTime(NamedTuple):
+    instant: datetime
+    dst_note: str  # empty unless the local time was ambiguous or nonexistent
+
+
 def resolve_local_time(
     naive_time: datetime, zone: tzinfo, now: datetime, *, prefer_future: bool = False
-) -> tuple[datetime, str]:
-    """Return the UTC instant of a local time, and a note if the time was ambiguous or nonexistent.
+) -> ResolvedTime:
+    """Return the UTC instant of a local time.
 
     An ambiguous time resolves to the latest occurrence that is not in the future or, with `prefer_future`, to the first
     that is not in the past. A nonexistent time is shifted forward by the length of the DST gap.
     """
-    first_occurrence, second_occurrence = (
-        naive_time.replace(tzinfo=zone, fold=fold).astimezone(UTC) for fold in (0, 1)
-    )
+    first_occurrence = naive_time.replace(tzinfo=zone, fold=0).astimezone(UTC)
+    second_occurrence = naive_time.replace(tzinfo=zone, fold=1).astimezone(UTC)
     local_time = first_occurrence.astimezone(zone)
     if local_time.replace(tzinfo=None, fold=0) != naive_time:
-        return (
+        return ResolvedTime(
             first_occurrence,
             f"{naive_time:%H:%M} does not exist on that date because of daylight saving time. Using "
             f"{local_time:%H:%M %Z}.",
         )
     if first_occurrence == second_occurrence:
-        return first_occurrence, ""
+        return ResolvedTime(first_occurrence, "")
     use_second = first_occurrence < now if prefer_future else second_occurrence <= now
     resolved = second_occurrence if use_second else first_occurrence
     ordinal = "second" if use_second else "first"
-    return (
+    return ResolvedTime(
         resolved,
         f"{naive_time:%H:%M} occurs twice on that date because of daylight saving time. Using the {ordinal} "
         f"occurrence: {resolved.astimezone(zone):%H:%M %Z}.",
@@ -67,7 +71,7 @@ class LocalDateTimeField(forms.DateTimeField):
         super().__init__(**kwargs)
         self.error_messages.setdefault("out_of_range", FUTURE_RANGE_MESSAGE if ahead else PAST_RANGE_MESSAGE)
 
-    def to_python(self, value: Any) -> datetime | None:
+    def to_python(self, value: object) -> datetime | None:
         """Return an aware datetime, and set `dst_note` if a DST change affected the input."""
         self.dst_note = ""
         # Parse under a marker zone, so that input without a zone can be recognised and resolved below.
@@ -96,7 +100,7 @@ class LocalDateTimeField(forms.DateTimeField):
             raise forms.ValidationError(str(error), code="invalid") from None
         return parsed if parsed.tzinfo else parsed.replace(tzinfo=NAIVE_MARKER_ZONE)
 
-    def has_changed(self, initial: Any, data: Any) -> bool:
+    def has_changed(self, initial: object, data: object) -> bool:
         """Compare the input with the displayed value, which omits seconds and the time zone."""
         if isinstance(initial, datetime):
             return bool(self.widget.format_value(self.prepare_value(initial)) != data)

@@ -64,22 +64,20 @@ def _encode_cursor(row: Model, field: str) -> str:
 
 
 def _build_after_filter(model: type[Model], field: str, descending: bool, cursor: str) -> Q:
+    """Return the filter for the rows after the cursor. Raises InvalidInputError."""
+    try:
+        decoded = base64.urlsafe_b64decode(cursor.encode("ascii") + b"=" * (-len(cursor) % 4))
+        raw_value, raw_id = json.loads(decoded)
+        if "\x00" in raw_value or raw_id is None:
+            raise ValueError("invalid cursor position")
+        last_value = _get_model_field(model, field).to_python(raw_value)
+        last_id = model._meta.pk.to_python(raw_id)
+    except (ValueError, TypeError, binascii.Error, ValidationError, RecursionError) as error:
+        raise InvalidInputError("after: invalid pagination cursor.", field="after") from error
     comparison = "lt" if descending else "gt"
-    last_value, last_id = _decode_cursor(model, field, cursor)
     if field in {"id", "pk"}:
         return Q(**{f"id__{comparison}": last_id})
     return Q(**{f"{field}__{comparison}": last_value}) | Q(**{field: last_value, f"id__{comparison}": last_id})
-
-
-def _decode_cursor(model: type[Model], field: str, cursor: str) -> tuple[Any, Any]:
-    try:
-        raw = base64.urlsafe_b64decode(cursor.encode("ascii") + b"=" * (-len(cursor) % 4))
-        last_value, last_id = json.loads(raw)
-        if "\x00" in last_value or last_id is None:
-            raise ValueError("invalid cursor position")
-        return _get_model_field(model, field).to_python(last_value), model._meta.pk.to_python(last_id)
-    except (ValueError, TypeError, binascii.Error, ValidationError, RecursionError) as error:
-        raise InvalidInputError("after: invalid pagination cursor.", field="after") from error
 
 
 def paginate_list(

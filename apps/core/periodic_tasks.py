@@ -2,13 +2,12 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
-from django.db.models import QuerySet
+from django.db.models import Model, QuerySet
 
 from apps.core.task_isolation import FailureTracker
 
-DueCondition = Callable[[], QuerySet[Any, Any]]
+DueCondition = Callable[[], QuerySet[Model, object]]
 
 
 @dataclass(frozen=True)

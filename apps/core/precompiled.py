@@ -8,6 +8,7 @@ from typing import Any
 
 from django.db.models import F, Field, Func, Model, Q
 from django.db.models.expressions import Combinable
+from django.db.models.sql.compiler import SQLCompiler
 
 ExpressionBuilder = Callable[[], Combinable | Q]
 
@@ -23,7 +24,9 @@ class Precompiled(Func):
         super().__init__(F("pk"), output_field=output_field)
         self.model, self.build = model, build
 
-    def as_sql(self, compiler: Any, connection: Any, *args: Any, **kwargs: Any) -> tuple[str, tuple[Any, ...]]:
+    def as_sql(
+        self, compiler: SQLCompiler, connection: object, *args: object, **kwargs: object
+    ) -> tuple[str, tuple[Any, ...]]:
         """Look the row up in the cached query. As a derived table, its aliases cannot shadow the outer query's."""
         rows_sql, rows_params = _compile(self.model, self.build)
         pk_sql, pk_params = compiler.compile(self.source_expressions[0])
@@ -32,5 +35,5 @@ class Precompiled(Func):
 
 
 @cache
-def _compile(model: type[Model], build: ExpressionBuilder) -> tuple[str, tuple[Any, ...]]:
+def _compile(model: type[Model], build: ExpressionBuilder) -> tuple[str, tuple[object, ...]]:
     return model._base_manager.order_by().values(row_id=F("pk"), result=build()).query.sql_with_params()

@@ -16,7 +16,8 @@ from contextlib import closing, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any, TypeVar
+from typing import TypeVar
+from uuid import UUID
 
 from django import db
 from django.db.models import Model, QuerySet
@@ -102,13 +103,13 @@ class FailureTracker:
 _current_tracker: ContextVar[FailureTracker] = ContextVar("failure_tracker")
 
 
-def get_item_id(item: Any) -> object:
+def get_item_id(item: object) -> object:
     """Return the primary key of a row, or the item itself."""
     return item.pk if isinstance(item, Model) else item
 
 
 def process_each(
-    items: Collection[Item] | QuerySet[Any, Item],
+    items: Collection[Item] | QuerySet[Model, Item],
     handler: Callable[[Item], Result],
     *,
     key: Callable[[Item], object] = get_item_id,
@@ -135,15 +136,15 @@ def process_each(
 
 
 def process_queue(
-    due: QuerySet[Any], handler: Callable[[Any], Result], *, lease: timedelta, limit: int | None = None
+    due: QuerySet[Model], handler: Callable[[UUID], Result], *, lease: timedelta, limit: int | None = None
 ) -> list[Result]:
     """Call `handler` with the ID of the first row of `due`, once per row, until none is left. The handler claims it.
 
     The queue is read again for each row, so that urgent work overtakes a backlog.
     """
     results: list[Result] = []
-    attempted_ids: set[Any] = set()
-    skipped_ids: set[Any] = set()
+    attempted_ids: set[UUID] = set()
+    skipped_ids: set[UUID] = set()
     while len(results) != limit:
         row_id = due.exclude(pk__in=skipped_ids).values_list("pk", flat=True).first()
         if row_id is None:
@@ -208,11 +209,11 @@ def start_thread(function: Callable[[], Result], *, name: str) -> Future[Result]
     return future
 
 
-def load_rows(queryset: QuerySet[Any, Item], *, lease: timedelta = NO_LEASE) -> list[Item]:
+def load_rows(queryset: QuerySet[Model, Item], *, lease: timedelta = NO_LEASE) -> list[Item]:
     """Evaluate an unsliced queryset, leaving out each row that cannot be loaded and recording it as a failure."""
     name_prefix = f"load {queryset.model._meta.label} "
 
-    def load_row(row_id: Any) -> list[Item]:
+    def load_row(row_id: object) -> list[Item]:
         return list(queryset.filter(pk=row_id))
 
     try:

@@ -60,11 +60,11 @@ def test_administrator_can_confirm_only_the_list_they_saw(ada: Person, rae: Pers
     digest = listing.compute_digest(listing.list_access_entries(ada.organisation))
     # A new token changes the list after Ada has loaded it, so her digest is stale.
     TokenFactory(person=rae)
-    assert browser.post(f"{REVIEW_PAGE_URL}confirmations/", {"seen": digest}).status_code == 409
+    assert browser.post(f"{REVIEW_PAGE_URL}confirmations/", {"reviewed_digest": digest}).status_code == 409
     assert not AccessReview.objects.exists()
     # Confirming the current list succeeds.
     digest = listing.compute_digest(listing.list_access_entries(ada.organisation))
-    assert browser.post(f"{REVIEW_PAGE_URL}confirmations/", {"seen": digest}).status_code == 302
+    assert browser.post(f"{REVIEW_PAGE_URL}confirmations/", {"reviewed_digest": digest}).status_code == 302
     review = AccessReview.objects.get()
     assert [entry["email"] for entry in review.people] == [ada.email, rae.email]
     assert Event.objects.get(kind="access.reviewed").actor == ada

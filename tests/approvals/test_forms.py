@@ -25,7 +25,7 @@ def test_only_the_plan_form_approves_without_a_decision(
     assert form_class(QueryDict(query)).to_ballot().is_approval is is_approval
 
 
-@pytest.mark.parametrize(("query", "position"), [("", None), ("seat=", None), ("seat=2", 2)])
+@pytest.mark.parametrize(("query", "position"), [("", None), ("slot_position=", None), ("slot_position=2", 2)])
 def test_reminder_position_is_optional(query: str, position: int | None) -> None:
     assert ReminderForm(QueryDict(query)).get_position() == position
 
@@ -33,5 +33,5 @@ def test_reminder_position_is_optional(query: str, position: int | None) -> None
 @pytest.mark.parametrize("text", ["x", "-1", "1000", "1%0A", "%D9%A1", "%00"])
 def test_invalid_reminder_position_is_rejected(text: str) -> None:
     with pytest.raises(InvalidInputError) as error:
-        ReminderForm(QueryDict(f"seat={text}")).get_position()
-    assert error.value.extra["field"] == "seat"
+        ReminderForm(QueryDict(f"slot_position={text}")).get_position()
+    assert error.value.extra["field"] == "slot_position"

@@ -69,7 +69,7 @@ def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rol
     assert 'form="ask-again"' in browser.get(path).content.decode()
     reminders_url = f"/approvals/{pending_rollback.approval_request_id}/reminders/"
     # Approver slot 1 is the founder's.
-    assert browser.post(reminders_url, {"seat": "1"})["Location"] == path
+    assert browser.post(reminders_url, {"slot_position": "1"})["Location"] == path
     event = Event.objects.get(kind="question.asked_again", subject_id=str(pending_rollback.approval_request_id))
     assert (event.actor_name, event.details["missing"]) == ("Rae", "Founder")
     reminders = Notification.objects.filter(
@@ -80,7 +80,7 @@ def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rol
     assert "· reminded <" in page
     assert "Sending a reminder to Founder: " in page
     # The limit applies to the whole request, not to each slot.
-    assert browser.post(reminders_url, {"seat": "2"}).status_code == 429
+    assert browser.post(reminders_url, {"slot_position": "2"}).status_code == 429
     delivery.deliver_due()
     assert Event.objects.filter(kind="question.asked_again").count() == 1
 

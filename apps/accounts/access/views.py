@@ -110,7 +110,7 @@ def _get_form_data(request: Request) -> QueryDict | None:
     return request.POST if request.method == "POST" else pop_pending_form(request, request.path)
 
 
-def _create_service_token(request: Request, cleaned_data: dict[str, Any]) -> dict[str, Any]:
+def _create_service_token(request: Request, cleaned_data: dict[str, Any]) -> dict[str, object]:
     days = cleaned_data["days"]
     token, secret = tokens.create_token(
         request.organisation,

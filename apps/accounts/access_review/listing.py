@@ -178,8 +178,8 @@ def _group_tokens_by_person(organisation: Organisation) -> Mapping[UUID | None, 
     return tokens_by_person
 
 
-def _group_factors_by_user(organisation: Organisation) -> Mapping[Any, tuple[str, ...]]:
-    factors_by_user: dict[Any, set[str]] = defaultdict(set)
+def _group_factors_by_user(organisation: Organisation) -> Mapping[UUID | None, tuple[str, ...]]:
+    factors_by_user: dict[UUID | None, set[str]] = defaultdict(set)
     users = Person.objects.filter(organisation=organisation).values("user")
     authenticators = Authenticator.objects.filter(user__in=users, type__in=FACTOR_LABELS)
     for user_id, factor_type in authenticators.values_list("user", "type"):

@@ -10,12 +10,14 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import mfa_policy
 from apps.accounts.access_review import confirmation, listing
+from apps.accounts.access_review.forms import ConfirmationForm, MfaRequirementForm
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import csv_response
+from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list
 
 
@@ -48,7 +50,8 @@ def confirm_review(request: Request) -> HttpResponse:
     """Confirm the displayed access list for the current quarter."""
     may(request.person, ADMINISTER).raise_if_denied()
     require_recent_sign_in(request, next_url=reverse("accounts:access_review"))
-    review = confirmation.confirm(request.organisation, reviewed_digest=request.POST.get("seen", ""), by=request.person)
+    reviewed_digest = clean_or_raise(ConfirmationForm(request.POST))["reviewed_digest"]
+    review = confirmation.confirm(request.organisation, reviewed_digest=reviewed_digest, by=request.person)
     messages.success(request, f"Access review confirmed for {review.quarter}.")
     return redirect("accounts:access_review")
 
@@ -58,14 +61,10 @@ def set_mfa_requirement(request: Request) -> HttpResponse:
     """Enable or disable the MFA requirement for people who administer or approve."""
     may(request.person, ADMINISTER).raise_if_denied()
     require_recent_sign_in(request, next_url=reverse("accounts:access_review"))
-    required = request.POST.get("wanted") == "yes"
+    required = clean_or_raise(MfaRequirementForm(request.POST))["mfa_required"]
     organisation = mfa_policy.set_required(request.organisation, required, by=request.person)
-    # Disabling may still be waiting for approval, in which case there is no success to report.
-    if required or organisation.mfa_required_since is None:
-        messages.success(
-            request,
-            "Two-factor authentication is now required."
-            if required
-            else "Two-factor authentication is no longer required.",
-        )
+    if required:
+        messages.success(request, "Two-factor authentication is now required.")
+    elif organisation.mfa_required_since is None:  # otherwise the change is waiting for approval
+        messages.success(request, "Two-factor authentication is no longer required.")
     return redirect("accounts:access_review")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET
@@ -29,7 +27,7 @@ def audit_log_page(request: Request) -> HttpResponse:
         _build_query_string(request, str(page_events[PAGE_SIZE - 1].seq)) if len(page_events) > PAGE_SIZE else ""
     )
     verdict = daily_check.load_latest_report()
-    context: dict[str, Any] = {
+    context: dict[str, object] = {
         "verification": verdict.for_organisation(request.organisation) if verdict and verdict.records else None,
         "rows": [{"event": event, "hash": bytes(event.hash or b"").hex()} for event in page_events[:PAGE_SIZE]],
         "pages": {"next_url": older_url, "previous_url": _build_query_string(request, "") if before else ""},

@@ -119,7 +119,7 @@ def _match_headings(headings: Sequence[str], columns: Sequence[Column]) -> list[
         if not 0 < len(heading) <= MAX_HEADING_LENGTH:
             continue
         key = normalise_heading(heading)
-        key_without_zone = normalise_heading(split_zone(heading)[0]) if has_zones else key
+        key_without_zone = normalise_heading(split_zone(heading).label) if has_zones else key
         for column, column_matches in zip(columns, matches, strict=True):
             rank = column.ranks.get(key, column.ranks.get(key_without_zone) if column.has_zone else None)
             if rank is not None:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
+from collections.abc import Mapping
+from typing import cast
 
 from django import forms
+from django.core.files.uploadedfile import UploadedFile
 from django.http import QueryDict
+from django.utils.datastructures import MultiValueDict
 
 from apps.accounts.bulk_import.importer import Importer
+from apps.accounts.bulk_import.preview import ImportPreview
 from apps.accounts.bulk_import.table import MAX_SIZE_KB
 from apps.accounts.models import Person
 from apps.core.parsing.datetimes import DAY_FIRST, MONTH_FIRST
@@ -26,8 +30,15 @@ class ImportForm(forms.Form):
         widget=forms.Textarea({"class": "code", "rows": 8, "spellcheck": "false"}),
     )
 
-    def __init__(self, kind: Importer, person: Person, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(
+        self,
+        kind: Importer,
+        person: Person,
+        data: QueryDict | None,
+        files: MultiValueDict[str, UploadedFile] | None,
+        initial: Mapping[str, object],
+    ) -> None:
+        super().__init__(data, files, initial=dict(initial))
         if self.is_bound:  # text and options are resubmitted; the pressed button may override the date order
             self.data = cast(QueryDict, self.data).copy()
             self.data["dates"] = self.data.get("order") or self.data.get("dates", "")
@@ -44,7 +55,7 @@ class ImportForm(forms.Form):
             )
         self.fields.update(self.option_fields)
 
-    def clean(self) -> dict[str, Any]:
+    def clean(self) -> dict[str, object]:
         """Require a file or text, and reject an oversized file without reading it."""
         cleaned_data = super().clean() or {}
         file = cleaned_data.get("file")
@@ -61,6 +72,19 @@ class ImportForm(forms.Form):
         file = self.cleaned_data.get("file")
         return file.read() if file is not None else str(self.cleaned_data["text"]).encode()
 
-    def get_options(self) -> dict[str, Any]:
+    def get_options(self) -> dict[str, object]:
         """Return the selected options, which apply to all rows."""
         return {name: self.cleaned_data.get(name) for name in self.option_fields}
+
+
+class ImportConfirmationForm(forms.Form):
+    """The pressed button, and the digest of the text that was previewed."""
+
+    import_action = forms.CharField(strip=False)
+    previewed_digest = forms.CharField(strip=False)
+
+    def confirms(self, preview: ImportPreview) -> bool:
+        """Return whether the user confirmed exactly this preview. Edited text is previewed again first."""
+        if not self.is_valid() or self.cleaned_data["import_action"] != "import":
+            return False
+        return bool(preview.new_rows) and self.cleaned_data["previewed_digest"] == preview.digest

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import chain
 
 from django.db import transaction
 from django.utils import timezone
@@ -25,18 +26,23 @@ class CheckedRow:
     row: Row
     entry: ImportEntry | None = None
     error: str = ""
+    has_ambiguous_date: bool = False
 
 
 @dataclass(frozen=True)
 class ImportPreview:
-    """All checked rows of an import. `has_ambiguous_dates` means that the day/month order must be specified."""
+    """All checked rows of an import."""
 
     importer: Importer
     text: str
     rows: Sequence[CheckedRow]
     notes: Sequence[str]
-    has_ambiguous_dates: bool = False
     headings: Mapping[str, Sequence[str]] = field(default_factory=dict)
+
+    @property
+    def has_ambiguous_dates(self) -> bool:
+        """Whether the day/month order must be specified."""
+        return any(checked_row.has_ambiguous_date for checked_row in self.rows)
 
     @property
     def labelled_headings(self) -> list[tuple[str, Sequence[str]]]:
@@ -65,8 +71,9 @@ class ImportPreview:
 
     @property
     def digest(self) -> str:
-        """A hash that identifies the previewed text."""
-        return compute_text_digest(self.text)
+        """A hash of the previewed text that ignores the browser's line endings."""
+        text = self.text.replace("\r\n", "\n").strip()
+        return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
 def build_preview(importer: Importer, context: ImportContext, content: bytes) -> ImportPreview:
@@ -82,16 +89,14 @@ def build_preview(importer: Importer, context: ImportContext, content: bytes) ->
         table = _parse_content(importer, text)
     except ParseError as error:
         raise InvalidInputError(f"{error} Nothing was changed.", code="unreadable_list", field="text") from None
-    rows, has_ambiguous_dates = _check_rows(importer, context, table)
+    rows = _check_rows(importer, context, table)
     notes = [decoding_note, *table.notes]
-    all_cells = (cell for row in table.rows for cell in row.cells.values())
-    stated_order = find_date_order(" ".join(heading for headings in table.headings.values() for heading in headings))
-    if has_ambiguous_dates and (date_order := infer_date_order(all_cells) or stated_order):
-        # A date such as 25/04/2026 or a heading reveals the order, so check the rows again with it.
+    has_ambiguous_dates = any(checked_row.has_ambiguous_date for checked_row in rows)
+    if has_ambiguous_dates and (date_order := _detect_date_order(table)):
         context_with_order = replace(context, options={**context.options, "dates": date_order})
-        rows, has_ambiguous_dates = _check_rows(importer, context_with_order, table)
+        rows = _check_rows(importer, context_with_order, table)
         notes.append(f"Date format detected from the data: {date_order} first.")
-    return ImportPreview(importer, text, rows, tuple(filter(None, notes)), has_ambiguous_dates, table.headings)
+    return ImportPreview(importer, text, rows, tuple(filter(None, notes)), table.headings)
 
 
 def apply_import(preview: ImportPreview, context: ImportContext) -> str:
@@ -116,29 +121,30 @@ def apply_import(preview: ImportPreview, context: ImportContext) -> str:
     return max(batch_messages, key=len)  # some batches return a fuller message
 
 
-def compute_text_digest(text: str) -> str:
-    """Return a hash of the text that ignores the browser's line endings."""
-    return hashlib.sha256("\n".join(text.split("\r\n")).strip().encode()).hexdigest()[:16]
-
-
 def _parse_content(importer: Importer, text: str) -> Table:
     if importer.accepts_calendars and is_calendar(text):
         return parse_calendar(text, timezone.localdate(), importer.max_rows)
     return parse_table(text, importer.columns, importer.default_columns, importer.max_rows)
 
 
-def _check_rows(importer: Importer, context: ImportContext, table: Table) -> tuple[list[CheckedRow], bool]:
-    """Return the checked rows, and whether any has a date with an ambiguous day/month order."""
-    parse_row, has_ambiguous_dates = importer.build_row_parser(context), False
+def _detect_date_order(table: Table) -> str:
+    """Return the day/month order that a date such as 25/04/2026 or a heading reveals, or ""."""
+    cells = chain.from_iterable(row.cells.values() for row in table.rows)
+    headings = chain.from_iterable(table.headings.values())
+    return infer_date_order(cells) or find_date_order(" ".join(headings))
+
+
+def _check_rows(importer: Importer, context: ImportContext, table: Table) -> list[CheckedRow]:
+    parse_row = importer.build_row_parser(context)
     first_line_by_key: dict[Hashable, int] = {}
     checked_rows = []
     for row in table.rows:
         try:
             checked_rows.append(_check_row(row, parse_row, first_line_by_key))
         except (ParseError, ApplicationError) as error:
-            has_ambiguous_dates = has_ambiguous_dates or isinstance(error, AmbiguousDateError)
-            checked_rows.append(CheckedRow(row, error=str(error)))
-    return checked_rows, has_ambiguous_dates
+            is_ambiguous = isinstance(error, AmbiguousDateError)
+            checked_rows.append(CheckedRow(row, error=str(error), has_ambiguous_date=is_ambiguous))
+    return checked_rows
 
 
 def _check_row(row: Row, parse_row: RowParser, first_line_by_key: dict[Hashable, int]) -> CheckedRow:

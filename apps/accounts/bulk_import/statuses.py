@@ -83,7 +83,7 @@ def is_null(cell: Cell) -> bool:
 
 
 def read_account_status(row: Row) -> AccountStatus:
-    """Combine the cells of `ACCOUNT_STATUS_COLUMN`. Any cell that marks the account as inactive skips the row."""
+    """Combine the cells of `ACCOUNT_STATUS_COLUMN`. One cell that marks the account as inactive skips the row."""
     states = [(cell, _is_active(cell)) for cell in row.sources.get("status", ()) if not is_null(cell)]
     if inactive_cell := next((cell for cell, is_active in states if is_active is False), None):
         return AccountStatus(skip_reason=f"Not an active account: {inactive_cell.description}.")
@@ -92,7 +92,9 @@ def read_account_status(row: Row) -> AccountStatus:
         for cell, is_active in states
         if is_active is None
     )
-    return AccountStatus("unknown" if warnings else "active" if states else "", warnings=warnings)
+    if warnings:
+        return AccountStatus("unknown", warnings=warnings)
+    return AccountStatus("active" if states else "")
 
 
 def _is_active(cell: Cell) -> bool | None:

@@ -7,6 +7,7 @@ import io
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from apps.accounts.bulk_import.columns import Column, count_known_columns, get_cell, select_positions
 from apps.core.csv_files import unescape_cell
@@ -16,6 +17,7 @@ from apps.core.parsing.whitespace import excerpt, normalise_whitespace
 MAX_SIZE_KB = 512
 SEPARATORS = (",", ";", "\t", "|")
 SEPARATOR_RE = re.compile(r"[;\t|]|,(?! )")  # a comma followed by a space is punctuation, as in “Acme, Inc.”
+DECLARED_SEPARATOR_RE = re.compile(r"\s*sep=(?P<separator>.)\n", re.IGNORECASE)  # written by Excel
 MAX_COLUMNS = 1000
 MAX_HEADER_SEARCH_ROWS = 10  # a title may precede the header row
 WORKBOOK_SIGNATURES = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
@@ -26,7 +28,6 @@ TOTAL_LABEL_RE = re.compile(
     r"(?: ?[:(=]? ?[\d.,]{1,20}(?: [a-z]{1,20})?\)?| ?:)?",
     re.IGNORECASE,
 )
-NumberedRows = list[tuple[int, list[str]]]  # (starting line number, cells) for each row
 SAVE_AS_CSV_MESSAGE = "Spreadsheet files are not supported. Save the file as CSV, or copy and paste its cells."
 
 
@@ -77,8 +78,32 @@ class Table:
     headings: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
 
-def decode_content(content: bytes) -> tuple[str, str]:
-    """Return the decoded text, and a note if the encoding had to be guessed. Raises ParseError."""
+class DecodedText(NamedTuple):
+    text: str
+    note: str  # empty unless the encoding had to be guessed
+
+
+class RawRow(NamedTuple):
+    """A non-empty row whose cells are not yet assigned to columns."""
+
+    line_number: int
+    cells: list[str]
+
+
+class SplitText(NamedTuple):
+    """The rows that one separator yields, and the error that stopped parsing, if any."""
+
+    rows: list[RawRow]
+    error: ParseError | None
+
+
+class HeaderMatch(NamedTuple):
+    row_index: int
+    known_heading_count: int
+
+
+def decode_content(content: bytes) -> DecodedText:
+    """Decode an uploaded file. Raises ParseError."""
     if len(content) > MAX_SIZE_KB * 1024:
         raise ParseError(f"The data exceeds the {MAX_SIZE_KB} KB limit. Split it into smaller imports.")
     if content.startswith(WORKBOOK_SIGNATURES):
@@ -92,7 +117,7 @@ def decode_content(content: bytes) -> tuple[str, str]:
     if "\0" in text:
         raise ParseError("The file is not a text file. Save it as CSV.")
     text = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
-    return CODE_FENCE_RE.sub("", text), note
+    return DecodedText(CODE_FENCE_RE.sub("", text), note)
 
 
 def parse_table(
@@ -103,20 +128,20 @@ def parse_table(
     Without a header row, `default_columns` gives the column order. Raises ParseError if the columns cannot be
     identified, or if there are more than `max_rows` rows.
     """
-    declared_separator, text = _extract_declared_separator(text)
-    candidates = [
-        _parse_rows(text, separator) for separator in ((declared_separator,) if declared_separator else SEPARATORS)
-    ]
+    separators: Sequence[str] = SEPARATORS
+    if declaration := DECLARED_SEPARATOR_RE.match(text):
+        separators = [declaration["separator"]]
+        text = "\n" * declaration[0].count("\n") + text[declaration.end() :]  # preserves the line numbers
+    candidates = [_parse_rows(text, separator) for separator in separators]
     # The right separator is the one that yields the most recognised headings.
-    (header_index, score), best_rows, parse_error = max(
-        ((_find_header_row(rows, columns), rows, error) for rows, error in candidates),
-        key=lambda candidate: candidate[0][1],
-    )
-    if not score:
-        return _parse_headerless([rows for rows, error in candidates if not error], columns, default_columns, max_rows)
-    if parse_error:
-        raise parse_error
-    return _parse_with_header(best_rows, header_index, columns, max_rows)
+    best = max(candidates, key=lambda candidate: _find_header_row(candidate.rows, columns).known_heading_count)
+    header = _find_header_row(best.rows, columns)
+    if not header.known_heading_count:
+        readable = [candidate.rows for candidate in candidates if not candidate.error]
+        return _parse_headerless(readable, columns, default_columns, max_rows)
+    if best.error:
+        raise best.error
+    return _parse_with_header(best.rows, header.row_index, columns, max_rows)
 
 
 def require_max_rows(count: int, max_rows: int) -> None:
@@ -125,40 +150,32 @@ def require_max_rows(count: int, max_rows: int) -> None:
         raise ParseError(f"Too many rows: {count} (maximum {max_rows}). Split the data into smaller imports.")
 
 
-def _extract_declared_separator(text: str) -> tuple[str, str]:
-    """Return the separator from Excel's `sep=` line, and the remaining text with line numbers preserved."""
-    match = re.match(r"\s*sep=(.)\n", text, re.IGNORECASE)
-    return (match[1], "\n" * match[0].count("\n") + text[match.end() :]) if match else ("", text)
-
-
-def _parse_rows(text: str, separator: str) -> tuple[NumberedRows, ParseError | None]:
-    """Return the non-empty rows with their line numbers, and the error that stopped parsing, if any."""
+def _parse_rows(text: str, separator: str) -> SplitText:
     reader = csv.reader(io.StringIO(text, newline=""), delimiter=separator, strict=True, skipinitialspace=True)
-    rows: NumberedRows = []
+    rows: list[RawRow] = []
     line_number = 1
     try:
         for cells in reader:
             cells = [unescape_cell(cell.strip()) for cell in cells]
             if any(cells):
-                rows.append((line_number, cells))
+                rows.append(RawRow(line_number, cells))
             line_number = reader.line_num + 1
     except csv.Error:
         message = f"Line {line_number} has an unclosed or misplaced quotation mark."
-        return rows, ParseError(message)
-    return rows, None
+        return SplitText(rows, ParseError(message))
+    return SplitText(rows, None)
 
 
-def _find_header_row(rows: NumberedRows, columns: Sequence[Column]) -> tuple[int, int]:
-    """Return the index of the header row and the number of recognised headings in it."""
+def _find_header_row(rows: list[RawRow], columns: Sequence[Column]) -> HeaderMatch:
     # Qualifiers do not count, because their headings are also common values, such as “Active”.
     main_columns = [column for column in columns if not column.qualifier]
     scores = [count_known_columns(cells[:MAX_COLUMNS], main_columns) for _, cells in rows[:MAX_HEADER_SEARCH_ROWS]]
-    return (scores.index(max(scores)), max(scores)) if scores else (0, 0)
+    return HeaderMatch(scores.index(max(scores)), max(scores)) if scores else HeaderMatch(0, 0)
 
 
-def _parse_with_header(all_rows: NumberedRows, header_index: int, columns: Sequence[Column], max_rows: int) -> Table:
-    header = all_rows[header_index][1]
-    body = [(line_number, cells) for line_number, cells in all_rows[header_index + 1 :] if cells != header]
+def _parse_with_header(all_rows: list[RawRow], header_index: int, columns: Sequence[Column], max_rows: int) -> Table:
+    header = all_rows[header_index].cells
+    body = [row for row in all_rows[header_index + 1 :] if row.cells != header]
     require_max_rows(len(body), max_rows)
     if len(_strip_trailing_blanks(header)) > MAX_COLUMNS:
         raise ParseError(f"The table has more than {MAX_COLUMNS} columns. Remove the ones that are not needed.")
@@ -210,18 +227,18 @@ def _is_total_label(cell: str) -> bool:
 
 
 def _parse_headerless(
-    parsed_candidates: Sequence[NumberedRows], columns: Sequence[Column], default_columns: Sequence[str], max_rows: int
+    parsed_candidates: Sequence[list[RawRow]], columns: Sequence[Column], default_columns: Sequence[str], max_rows: int
 ) -> Table:
     """Parse a table that has no header and fits `default_columns`. A single wider row is transposed."""
     candidates = [
-        [(line_number, _strip_trailing_blanks(cells)) for line_number, cells in rows] for rows in parsed_candidates
+        [RawRow(line_number, _strip_trailing_blanks(cells)) for line_number, cells in rows]
+        for rows in parsed_candidates
     ]
     single_row = next(
-        (rows[0] for rows in candidates if len(rows) == 1 and len(rows[0][1]) > len(default_columns)), None
+        (rows[0] for rows in candidates if len(rows) == 1 and len(rows[0].cells) > len(default_columns)), None
     )
     if default_columns and single_row:
-        row_line_number, row_cells = single_row
-        candidates = [[(row_line_number, [cell]) for cell in row_cells if cell]]
+        candidates = [[RawRow(single_row.line_number, [cell]) for cell in single_row.cells if cell]]
     # There is one candidate per separator. Use the one with the most columns that still fits `default_columns`.
     widths = [max((len(cells) for _, cells in rows), default=0) for rows in candidates]
     widest = max((width for width in widths if width <= len(default_columns)), default=0)
@@ -237,7 +254,7 @@ def _parse_headerless(
     )
 
 
-def _has_unsplit_columns(rows: NumberedRows) -> bool:
+def _has_unsplit_columns(rows: list[RawRow]) -> bool:
     """Return whether several rows were read as one cell each although every one of them contains a separator."""
     return len(rows) > 1 and all(len(cells) == 1 and SEPARATOR_RE.search(cells[0]) for _, cells in rows)
 

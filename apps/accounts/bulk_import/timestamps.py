@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, time, timedelta, tzinfo
+from typing import NamedTuple
 
 from apps.accounts.bulk_import.columns import Column, normalise_heading
 from apps.accounts.bulk_import.table import Cell, Row
@@ -43,7 +44,7 @@ MERIDIEM_COLUMN = Column(
 TIME_ZONE_COLUMN = Column(
     "time_zone",
     ("tz", "utc offset", "zeitzone", "fuseau horaire", "zona horaria"),
-    accepts=lambda cell: split_zone(f"({cell})")[0] == "()",
+    accepts=lambda cell: split_zone(f"({cell})").label == "()",
     ambiguous_aliases=("zone", "offset"),  # may be an availability zone
     qualifier=True,
 )
@@ -58,12 +59,22 @@ class Timestamp:
     warnings: tuple[str, ...]
 
 
+class JoinedTime(NamedTuple):
+    value: datetime  # naive if neither cell has a zone
+    warning: str = ""
+
+
 def read_timestamp(row: Row, name: str, *, date_order: str, default_zone: tzinfo, now: datetime) -> Timestamp:
     """Read the column `name` together with `TIMESTAMP_QUALIFIER_COLUMNS`. Raises ParseError.
 
     The zone is the first of: the cell's, the time zone column's, the heading's and `default_zone`.
     """
-    date_cell, time_cell = _apply_meridiem(row.get_cell(name), row.get_cell("time"), row.get_cell("am/pm"))
+    date_cell = row.get_cell(name)
+    time_cell = row.get_cell("time")
+    if time_cell.text:
+        time_cell = _append_meridiem(time_cell, row.get_cell("am/pm"))
+    else:
+        date_cell = _append_meridiem(date_cell, row.get_cell("am/pm"))
     value, time_warning = _join_date_and_time(date_cell, time_cell, date_order)
     if value.year < MIN_YEAR:
         raise ParseError(f"“{excerpt(date_cell.text)}” is too far in the past.")
@@ -81,13 +92,11 @@ def read_timestamp(row: Row, name: str, *, date_order: str, default_zone: tzinfo
     return Timestamp(instant.astimezone(zone), tuple(filter(None, (time_warning, *remark_warnings, dst_warning))))
 
 
-def _apply_meridiem(date_cell: Cell, time_cell: Cell, meridiem_cell: Cell) -> tuple[Cell, Cell]:
-    """Return both cells, with a separate AM or PM appended to the one that holds the time."""
-    cell = time_cell if time_cell.text else date_cell
+def _append_meridiem(cell: Cell, meridiem_cell: Cell) -> Cell:
+    """Append a separate AM or PM to the cell, unless it already ends with it."""
     if not meridiem_cell.text or normalise_heading(cell.text).endswith(normalise_heading(meridiem_cell.text)):
-        return date_cell, time_cell
-    cell = replace(cell, text=f"{cell.text} {meridiem_cell.text}")
-    return (date_cell, cell) if time_cell.text else (cell, time_cell)
+        return cell
+    return replace(cell, text=f"{cell.text} {meridiem_cell.text}")
 
 
 def _ends_on_next_day(value: datetime, date_cell: Cell, time_cell: Cell, start_cell: Cell) -> bool:
@@ -102,12 +111,12 @@ def _names_end(cell: Cell) -> bool:
     return normalise_heading(cell.heading).startswith(("end", "finish", "completed"))
 
 
-def _join_date_and_time(date_cell: Cell, time_cell: Cell, date_order: str) -> tuple[datetime, str]:
-    """Return the timestamp, which is naive if neither cell has a zone, and a warning or ""."""
+def _join_date_and_time(date_cell: Cell, time_cell: Cell, date_order: str) -> JoinedTime:
     value = parse_timestamp(date_cell.text, date_order)
     has_time = value.time() != time()  # spreadsheets append midnight to dates
     if not time_cell.text:
-        return value, "The row has no time. Using midnight." if time_cell.heading and not has_time else ""
+        is_time_missing = time_cell.heading and not has_time
+        return JoinedTime(value, "The row has no time. Using midnight." if is_time_missing else "")
     if starts_with_date(time_cell.text):
         joined = parse_timestamp(time_cell.text, date_order)
     elif is_time_of_day(time_cell.text):
@@ -117,14 +126,14 @@ def _join_date_and_time(date_cell: Cell, time_cell: Cell, date_order: str) -> tu
     else:
         raise ParseError(f"Invalid time: {time_cell.description}. Use the format 17:45.")
     if joined is not None and not has_time and joined.date() == value.date():
-        return joined.replace(tzinfo=joined.tzinfo or value.tzinfo), ""
+        return JoinedTime(joined.replace(tzinfo=joined.tzinfo or value.tzinfo))
     if joined is not None and f"{joined:%F %R}" == f"{value:%F %R}":
-        return value.replace(tzinfo=value.tzinfo or joined.tzinfo), ""
-    return value, f"{time_cell.description}, which does not match “{date_cell.heading}” and is ignored."
+        return JoinedTime(value.replace(tzinfo=value.tzinfo or joined.tzinfo))
+    return JoinedTime(value, f"{time_cell.description}, which does not match “{date_cell.heading}” and is ignored.")
 
 
 def _find_zone(zone_cell: Cell, timestamp_cells: tuple[Cell, ...], year: int) -> tzinfo | None:
-    candidates = [(zone_cell, zone_cell.text), *((cell, split_zone(cell.heading)[1]) for cell in timestamp_cells)]
+    candidates = [(zone_cell, zone_cell.text), *((cell, split_zone(cell.heading).zone) for cell in timestamp_cells)]
     for cell, zone_text in candidates:
         if zone_text:
             try:

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
+from typing import cast
 
 from django.contrib import messages
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.bulk_import.forms import ImportForm
+from apps.accounts.bulk_import.forms import ImportConfirmationForm, ImportForm
 from apps.accounts.bulk_import.importer import ImportContext, Importer
-from apps.accounts.bulk_import.preview import ImportPreview, apply_import, build_preview, compute_text_digest
+from apps.accounts.bulk_import.preview import ImportPreview, apply_import, build_preview
 from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import csv_response
@@ -23,19 +23,19 @@ MAX_PREVIEW_ROWS = 200  # per group; the text area shows all rows
 
 @require_http_methods(["GET", "POST"])
 def import_page(request: Request, kind: Importer) -> HttpResponse:
-    """Show the import form or preview; `deed=keep` applies the import. `?format=csv` exports the existing data."""
+    """Show the import form or preview; a confirmed preview is applied. `?format=csv` exports the existing data."""
     kind.may(request.person).raise_if_denied()
     import_context = ImportContext(request.organisation, request.person)
     if request.GET.get("format") == "csv":
         columns = [column.name for column in kind.main_columns]
         return csv_response(f"{kind.slug}.csv", columns, kind.export_rows(import_context), downloaded_by=request.person)
-    form_data: Any = request.POST if request.method == "POST" else pop_pending_form(request, request.path)
+    form_data = request.POST if request.method == "POST" else pop_pending_form(request, request.path)
     form = ImportForm(kind, request.person, form_data, request.FILES or None, initial=request.GET.dict())
     preview = None
     if form.is_valid():
         import_context = ImportContext(request.organisation, request.person, form.get_options())
         preview = _try_build_preview(kind, import_context, form)
-        if preview and request.method == "POST" and _is_confirmed(request, preview):
+        if preview and request.method == "POST" and ImportConfirmationForm(request.POST).confirms(preview):
             if kind.needs_recent_sign_in:
                 require_recent_sign_in(request, next_url=request.path)
             if _try_apply_import(request, preview, import_context, form):
@@ -52,16 +52,6 @@ def _try_build_preview(importer: Importer, import_context: ImportContext, form: 
     except ApplicationError as error:
         add_form_error(form, error)
         return None
-
-
-def _is_confirmed(request: Request, preview: ImportPreview) -> bool:
-    """Return whether the user confirmed exactly the previewed text. Edited text is previewed again first."""
-    previewed_digest = request.POST.get("seen", "")
-    return (
-        request.POST.get("deed") == "keep"
-        and bool(preview.new_rows)
-        and previewed_digest == compute_text_digest(preview.text)
-    )
 
 
 def _try_apply_import(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import date, time
+from datetime import time
 from typing import Any, cast
 from uuid import UUID
 
@@ -11,7 +11,7 @@ from django.http import QueryDict
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Role, Rotation
-from apps.accounts.on_call.schedule import get_shift_at, get_shift_pattern
+from apps.accounts.on_call.schedule import Shift, get_shift_at, get_shift_pattern
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.core.pickers.picker import Picker
@@ -56,11 +56,14 @@ class RotationForm(forms.Form):
         data: QueryDict | None = None,
     ) -> None:
         person_ids: list[UUID] = []
-        initial: dict[str, Any] = {"time_zone": organisation.time_zone}
+        initial: dict[str, object] = {"time_zone": organisation.time_zone}
         if rotation:
             field_names = ("role", "days", "hands_over_at", "time_zone")
             initial = {name: getattr(rotation, name) for name in field_names}
-            person_ids, initial["first_day"] = _rebase_on_current_shift(rotation)
+            # Start from the current shift, so that saving the form unchanged leaves the schedule as it is.
+            shift = get_shift_at(get_shift_pattern(rotation), timezone.now())
+            person_ids = _list_members_from(rotation, shift)
+            initial["first_day"] = shift.starts_at.date()
         roles = Role.objects.filter(organisation=organisation).order_by("name")
         if rotation is None:
             initial["role"] = next((role for role in roles if role.slug == DEFAULT_ROLE_BY_DUTY[duty]), None)
@@ -84,15 +87,11 @@ class RotationForm(forms.Form):
         return {**fields, "people": list(dict.fromkeys(person for person in selected_people if person))}
 
 
-def _rebase_on_current_shift(rotation: Rotation) -> tuple[list[UUID], date]:
-    """Return the person IDs starting with the one on call, and the start date of their shift.
-
-    Saving these values unchanged leaves the schedule as it is.
-    """
+def _list_members_from(rotation: Rotation, shift: Shift) -> list[UUID]:
+    """Return the members' person IDs, starting with the one who has the shift."""
     person_ids = [member.person_id for member in rotation.members.all()]
-    shift = get_shift_at(get_shift_pattern(rotation), timezone.now())
     current_index = shift.number % len(person_ids) if person_ids else 0
-    return person_ids[current_index:] + person_ids[:current_index], shift.starts_at.date()
+    return person_ids[current_index:] + person_ids[:current_index]
 
 
 class OverrideForm(forms.Form):

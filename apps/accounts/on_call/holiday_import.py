@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import date, timedelta
 from itertools import chain
+from typing import NamedTuple
 
 from django.utils import timezone
 
@@ -19,7 +20,7 @@ from apps.accounts.on_call.working_days import get_calendar, set_calendar
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.core.parsing import ParseError
-from apps.core.parsing.date_ranges import expand_date_range, parse_date_range
+from apps.core.parsing.date_ranges import LabelledDates, expand_date_range, parse_date_range
 from apps.core.parsing.datetimes import is_time_of_day, parse_date, starts_with_date
 from apps.core.parsing.whitespace import excerpt, is_printable, normalise_whitespace
 
@@ -50,43 +51,43 @@ CONFIRMED_STATUSES = frozenset({"", "confirmed", "approved", "active", "closed",
 MIDNIGHT_RE = re.compile(r"0?0:00(?::00(?:\.0+)?)?z?|12(?::00){0,2} ?am", re.IGNORECASE)
 END_OF_DAY_RE = re.compile(r"23:59(?::\d\d)?|24:00|11:59(?::\d\d)? ?pm", re.IGNORECASE)
 DURATION_RE = re.compile(r"p?([1-9][0-9]{0,2})(?:[.,]0{1,2})? ?(?:d|days?|(w|weeks?))?", re.IGNORECASE)
-HolidayRow = tuple[date, str, bool]
+
+
+class HolidayRow(NamedTuple):
+    day: date
+    name: str
+    is_working_day: bool
 
 
 def build_holiday_parser(context: ImportContext) -> RowParser:
     """Load the organisation's calendar and return the row parser."""
-    calendar, today = get_calendar(context.organisation), timezone.localdate()
+    calendar = get_calendar(context.organisation)
+    custom_days = calendar.closed.keys() | calendar.extra_working_days
+    public_holidays = () if calendar.public_holidays is None else calendar.public_holidays
+    today = timezone.localdate()
 
     def parse_row(row: Row) -> ImportEntry:
         status = row.cells.get("status", "")
         if normalise_heading(status) in CANCELLED_STATUSES or read_flag(row, "cancelled"):
             return ImportEntry.for_skipped_row(row, "The holiday is cancelled.")
         days, label = _read_days(row, context.date_order)
-        name, is_working_day = normalise_whitespace(row.cells.get("name", "") or label), bool(read_flag(row, "worked"))
+        name = normalise_whitespace(row.cells.get("name", "") or label)
+        is_working_day = bool(read_flag(row, "worked"))
         if len(name) > 120 or not is_printable(name):
             raise ParseError("The name must be a single line of at most 120 characters.")
-        new_days = [
-            day
-            for day in days
-            if day >= today and day not in calendar.closed and day not in calendar.extra_working_days
-        ]
-        date_range = f"{days[0]} to {days[-1]}" if len(days) > 1 else str(days[0])
-        if new_days:
-            skip_reason = ""
-        else:
+        new_days = [day for day in days if day >= today and day not in custom_days]
+        if not new_days:
             skip_reason = "Date is in the past." if days[-1] < today else "Already in the calendar."
-        if (
-            new_days
-            and not is_working_day
-            and calendar.public_holidays is not None
-            and all(day in calendar.public_holidays for day in new_days)
-        ):
+        elif not is_working_day and all(day in public_holidays for day in new_days):
             skip_reason = f"Already a public holiday in {calendar.region}."
+        else:
+            skip_reason = ""
+        date_range = f"{days[0]} to {days[-1]}" if len(days) > 1 else str(days[0])
         summary = f"{date_range} {name or 'Closed'}{' (working day)' if is_working_day else ''}"
         return ImportEntry(
             (days[0], days[-1]),
             summary,
-            [(day, name, is_working_day) for day in new_days],
+            [HolidayRow(day, name, is_working_day) for day in new_days],
             skip_reason,
             details={"duration": f"{len(days)} days" if len(days) > 1 else "", "status": status},
             warnings=list(_iter_warnings(row, len(days))),
@@ -118,7 +119,7 @@ def export_holidays(context: ImportContext) -> Iterator[Mapping[str, str]]:
         yield {"day": str(holiday.day), "name": holiday.name, "worked": "yes" if holiday.is_working_day else ""}
 
 
-def _read_days(row: Row, date_order: str) -> tuple[list[date], str]:
+def _read_days(row: Row, date_order: str) -> LabelledDates:
     """Return the row's dates and the label that follows them in the same cell. Raises ParseError."""
     _require_whole_days(row)
     day_text, duration = row.cells.get("day", ""), row.get_cell("duration")
@@ -133,12 +134,12 @@ def _read_days(row: Row, date_order: str) -> tuple[list[date], str]:
         last_day = parse_date(row.cells["until"], date_order)
         if last_day > days[0] and MIDNIGHT_RE.fullmatch(row.cells.get("end_time", "")):
             last_day -= timedelta(days=1)  # Outlook ends an all-day event at midnight on the next day
-        return expand_date_range(days[0], last_day, day_text), label
+        return LabelledDates(expand_date_range(days[0], last_day, day_text), label)
     if len(days) > 1 or is_null(duration):
-        return days, label
+        return LabelledDates(days, label)
     if not (day_count := _parse_day_count(row)):
         raise ParseError(f"Invalid duration: {duration.description}. Enter a whole number of days.")
-    return expand_date_range(days[0], days[0] + timedelta(days=day_count - 1), day_text), label
+    return LabelledDates(expand_date_range(days[0], days[0] + timedelta(days=day_count - 1), day_text), label)
 
 
 def _parse_day_count(row: Row) -> int | None:

@@ -82,18 +82,20 @@ def get_on_call(rotation: Any, now: datetime) -> OnCall | None:
     return OnCall(rotation, scheduled_person, now, until) if scheduled_person else None
 
 
-def list_upcoming(rotation: Any, now: datetime) -> list[OnCall]:
+def list_upcoming(rotation: Rotation, now: datetime) -> list[OnCall]:
     """Return the periods after the current one in the effective schedule, which includes overrides."""
     periods: list[OnCall] = []
     period = get_on_call(rotation, now)
-    while period and len(periods) < UPCOMING_SHIFT_COUNT and (period := get_on_call(rotation, period.until)):
-        periods.append(period)
+    while period and len(periods) < UPCOMING_SHIFT_COUNT:
+        period = get_on_call(rotation, period.until)
+        if period:
+            periods.append(period)
     return periods
 
 
-def get_running_shift(rotation: Any, now: datetime) -> RunningShift:
+def get_running_shift(rotation: Rotation, now: datetime) -> RunningShift:
     """Return whose shift is running, regardless of overrides, and when it ends."""
-    if rotation.kept_person and rotation.kept_person.active and now < rotation.kept_until:
+    if rotation.kept_person and rotation.kept_person.active and rotation.kept_until and now < rotation.kept_until:
         return RunningShift(rotation.kept_person, rotation.kept_until)
     shift = get_shift_at(get_shift_pattern(rotation), now)
     return RunningShift(get_scheduled_person(rotation, shift), shift.ends_at)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -32,7 +31,7 @@ class DutySection:
 
     duty: str
     name: str
-    rotation: Any
+    rotation: Rotation | None
     current: list[schedule.OnCall]
     upcoming: list[schedule.OnCall]
     form: RotationForm | None
@@ -113,12 +112,14 @@ def _render_page(
 
 
 def _build_section(
-    request: Request, duty: str, rotation: Any, all_people_picker: Picker, members_picker: Picker
+    request: Request, duty: str, rotation: Rotation | None, all_people_picker: Picker, members_picker: Picker
 ) -> DutySection:
     now = timezone.now()
     current = schedule.get_on_call(rotation, now) if rotation else None
     can_edit = may(request.person, ADMINISTER)
-    can_override = rotation is not None and rotations.may_override(request.person, rotation)
+    override_form = None
+    if rotation and rotations.may_override(request.person, rotation):
+        override_form = OverrideForm(rotation, members_picker)
     return DutySection(
         duty=duty,
         name=str(Duty(duty).label),
@@ -126,7 +127,7 @@ def _build_section(
         current=[current] if current else [],
         upcoming=schedule.list_upcoming(rotation, now) if rotation else [],
         form=RotationForm(request.organisation, duty, rotation, all_people_picker) if can_edit else None,
-        override_form=OverrideForm(rotation, members_picker) if can_override else None,
+        override_form=override_form,
     )
 
 

@@ -6,7 +6,6 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
-from typing import Any
 from zoneinfo import ZoneInfo
 
 import holidays
@@ -42,7 +41,7 @@ class BusinessCalendar:
     region: str
     closed: dict[date, str]
     extra_working_days: frozenset[date]
-    public_holidays: Any
+    public_holidays: holidays.HolidayBase | None
 
     def is_business_day(self, day: date) -> bool:
         """Return whether `day` is a business day. Custom days take precedence over public holidays."""
@@ -139,15 +138,14 @@ def set_calendar(
     return get_calendar(organisation)
 
 
-def _get_public_holidays(region: str) -> Any:
+def _get_public_holidays(region: str) -> holidays.HolidayBase:
     """Return the public holidays of “AU” or “AU-VIC” for any year. Raises InvalidInputError for an unknown region."""
     match = REGION_RE.fullmatch(region)
-    subdivisions_by_country = holidays.list_supported_countries(include_aliases=False)
-    if match is None or match[1] not in subdivisions_by_country:
+    country, subdivision = match.groups() if match else ("", None)
+    subdivisions = holidays.list_supported_countries(include_aliases=False).get(country)
+    if subdivisions is None:
         raise InvalidInputError("Enter a two-letter country code, such as AU, GB or US.", field="region")
-    if match[2] and match[2] not in subdivisions_by_country[match[1]]:
-        valid_regions = (
-            ", ".join(f"{match[1]}-{subdivision}" for subdivision in subdivisions_by_country[match[1]]) or "none"
-        )
-        raise InvalidInputError(f"Unknown region. Available regions for {match[1]}: {valid_regions}.", field="region")
-    return holidays.country_holidays(match[1], subdiv=match[2])
+    if subdivision and subdivision not in subdivisions:
+        valid_regions = ", ".join(f"{country}-{code}" for code in subdivisions) or "none"
+        raise InvalidInputError(f"Unknown region. Available regions for {country}: {valid_regions}.", field="region")
+    return holidays.country_holidays(country, subdiv=subdivision)

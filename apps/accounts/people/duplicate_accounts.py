@@ -8,7 +8,6 @@ user's other such accounts. Approval counting uses the same function, so it alwa
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 from uuid import UUID
 
 from django.conf import settings
@@ -37,7 +36,7 @@ LINK_PAIR_ADVICE = "An invite link was copied. Ask both users, outside the porta
 DuplicatePairs = Mapping[tuple[UUID, UUID], str]  # (person ID, other ID) in both orders: what matches
 
 
-def find_duplicates(organisation_id: Any) -> DuplicatePairs:
+def find_duplicates(organisation_id: UUID) -> DuplicatePairs:
     """Return all suspected duplicate pairs, in both orders, with what matches. One query."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT one, other, same FROM possible_duplicate_accounts(%s)", [organisation_id])
@@ -70,7 +69,7 @@ def get_cached_duplicates(person: Person) -> DuplicatePairs:
     return duplicates
 
 
-def list_active_pairs(organisation_id: Any) -> list[tuple[Person, Person, str]]:
+def list_active_pairs(organisation_id: UUID) -> list[tuple[Person, Person, str]]:
     """Return each suspected duplicate pair of active people once, with what matches."""
     duplicates = find_duplicates(organisation_id)
     active_by_id = {
@@ -127,7 +126,7 @@ def mark_distinct(person: Person, other_person: Person, *, by: Person | System) 
     return None
 
 
-def apply_approved_distinction(by: Person, arguments: Mapping[str, Any]) -> None:
+def apply_approved_distinction(by: Person, arguments: Mapping[str, str]) -> None:
     """Mark the two accounts as distinct after a second person has approved it."""
     people = Person.objects.filter(organisation_id=by.organisation_id)
     person, other_person = people.get(pk=arguments["one"]), people.get(pk=arguments["other"])

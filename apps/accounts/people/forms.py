@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
+from typing import cast
 
 from django import forms
 from django.contrib.auth.password_validation import validate_password
@@ -21,8 +21,10 @@ class PersonForm(forms.Form):
     name = forms.CharField(label="Name", max_length=200)
     roles = forms.MultipleChoiceField(label="Roles", required=False, widget=forms.CheckboxSelectMultiple)
 
-    def __init__(self, organisation: Organisation, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(
+        self, organisation: Organisation, data: QueryDict | None = None, initial: dict[str, object] | None = None
+    ) -> None:
+        super().__init__(data, initial=initial)
         roles = Role.objects.filter(organisation=organisation).order_by("name")
         role_choices = [(role.slug, f"{role.name}. {role.duties}") for role in roles]
         cast(forms.MultipleChoiceField, self.fields["roles"]).choices = role_choices
@@ -57,3 +59,27 @@ class WelcomeForm(forms.Form):
         password: str = self.cleaned_data["password"]
         validate_password(password, self.user)
         return password
+
+
+class RoleAssignmentForm(forms.Form):
+    role = forms.CharField(required=False, strip=False)  # a slug
+
+
+class DistinctAccountForm(forms.Form):
+    """The account that belongs to a different person."""
+
+    other = forms.CharField(required=False, strip=False)
+
+
+class ContactForm(forms.Form):
+    phone = forms.CharField(required=False, strip=False)
+
+
+class ErasureForm(forms.Form):
+    """The email address of the user to erase, typed as confirmation."""
+
+    confirm = forms.CharField(required=False)
+
+
+class OrganisationSwitchForm(forms.Form):
+    organisation = forms.CharField(strip=False)  # an ID

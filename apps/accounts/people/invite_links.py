@@ -11,7 +11,6 @@ import hashlib
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from allauth.socialaccount.models import SocialAccount
 from django.conf import settings
@@ -61,7 +60,7 @@ def build_url(person: Person, *, copied_by: Person | None = None) -> str:
     return settings.BASE_URL + reverse("accounts:welcome", args=[signing.dumps(payload, salt=SALT)])
 
 
-def describe_invitation(person: Person) -> dict[str, Any]:
+def describe_invitation(person: Person) -> dict[str, object]:
     """Return the inviter's name ("" for the command line) and the names of the person's roles."""
     with unrestricted():
         event = _find_invitation_event(person)
@@ -92,7 +91,7 @@ def copy_link(person: Person, *, by: Person) -> str | PendingChange:
     return build_url(person, copied_by=by)
 
 
-def apply_approved_copy(by: Person, arguments: Mapping[str, Any]) -> None:
+def apply_approved_copy(by: Person, arguments: Mapping[str, str]) -> None:
     """Allow the requester to copy the link after a second person has approved it, until the permissions change."""
     person = Person.objects.get(pk=arguments["person"], organisation_id=by.organisation_id)
     version = f"{arguments['invitation']}:{_hash_permissions(person)}"

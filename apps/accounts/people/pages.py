@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.db.models import QuerySet
 from django.utils import timezone
 
@@ -22,7 +20,7 @@ from apps.accounts.sign_in import mfa
 from apps.core.list_pages import ListPage, search_list, search_queryset
 
 
-def build_people_context(request: Request) -> dict[str, Any]:
+def build_people_context(request: Request) -> dict[str, object]:
     """Return the context of the people page: roles with holders and gaps, people without a role, and former members.
 
     During a search, the role sections are omitted and `search_results` holds the matches.
@@ -39,7 +37,7 @@ def build_people_context(request: Request) -> dict[str, Any]:
     return context if search_results.query else {**context, **_build_role_sections(request, all_people)}
 
 
-def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict[str, Any]:
+def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict[str, object]:
     overview, invited_state = role_pages.build_overview(request.person), Membership.INVITED
     without_role = all_people.filter(active=True, role_assignments=None)
     former_members = all_people.filter(active=False).exclude(membership=invited_state)
@@ -75,23 +73,19 @@ def _search_people(request: Request, queryset: QuerySet[Person], page_param: str
     )
 
 
-def build_person_context(person: Person, viewer: Person) -> dict[str, Any]:
+def build_person_context(person: Person, viewer: Person) -> dict[str, object]:
     """Return the context of a person's page, with the roles they hold and those they could be assigned."""
     roles = Role.objects.filter(organisation_id=person.organisation_id).order_by("name")
     held_role_ids = {role.pk for role in person.roles.all()}
+    assigned_roles = [role for role in roles if role.pk in held_role_ids]
+    permissions = {permission for role in assigned_roles for permission in role.permission_codes}
+    may_administer = may(viewer, ADMINISTER)
     has_accepted = person.membership == Membership.ACCEPTED
     return {
         "member": person,
-        "assigned_roles": [role for role in roles if role.pk in held_role_ids],
+        "assigned_roles": assigned_roles,
         "available_roles": [role for role in roles if role.pk not in held_role_ids],
-        "permission_labels": sorted(
-            {
-                PERMISSION_LABELS[permission]
-                for role in roles
-                if role.pk in held_role_ids
-                for permission in role.permission_codes
-            }
-        ),
+        "permission_labels": sorted({PERMISSION_LABELS[permission] for permission in permissions}),
         "is_active_or_invited": person.active or person.is_invited,
         "has_accepted": has_accepted,  # the account is private until they accept
         "copied_link_warning": membership.describe_copied_link(person) if needs_verification(person) else "",
@@ -99,15 +93,15 @@ def build_person_context(person: Person, viewer: Person) -> dict[str, Any]:
         "has_password": person.has_password,
         "factors": mfa.list_factors(person.user) if person.user and has_accepted else [],
         "may_see_phone": may(viewer, SEE_INTERNAL),
-        "may_change_contact": viewer.pk == person.pk or bool(may(viewer, ADMINISTER)),
-        "may_administer": may(viewer, ADMINISTER),
-        "erasure_denial_reason": erasure.get_denial_reason(person, by=viewer) if may(viewer, ADMINISTER) else "",
+        "may_change_contact": viewer.pk == person.pk or bool(may_administer),
+        "may_administer": may_administer,
+        "erasure_denial_reason": erasure.get_denial_reason(person, by=viewer) if may_administer else "",
         "pending_changes": list_pending_changes(person),
-        "tokens": _list_active_tokens(person) if may(viewer, ADMINISTER) else [],
+        "tokens": _list_active_tokens(person) if may_administer else [],
     }
 
 
-def build_profile_context(viewer: Person) -> dict[str, Any]:
+def build_profile_context(viewer: Person) -> dict[str, object]:
     """Return the viewer's roles, tokens, MFA factors and sessions, latest first."""
     factors = mfa.list_factors(viewer.user)
     return {

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from email.utils import parseaddr
-from typing import Any
+from typing import NamedTuple
 
 from django import forms
 from django.core.exceptions import ValidationError
@@ -60,6 +60,13 @@ DIRECTORY_ROLES = frozenset({"member", "owner", "user", "guest", "billing-manage
 Cells = Mapping[str, str]
 
 
+class ImportedPerson(NamedTuple):
+    email: str
+    name: str
+    phone: str
+    roles: Sequence[Role]
+
+
 def build_people_parser(context: ImportContext) -> RowParser:
     """Load the existing people and roles, and return the row parser."""
     people_by_email = {person.email: person for person in Person.objects.filter(organisation=context.organisation)}
@@ -70,8 +77,10 @@ def build_people_parser(context: ImportContext) -> RowParser:
         status = read_account_status(row)
         if status.skip_reason:
             return ImportEntry.for_skipped_row(row, status.skip_reason)
-        email, name = _extract_email(row.cells), _extract_name(row.cells)
-        phone, role_text = parse_phone(row.cells.get("phone", "")), row.cells.get("roles", "")
+        email = _extract_email(row.cells)
+        name = _extract_name(row.cells)
+        phone = parse_phone(row.cells.get("phone", ""))
+        role_text = row.cells.get("roles", "")
         warnings = [*status.warnings, *_iter_email_warnings(row)]
         if (role_name := _normalise_role_name(role_text)) in DIRECTORY_ROLES and role_name not in roles_by_name:
             warnings.append(f"“{role_text}” is not a role in this organisation. No role is assigned.")
@@ -81,7 +90,7 @@ def build_people_parser(context: ImportContext) -> RowParser:
         return ImportEntry(
             email,
             f"{name or email.partition('@')[0]} ({email}): {role_names}",
-            {"email": email, "name": name, "phone": phone, "roles": row_roles},
+            ImportedPerson(email, name, phone, row_roles),
             _get_skip_reason(people_by_email[email]) if email in people_by_email else "",
             details={"phone": phone, "status": status.label},
             warnings=warnings,
@@ -90,16 +99,16 @@ def build_people_parser(context: ImportContext) -> RowParser:
     return parse_row
 
 
-def add_people(context: ImportContext, entries: Sequence[Mapping[str, Any]]) -> str:
+def add_people(context: ImportContext, entries: Sequence[ImportedPerson]) -> str:
     """Add the people and, if the `invite` option is set, queue their invitation emails."""
     people = []
     for entry in entries:
-        role_slugs = [role.slug for role in entry["roles"]]
+        role_slugs = [role.slug for role in entry.roles]
         person = lifecycle.add_person(
-            context.organisation, email=entry["email"], name=entry["name"], roles=role_slugs, by=context.by
+            context.organisation, email=entry.email, name=entry.name, roles=role_slugs, by=context.by
         )
-        if entry["phone"]:
-            lifecycle.change_contact(person, phone=entry["phone"], by=context.by)
+        if entry.phone:
+            lifecycle.change_contact(person, phone=entry.phone, by=context.by)
         people.append(person)
     invitation_note = "No invitations were sent. You can send them from each user's page."
     if context.options.get("invite"):
@@ -121,8 +130,8 @@ def export_people(context: ImportContext) -> Iterator[Mapping[str, str]]:
 
 def _extract_email(cells: Cells) -> str:
     """Return the row's email, also if it is in the name column or in angle brackets."""
-    candidates = [cell for column in ("email", "name") if "@" in (cell := cells.get(column, ""))]
-    if len(candidates) > 1 and candidates[0].lower() != candidates[1].lower():
+    candidates = [cell for cell in (cells.get("email", ""), cells.get("name", "")) if "@" in cell]
+    if len({cell.lower() for cell in candidates}) > 1:
         raise ParseError("This row has two email addresses. Enter one user per line.")
     if not candidates and not cells.get("email"):
         raise ParseError("This row has no email address.")
@@ -146,8 +155,9 @@ def _iter_email_warnings(row: Row) -> Iterator[str]:
 
 def _extract_name(cells: Cells) -> str:
     """Return the full name, joining the first and last name columns if needed."""
-    full_name = next((cell for name in ("name", "email") if (cell := cells.get(name, "")) and "@" not in cell), "")
-    full_name = full_name or parseaddr(cells.get("email", ""))[0]
+    name_cells = [cell for cell in (cells.get("name"), cells.get("email")) if cell and "@" not in cell]
+    display_name, _ = parseaddr(cells.get("email", ""))
+    full_name = name_cells[0] if name_cells else display_name
     first_name, last_name = cells.get("first_name", ""), cells.get("last_name", "")
     # Next to a first name, “Name” may hold either the last name or the full name.
     remainder = (last_name or full_name) if first_name else (full_name or last_name)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -19,7 +18,7 @@ from apps.accounts.access.forms import TokenForm
 from apps.accounts.middleware import remember_organisation
 from apps.accounts.models import Token
 from apps.accounts.people import pages
-from apps.accounts.people.forms import DetailsForm
+from apps.accounts.people.forms import DetailsForm, OrganisationSwitchForm
 from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.core.forms import capture_form_errors
@@ -84,7 +83,8 @@ def revoke_other_sessions(request: Request) -> HttpResponse:
 @require_POST
 def switch_organisation(request: Request) -> HttpResponse:
     """Switch to another of the user's organisations and rotate the session key."""
-    selected_id = request.POST.get("organisation")
+    form = OrganisationSwitchForm(request.POST)
+    selected_id = form.cleaned_data["organisation"] if form.is_valid() else None
     for organisation in request.organisations:
         if str(organisation.pk) == selected_id:
             remember_organisation(request, organisation.pk)
@@ -105,7 +105,7 @@ def _render_profile(request: Request, *, status: int = 200, **extra_context: obj
     return render(request, "accounts/profile.html", context, status=status)
 
 
-def _get_token_form_initial(pending_form: QueryDict) -> dict[str, Any]:
+def _get_token_form_initial(pending_form: QueryDict) -> dict[str, object]:
     return {
         "name": pending_form.get("name", ""),
         "scopes": pending_form.getlist("scopes"),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import Any
 from uuid import UUID
 
 from django.conf import settings
@@ -19,14 +18,14 @@ from apps.accounts import lifecycle, rest_api
 from apps.accounts.dual_control import PendingChange
 from apps.accounts.models import Person, Role
 from apps.accounts.people import duplicate_accounts, erasure, invitations, invite_links, pages
-from apps.accounts.people.forms import PersonForm
+from apps.accounts.people.forms import ContactForm, DistinctAccountForm, ErasureForm, PersonForm, RoleAssignmentForm
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.sign_in.allauth_adapter import get_next_url
 from apps.core.exceptions import InvalidInputError
-from apps.core.forms import capture_form_errors
+from apps.core.forms import capture_form_errors, clean_or_raise
 
 
 @require_GET
@@ -72,7 +71,8 @@ def show_person(request: Request, person_id: UUID) -> HttpResponse:
 def assign_role(request: Request, person_id: UUID) -> HttpResponse:
     person = rest_api.get_or_404(Person, request, pk=person_id)
     require_recent_sign_in(request, next_url=reverse("accounts:person", args=[person.pk]))
-    role = rest_api.resolve_reference(Role, request, "role", slug=request.POST.get("role", ""))
+    slug = clean_or_raise(RoleAssignmentForm(request.POST))["role"]
+    role = rest_api.resolve_reference(Role, request, "role", slug=slug)
     lifecycle.assign_role(person, role, by=request.person)
     return redirect("accounts:person", person.pk)
 
@@ -90,7 +90,8 @@ def mark_distinct(request: Request, person_id: UUID) -> HttpResponse:
     """Mark this account and an apparent duplicate as different people."""
     person = rest_api.get_or_404(Person, request, pk=person_id)
     require_recent_sign_in(request, next_url=reverse("accounts:people"))
-    other_person = rest_api.resolve_reference(Person, request, "other", pk=request.POST.get("other", ""))
+    other_id = clean_or_raise(DistinctAccountForm(request.POST))["other"]
+    other_person = rest_api.resolve_reference(Person, request, "other", pk=other_id)
     if pending_change := duplicate_accounts.mark_distinct(person, other_person, by=request.person):
         messages.info(request, pending_change.message)
     return redirect(get_next_url(request) if "next" in request.POST else "accounts:people")
@@ -100,7 +101,8 @@ def mark_distinct(request: Request, person_id: UUID) -> HttpResponse:
 def update_contact(request: Request, person_id: UUID) -> HttpResponse:
     """Save the person's phone number."""
     person = rest_api.get_or_404(Person, request, pk=person_id)
-    lifecycle.change_contact(person, phone=request.POST.get("phone", ""), by=request.person)
+    phone = clean_or_raise(ContactForm(request.POST))["phone"]
+    lifecycle.change_contact(person, phone=phone, by=request.person)
     return redirect("accounts:person", person.pk)
 
 
@@ -127,7 +129,8 @@ def erase_person(request: Request, person_id: UUID) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     person = rest_api.get_or_404(Person, request, pk=person_id)
     require_recent_sign_in(request, next_url=reverse("accounts:person", args=[person.pk]))
-    if request.POST.get("confirm", "").strip().lower() != person.email.lower():
+    typed_email = clean_or_raise(ErasureForm(request.POST))["confirm"]
+    if typed_email.lower() != person.email.lower():
         raise InvalidInputError(
             f"Type {person.email} to confirm erasing this user. Nothing was changed.", field="confirm"
         )
@@ -164,7 +167,7 @@ def create_invite_link(request: Request, person_id: UUID) -> HttpResponse:
     return render(request, "accounts/invite_link.html", context)
 
 
-def _get_person_form_initial(pending_form: QueryDict) -> dict[str, Any]:
+def _get_person_form_initial(pending_form: QueryDict) -> dict[str, object]:
     return {
         "email": pending_form.get("email", ""),
         "name": pending_form.get("name", ""),

@@ -11,7 +11,6 @@ import inspect
 import json
 from collections.abc import Callable
 from datetime import timedelta
-from typing import Any
 
 from django.db import transaction
 from django.http import HttpRequest, HttpResponse, RawPostDataException
@@ -66,7 +65,7 @@ def _wrap_view(
     """
 
     @functools.wraps(view)
-    def wrapper(request: Request, *args: Any, **kwargs: Any) -> HttpResponse:
+    def wrapper(request: Request, *args: object, **kwargs: object) -> HttpResponse:
         key = _get_key(request)
         if key is None:
             action = prepare_action(request, *args, **kwargs)

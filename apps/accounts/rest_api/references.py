@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeVar, cast
+from typing import TypeVar, cast
 
 from django.core.exceptions import ObjectDoesNotExist, ValidationError
 from django.db.models import Model, QuerySet
@@ -27,7 +27,7 @@ def register_lookup_check(check: LookupCheck) -> None:
     _lookup_check.set(check)
 
 
-def get_or_404(model_or_queryset: type[ModelT] | QuerySet[ModelT], request: HttpRequest, **lookup: Any) -> ModelT:
+def get_or_404(model_or_queryset: type[ModelT] | QuerySet[ModelT], request: HttpRequest, **lookup: object) -> ModelT:
     """Return the visible row that the URL refers to, as in `get_or_404(Incident, request, pk=id)`.
 
     Raises NotFoundError (404) with the same message for a foreign, hidden, unknown or malformed ID.
@@ -40,7 +40,7 @@ def get_or_404(model_or_queryset: type[ModelT] | QuerySet[ModelT], request: Http
 
 
 def resolve_reference(
-    model_or_queryset: type[ModelT] | QuerySet[ModelT], request: HttpRequest, field: str, **lookup: Any
+    model_or_queryset: type[ModelT] | QuerySet[ModelT], request: HttpRequest, field: str, **lookup: object
 ) -> ModelT:
     """Return the row that a body field refers to: `resolve_reference(Service, request, "service", slug=body.service)`.
 
@@ -57,7 +57,7 @@ def get_viewer(request: HttpRequest) -> Principal:
 
 
 def _find_visible(
-    model_or_queryset: type[ModelT] | QuerySet[ModelT], viewer: Principal, lookup: dict[str, Any]
+    model_or_queryset: type[ModelT] | QuerySet[ModelT], viewer: Principal, lookup: dict[str, object]
 ) -> ModelT | None:
     if any(isinstance(value, str) and not value.isprintable() for value in lookup.values()):
         return None

@@ -68,11 +68,14 @@ def authenticate(raw_token: str, request: HttpRequest) -> Token | None:
 
 def is_valid(token: Token) -> bool:
     """Return whether the token is neither revoked nor expired, and its owner is still active."""
-    now = timezone.now()
-    if token.revoked_at is not None or (token.expires_at is not None and token.expires_at <= now):
+    is_expired = token.expires_at is not None and token.expires_at <= timezone.now()
+    if is_expired or token.revoked_at is not None:
         return False
     person = token.person
-    return person is None or (person.active and (person.user is None or person.user.is_active))
+    if person is None:  # a service token
+        return True
+    is_account_disabled = person.user is not None and not person.user.is_active
+    return person.active and not is_account_disabled
 
 
 def count_call(token: Token) -> None:

@@ -21,6 +21,7 @@ from apps.accounts.permissions import may
 from apps.accounts.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL, get_model_label
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.audit_log import System, record_event
+from apps.timeline.isolation.foreign_keys import OrganisationRow
 
 MAX_SUBSTITUTES = 10
 
@@ -113,7 +114,9 @@ def _apply_change(role: Role, name: str, duties: str, permission_codes: Iterable
 
 
 @transaction.atomic
-def set_grant(role: Role, target: Any, *, permission_codes: Iterable[str], by: Person | System) -> Grant | None:
+def set_grant(
+    role: Role, target: OrganisationRow, *, permission_codes: Iterable[str], by: Person | System
+) -> Grant | None:
     """Set a role's additional permissions in `target`, a service or an environment.
 
     An empty list deletes the grant and returns None. If added permissions need a second approval, the grant is returned
@@ -137,11 +140,9 @@ def set_grant(role: Role, target: Any, *, permission_codes: Iterable[str], by: P
         arguments=arguments,
         affected_permissions=gained_permissions,
     )
-    return (
-        grant
-        if request_second_approval(change, by=by)
-        else _apply_grant(role, scope_field, target, permission_codes, by)
-    )
+    if request_second_approval(change, by=by):
+        return grant
+    return _apply_grant(role, scope_field, target, permission_codes, by)
 
 
 def apply_approved_grant(by: Person, arguments: Mapping[str, Any]) -> None:
@@ -156,15 +157,13 @@ def apply_approved_grant(by: Person, arguments: Mapping[str, Any]) -> None:
 
 
 def _apply_grant(
-    role: Role, scope_field: str, target: Any, permission_codes: Iterable[str], by: Person | System
+    role: Role, scope_field: str, target: OrganisationRow, permission_codes: Iterable[str], by: Person | System
 ) -> Grant | None:
     grant = Grant.objects.filter(role=role, **{scope_field: target}).first() or Grant(
         organisation_id=role.organisation_id, role=role, **{scope_field: target}
     )
-    old_permissions, grant.permission_codes = (
-        set(grant.permission_codes),
-        _clean_permissions(permission_codes, SCOPED_PERMISSIONS),
-    )
+    old_permissions = set(grant.permission_codes)
+    grant.permission_codes = _clean_permissions(permission_codes, SCOPED_PERMISSIONS)
     if grant.permission_codes:
         grant.save()
     elif not grant._state.adding:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from django.db import IntegrityError, transaction
 
@@ -43,7 +42,7 @@ def add_mapping(organisation: Organisation, *, group: str, role: Role, by: Actor
     return None if request_second_approval(change, by=by) else _create_mapping(organisation, group_name, role, by)
 
 
-def apply_approved_mapping(by: Person, arguments: Mapping[str, Any]) -> None:
+def apply_approved_mapping(by: Person, arguments: Mapping[str, str]) -> None:
     """Create the mapping after a second person has approved it."""
     may(by, ADMINISTER, by.organisation).raise_if_denied()
     role = Role.objects.filter(pk=arguments["role"], organisation_id=by.organisation_id).first()
@@ -100,7 +99,7 @@ def sync_roles(person: Person, *, groups: frozenset[str] | None) -> None:
 
 def parse_group_claim(claim: object) -> frozenset[str]:
     """Return the groups in a claim. A string is one group; any other non-list value is none."""
-    entries = [claim] if isinstance(claim, str) else claim if isinstance(claim, list) else []
+    entries = claim if isinstance(claim, list) else [claim]
     return frozenset(group for group in entries if isinstance(group, str))
 
 

@@ -29,7 +29,7 @@ def get_roles(organisation: Organisation) -> QuerySet[Role]:
     )
 
 
-def build_overview(viewer: Person) -> dict[str, Any]:
+def build_overview(viewer: Person) -> dict[str, object]:
     """Return the roles that are held or needed, the vacant ones, and a message for each staffing gap."""
     all_staffing = _list_role_staffing(viewer)
     return {
@@ -39,7 +39,7 @@ def build_overview(viewer: Person) -> dict[str, Any]:
     }
 
 
-def build_role_context(role: Role, viewer: Person) -> dict[str, Any]:
+def build_role_context(role: Role, viewer: Person) -> dict[str, object]:
     """Return the context of a role's page: holders, substitutes, and organisation-wide and scoped permissions."""
     all_staffing = _list_role_staffing(viewer)
     staffing = next(candidate for candidate in all_staffing if candidate.role == role)

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from typing import Any
+from typing import NamedTuple, TypeVar
 
-from django.db.models import BooleanField, Case, CharField, F, Func, QuerySet, Value, When
+from django.db.models import BooleanField, Case, CharField, F, Func, Model, QuerySet, Value, When
+from django.db.models.expressions import Combinable, Expression
 from django.db.models.lookups import StartsWith
 
 from apps.core.exceptions import InvalidInputError
 from apps.core.pickers.normalisation import FoldedText, fold_text, normalise_name, sanitise_input
 from apps.core.pickers.picker import MAX_QUERY_LENGTH
 
+ModelT = TypeVar("ModelT", bound=Model)
 QUERY_TOO_LONG_MESSAGE = f"The search is too long. Shorten it to {MAX_QUERY_LENGTH} characters or fewer."
 TERM_RE = re.compile(r"[^\W_]+(?:\.\d[^\W_]*)*")  # a version such as v2.31.0 is one term
 VERSION_RE = re.compile(r"v?(\d+\.\d.*)")
@@ -25,6 +27,13 @@ class ContainsAll(Func):
     template = "(%(expressions)s::text[]))"
     arg_joiner = " LIKE ALL("
     output_field = BooleanField()
+
+
+class Reference(NamedTuple):
+    """An incident, rollback or change request number. The prefix is "inc" for “INC-7”, and empty for “#7”."""
+
+    prefix: str
+    number: int
 
 
 @dataclass(frozen=True)
@@ -40,17 +49,17 @@ class SearchQuery:
         return any(VERSION_RE.fullmatch(term) for term in self.terms)
 
     @property
-    def reference(self) -> tuple[str, int] | None:
-        """The prefix and number if the query is a reference: ("inc", 7) for “INC-7” or “inc 7”, ("", 7) for “#7”."""
+    def reference(self) -> Reference | None:
+        """The reference that the whole query spells, if any."""
         match = None if self.has_version else REFERENCE_RE.fullmatch(normalise_name(self.text))
-        return (match[1], int(match[2])) if match else None
+        return Reference(match[1], int(match[2])) if match else None
 
     def matches_text(self, text: str) -> bool:
         """Return whether `text` contains every term."""
         folded_text = fold_text(text)
         return all(term in folded_text for term in self.terms)
 
-    def matches_columns(self, *columns: Any) -> Any:
+    def matches_columns(self, *columns: str | Combinable) -> Expression:
         """Return the SQL condition that every term occurs in one of the columns, given as names or expressions."""
         if not self.terms:
             return Value(False)
@@ -58,7 +67,7 @@ class SearchQuery:
         text = Func(Value(" "), *folded_columns, function="concat_ws", output_field=CharField())
         return ContainsAll(text, Value([f"%{term}%" for term in self.terms]))  # terms contain no wildcards
 
-    def search_by_name(self, rows: QuerySet[Any], *other_columns: Any) -> QuerySet[Any]:
+    def search_by_name(self, rows: QuerySet[ModelT], *other_columns: str | Combinable) -> QuerySet[ModelT]:
         """Return the matching rows in order of `name`, beginning with the names that start with the first term."""
         starts_with_term = StartsWith(FoldedText("name"), self.terms[0])
         rank = Case(When(starts_with_term, then=0), default=1)
@@ -69,5 +78,7 @@ def parse_query(text: str) -> SearchQuery:
     """Parse user input. Raises InvalidInputError if it is too long."""
     if len(text.strip()) > MAX_QUERY_LENGTH:
         raise InvalidInputError(QUERY_TOO_LONG_MESSAGE, field="q")
-    terms = (match[1] if (match := VERSION_RE.fullmatch(term)) else term for term in TERM_RE.findall(fold_text(text)))
+    terms = [
+        term.removeprefix("v") if VERSION_RE.fullmatch(term) else term for term in TERM_RE.findall(fold_text(text))
+    ]
     return SearchQuery(sanitise_input(text), tuple(dict.fromkeys(terms)))

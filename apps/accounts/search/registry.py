@@ -68,8 +68,10 @@ def search(viewer: Principal, query: SearchQuery, *, kind: str = "", limit: int 
     groups = []
     for result_kind in ResultKind:
         source, has_suggestions = _sources[result_kind]
-        is_searched = kind in ("", result_kind) and (query.terms or (has_suggestions and not query.text))
-        if is_searched and (results := source(viewer, query, limit + 1)):
+        shows_suggestions = has_suggestions and not query.text
+        if kind not in ("", result_kind) or not (query.terms or shows_suggestions):
+            continue
+        if results := source(viewer, query, limit + 1):
             groups.append(ResultGroup(result_kind, results[:limit], has_more=len(results) > limit))
     return sorted(groups, key=lambda group: not _is_exact_match(group.results[0], query))
 

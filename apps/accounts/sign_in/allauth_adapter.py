@@ -6,19 +6,20 @@ import contextvars
 import logging
 from smtplib import SMTPException
 from threading import Thread
-from typing import Any
 
 from allauth.account.adapter import DefaultAccountAdapter
 from allauth.core import context
 from django.conf import settings
 from django.db import connections, transaction
 from django.http import HttpRequest
+from django.template.defaultfilters import pluralize
 from django.urls import reverse
 from django.utils import timezone
 from django.utils.http import url_has_allowed_host_and_scheme
 
 from apps.accounts import membership, sessions
 from apps.accounts.events import PASSWORD_CHANGED
+from apps.accounts.models import User
 from apps.accounts.sessions import list_active_people
 from apps.accounts.sign_in import audit
 from apps.timeline.audit_log import record_event
@@ -56,12 +57,12 @@ class AccountAdapter(DefaultAccountAdapter):
         path = reverse("account_reset_password_from_key", kwargs={"uidb36": uid, "key": token})
         return settings.BASE_URL + path
 
-    def send_password_reset_mail(self, user: Any, email: str, context: dict[str, Any]) -> None:
+    def send_password_reset_mail(self, user: User, email: str, context: dict[str, object]) -> None:
         """Send the email in a background thread, so that response time does not reveal whether an account exists."""
         thread_context = contextvars.copy_context()
         Thread(target=thread_context.run, args=(self._send_reset_email, email, context), name=EMAIL_THREAD_NAME).start()
 
-    def _send_reset_email(self, email: str, context: dict[str, Any]) -> None:
+    def _send_reset_email(self, email: str, context: dict[str, object]) -> None:
         try:
             self.send_mail("account/email/password_reset_key", email, context)
         except (SMTPException, OSError):
@@ -70,7 +71,7 @@ class AccountAdapter(DefaultAccountAdapter):
             connections.close_all()
 
     @transaction.atomic
-    def set_password(self, user: Any, password: str) -> None:
+    def set_password(self, user: User, password: str) -> None:
         """Save a new password, and revoke the user's API tokens and all sessions except the current one."""
         is_first_password = not user.has_usable_password()
         super().set_password(user, password)
@@ -81,11 +82,11 @@ class AccountAdapter(DefaultAccountAdapter):
         with unrestricted():
             for person in list_active_people(user):
                 revoked_count = person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())
-                token_suffix = f" and {revoked_count} token{'' if revoked_count == 1 else 's'}" if revoked_count else ""
+                token_suffix = f" and {revoked_count} token{pluralize(revoked_count)}" if revoked_count else ""
                 record_event(PASSWORD_CHANGED, person, by=person, ended=f"Other sessions{token_suffix}")
 
     @transaction.atomic
-    def login(self, request: HttpRequest, user: Any) -> None:
+    def login(self, request: HttpRequest, user: User) -> None:
         """Start the session and record the sign-in in the audit log."""
         super().login(request, user)
         audit.record_sign_in(request, user)
@@ -95,7 +96,7 @@ class AccountAdapter(DefaultAccountAdapter):
         audit.record_sign_out(request.user)
         super().logout(request)
 
-    def is_reauthentication_required(self, *, app: str, **kwargs: Any) -> bool:
+    def is_reauthentication_required(self, *, app: str, **kwargs: object) -> bool:
         """Return False: our views call `require_recent_sign_in` before they call allauth."""
         return False
 

@@ -18,7 +18,7 @@ from django.utils import timezone
 
 from apps.accounts import rate_limits, sessions
 from apps.accounts.events import SIGN_IN_FAILED, SIGNED_IN, SIGNED_OUT
-from apps.accounts.models import FailedSignIn, Person
+from apps.accounts.models import FailedSignIn, Person, User
 from apps.core.task_isolation import process_each
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
@@ -31,7 +31,7 @@ SSO_REJECTED = "SSO sign-in rejected"
 METHOD_LABELS = {"totp": "an authentication code", "recovery_codes": "a recovery code", "webauthn": "a passkey"}
 
 
-def record_sign_in(request: HttpRequest, user: Any) -> None:
+def record_sign_in(request: HttpRequest, user: User) -> None:
     """Record a sign-in in each organisation where the user is active. Must run in a transaction."""
     browser = sessions.describe_user_agent(request.headers.get("User-Agent", ""))
     client_ip = rate_limits.get_client_ip(request) or "localhost"
@@ -108,7 +108,7 @@ def _try_lock_email(email: str) -> bool:
         return bool(cursor.fetchone()[0])
 
 
-def _describe_auth_methods(request: HttpRequest, user: Any) -> str:
+def _describe_auth_methods(request: HttpRequest, user: User) -> str:
     """Describe how the user authenticated, such as "password and an authentication code"."""
     labels = []
     for auth_record in get_authentication_records(request, user):

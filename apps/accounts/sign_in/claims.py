@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
-from typing import Any
 
 from apps.accounts.roles import directory_groups
 
-Claims = Mapping[str, Any]
+Claims = Mapping[str, object]
 VERIFICATION_CLAIMS = ("email_verified", "xms_edov", "verified_primary_email")
 TRUE_VALUES = (True, "true", "True", "1")  # also matches 1 == True
 
@@ -29,7 +28,7 @@ def is_email_verified(claims: Claims) -> bool:
     return get_email(claims) in _get_verified_emails(claims)
 
 
-def merge_userinfo(claims: Claims, userinfo: Claims) -> dict[str, Any]:
+def merge_userinfo(claims: Claims, userinfo: Claims) -> dict[str, object]:
     """Merge userinfo into the token's claims, which take precedence.
 
     If userinfo has a different email, its verification claims are dropped.
@@ -71,5 +70,5 @@ def get_auth_time(claims: Claims) -> float | None:
 
 def _get_verified_emails(claims: Claims) -> list[str]:
     claim = claims.get("verified_primary_email")
-    entries = [claim] if isinstance(claim, str) else claim if isinstance(claim, list) else []
+    entries = claim if isinstance(claim, list) else [claim]
     return [email.strip().lower() for email in entries if isinstance(email, str) and email.strip()]

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import hmac
 from collections.abc import Sequence
-from typing import Any
 
 import jwt
 
@@ -28,19 +27,22 @@ class InvalidTokenError(Exception):
 
 
 def verify_id_token(
-    token: str, *, keys: Sequence[dict[str, Any]], issuer: str, client_id: str, nonce: str
-) -> dict[str, Any]:
+    token: str, *, keys: Sequence[dict[str, object]], issuer: str, client_id: str, nonce: str
+) -> dict[str, object]:
     """Return the claims of an ID token. Raises InvalidTokenError if any check fails."""
     claims = _decode_and_verify(token, keys, issuer, client_id, REQUIRED_ID_CLAIMS)
     # Zitadel lists the project and all its clients in `aud`. `azp`, checked above, names the one that signed in.
-    if isinstance(claims["aud"], list) and set(claims["aud"]) != {client_id} and "azp" not in claims:
+    audience = claims["aud"]
+    if isinstance(audience, list) and set(audience) != {client_id} and "azp" not in claims:
         raise InvalidTokenError(WRONG_AUDIENCE_MESSAGE)
     if not nonce or not hmac.compare_digest(str(claims["nonce"]).encode(), nonce.encode()):
         raise InvalidTokenError("The ID token's nonce does not match this sign-in attempt.")
     return claims
 
 
-def verify_logout_token(token: str, *, keys: Sequence[dict[str, Any]], issuer: str, client_id: str) -> dict[str, Any]:
+def verify_logout_token(
+    token: str, *, keys: Sequence[dict[str, object]], issuer: str, client_id: str
+) -> dict[str, object]:
     """Return the claims of a logout token (OpenID Connect Back-Channel Logout 1.0, section 2.6).
 
     Raises InvalidTokenError. A token without `sub` is rejected although the standard allows it, because users are
@@ -54,8 +56,8 @@ def verify_logout_token(token: str, *, keys: Sequence[dict[str, Any]], issuer: s
 
 
 def _decode_and_verify(
-    token: str, keys: Sequence[dict[str, Any]], issuer: str, client_id: str, required_claims: list[str]
-) -> dict[str, Any]:
+    token: str, keys: Sequence[dict[str, object]], issuer: str, client_id: str, required_claims: list[str]
+) -> dict[str, object]:
     """Return the claims of an unexpired token that the provider signed for this client."""
     try:
         header = jwt.get_unverified_header(token)
@@ -78,7 +80,7 @@ def _decode_and_verify(
     return dict(claims)
 
 
-def _select_signing_key(keys: Sequence[dict[str, Any]], kid: object, algorithm: str) -> jwt.PyJWK:
+def _select_signing_key(keys: Sequence[dict[str, object]], kid: object, algorithm: str) -> jwt.PyJWK:
     signing_keys = [key for key in keys if key.get("kty") in ALLOWED_KEY_TYPES and key.get("use", "sig") == "sig"]
     matching_keys = [
         key for key in signing_keys if key.get("alg", algorithm) == algorithm and (not kid or key.get("kid") == kid)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
 
 from allauth.account.stages import LoginStageController
 from allauth.mfa.models import Authenticator
@@ -41,7 +40,7 @@ class Factor:
     used_at: datetime | None
 
 
-def list_factors(user: Any) -> list[Factor]:
+def list_factors(user: User) -> list[Factor]:
     """Return the user's authenticator app and passkeys, oldest first."""
     authenticators = (
         Authenticator.objects.filter(user=user).exclude(type=Authenticator.Type.RECOVERY_CODES).order_by("pk")
@@ -58,7 +57,7 @@ def list_factors(user: Any) -> list[Factor]:
     ]
 
 
-def count_unused_codes(user: Any) -> int:
+def count_unused_codes(user: User) -> int:
     authenticator = Authenticator.objects.filter(user=user, type=Authenticator.Type.RECOVERY_CODES).first()
     return len(authenticator.wrap().get_unused_codes()) if authenticator else 0
 
@@ -94,7 +93,7 @@ def add_authenticator_app(request: HttpRequest, secret: str) -> list[str]:
 
 
 @transaction.atomic
-def add_passkey(request: HttpRequest, name: str, credential: dict[str, Any]) -> list[str]:
+def add_passkey(request: HttpRequest, name: str, credential: dict[str, object]) -> list[str]:
     """Save a passkey. Return new recovery codes, or [] if the user already has some."""
     user = _lock_user(request)
     if Authenticator.objects.filter(user=user, type=Authenticator.Type.WEBAUTHN).count() >= MAX_PASSKEYS:

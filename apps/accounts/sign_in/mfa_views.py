@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from base64 import b64encode
-from typing import Any
 
 from allauth.account.internal.decorators import login_stage_required
 from allauth.account.models import Login
@@ -49,8 +48,8 @@ def mfa_required(request: Request) -> HttpResponse:
 @require_http_methods(["GET", "POST"])
 def authenticate(request: HttpRequest) -> HttpResponse:
     """Prompt for the second factor after a correct password."""
-    stage: Any = request._login_stage  # type: ignore[attr-defined]
-    bound_form: Any = None
+    stage: AuthenticateStage = request._login_stage  # type: ignore[attr-defined]
+    bound_form: AuthenticateForm | AuthenticateWebAuthnForm | None = None
     if request.method == "POST":
         form_class = AuthenticateWebAuthnForm if "credential" in request.POST else AuthenticateForm
         bound_form = form_class(

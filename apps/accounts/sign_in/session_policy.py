@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
@@ -28,7 +27,7 @@ class SessionPolicyMiddleware(MiddlewareMixin):
     """Redirects users who lack required MFA to the setup page, and blocks all other pages for them."""
 
     def process_view(
-        self, request: HttpRequest, view: Callable[..., Any], args: Any, kwargs: Any
+        self, request: HttpRequest, view: Callable[..., object], args: object, kwargs: object
     ) -> HttpResponseBase | None:
         """Allow public and exempt views, and users who meet their organisation's MFA policy."""
         person = getattr(request, "person", None)

@@ -22,6 +22,7 @@ from allauth.socialaccount.providers.oauth2.client import OAuth2Error
 from allauth.socialaccount.providers.openid_connect.provider import OpenIDConnectProvider
 from allauth.socialaccount.providers.openid_connect.views import OpenIDConnectOAuth2Adapter
 from django.conf import settings
+from django.contrib.auth.models import AnonymousUser
 from django.db import transaction
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -65,7 +66,7 @@ def get_portal_host() -> str:
     return urlsplit(settings.BASE_URL).hostname or ""
 
 
-def compute_uid(claims: Mapping[str, Any]) -> str:
+def compute_uid(claims: Mapping[str, object]) -> str:
     """Return the stable local identifier of an SSO identity: a digest of issuer and subject."""
     return hashlib.sha256(f"{claims['iss']}\n{claims['sub']}".encode()).hexdigest()
 
@@ -81,7 +82,7 @@ class OidcAdapter(OpenIDConnectOAuth2Adapter):
         self.sso_session_id = ""  # the provider's `sid`, if it sends one
 
     @property
-    def openid_config(self) -> dict[str, Any]:
+    def openid_config(self) -> dict[str, object]:
         """The provider's discovery document. Raises OAuth2Error if its issuer does not match."""
         discovery_document = super().openid_config
         if discovery_document.get("issuer") != get_config().issuer:
@@ -92,7 +93,9 @@ class OidcAdapter(OpenIDConnectOAuth2Adapter):
         """Build the callback URL from BASE_URL, because the request's Host header is not trusted."""
         return settings.BASE_URL + reverse("single_sign_on_return")
 
-    def complete_login(self, request: HttpRequest, app: SocialApp, token: SocialToken, **kwargs: Any) -> SocialLogin:
+    def complete_login(
+        self, request: HttpRequest, app: SocialApp, token: SocialToken, **kwargs: Mapping[str, object]
+    ) -> SocialLogin:
         """Verify the ID token and return the login. Raises OAuth2Error if verification fails."""
         token_response = kwargs["response"]
         try:
@@ -111,7 +114,7 @@ class OidcAdapter(OpenIDConnectOAuth2Adapter):
             request, {"id_token": self._complete_claims(claims, token)}
         )
 
-    def fetch_signing_keys(self) -> list[dict[str, Any]]:
+    def fetch_signing_keys(self) -> list[dict[str, object]]:
         """Fetch the provider's current JWKS keys. Raises OAuth2Error."""
         with get_adapter().get_requests_session() as session:
             response = session.get(self.openid_config["jwks_uri"])
@@ -119,7 +122,7 @@ class OidcAdapter(OpenIDConnectOAuth2Adapter):
         keys = response.json().get("keys", [])
         return [key for key in keys if isinstance(key, dict)]
 
-    def _complete_claims(self, claims: dict[str, Any], token: SocialToken) -> dict[str, Any]:
+    def _complete_claims(self, claims: oidc_claims.Claims, token: SocialToken) -> oidc_claims.Claims:
         """Fetch missing claims from the userinfo endpoint, which must return the same subject."""
         if oidc_claims.is_complete(claims, get_config().groups_claim) or "userinfo_endpoint" not in self.openid_config:
             return claims
@@ -135,7 +138,7 @@ class OidcProvider(OpenIDConnectProvider):
     def get_oauth2_adapter(self, request: HttpRequest) -> OidcAdapter:
         return OidcAdapter(request, self.app.provider_id)
 
-    def extract_uid(self, data: dict[str, Any]) -> str:
+    def extract_uid(self, data: Mapping[str, oidc_claims.Claims]) -> str:
         """Return an identifier that cannot collide with one from another issuer."""
         return compute_uid(data["id_token"])
 
@@ -143,7 +146,9 @@ class OidcProvider(OpenIDConnectProvider):
 class SocialAccountAdapter(DefaultSocialAccountAdapter):
     """The allauth hooks for SSO sign-ins."""
 
-    def list_apps(self, request: HttpRequest, provider: Any = None, client_id: Any = None) -> list[SocialApp]:
+    def list_apps(
+        self, request: HttpRequest, provider: str | None = None, client_id: str | None = None
+    ) -> list[SocialApp]:
         """Return the configured provider, if any. SocialApp rows in the database are ignored."""
         sso_config = settings.SINGLE_SIGN_ON
         if sso_config is None:
@@ -163,7 +168,7 @@ class SocialAccountAdapter(DefaultSocialAccountAdapter):
             )
         ]
 
-    def get_provider(self, request: HttpRequest, provider: str, client_id: Any = None) -> OidcProvider:
+    def get_provider(self, request: HttpRequest, provider: str, client_id: str | None = None) -> OidcProvider:
         """Return the provider. Raises SocialApp.DoesNotExist if none is configured."""
         return OidcProvider(request, app=self.get_app(request, provider, client_id))
 
@@ -185,7 +190,12 @@ class SocialAccountAdapter(DefaultSocialAccountAdapter):
             raise ImmediateHttpResponse(render_rejection(request, str(error))) from None
 
     def on_authentication_error(
-        self, request: HttpRequest, provider: Any, error: Any = None, exception: Any = None, extra_context: Any = None
+        self,
+        request: HttpRequest,
+        provider: object,
+        error: str | None = None,
+        exception: Exception | None = None,
+        extra_context: object = None,
     ) -> None:
         """Respond with a page that explains why sign-in failed."""
         if exception is not None:
@@ -202,7 +212,7 @@ class SocialAccountAdapter(DefaultSocialAccountAdapter):
         raise ImmediateHttpResponse(render_rejection(request, reason))
 
 
-def is_recently_linked(user: Any) -> bool:
+def is_recently_linked(user: User | AnonymousUser) -> bool:
     """Return whether the user was first linked to the provider within the reauthentication timeout."""
     cutoff = timezone.now() - timedelta(seconds=settings.ACCOUNT_REAUTHENTICATION_TIMEOUT)
     return SocialAccount.objects.filter(user=user, provider=PROVIDER, date_joined__gt=cutoff).exists()
@@ -218,7 +228,7 @@ def render_rejection(request: HttpRequest, reason: str) -> HttpResponse:
     return render(request, "socialaccount/denied.html", context, status=403)
 
 
-def _handle_sign_in(request: HttpRequest, sociallogin: SocialLogin, claims: dict[str, Any]) -> None:
+def _handle_sign_in(request: HttpRequest, sociallogin: SocialLogin, claims: oidc_claims.Claims) -> None:
     user = sociallogin.user if sociallogin.is_existing else _find_user_by_email(claims)
     if user and user.is_email_unverified:
         reclaim_account(user)  # before SSO groups grant roles that no second approver sees
@@ -237,7 +247,7 @@ def _handle_sign_in(request: HttpRequest, sociallogin: SocialLogin, claims: dict
             directory_groups.sync_roles(person, groups=groups)
 
 
-def _find_user_by_email(claims: dict[str, Any]) -> User:
+def _find_user_by_email(claims: oidc_claims.Claims) -> User:
     email = oidc_claims.get_email(claims)
     if not email:
         raise SignInRejectedError(
@@ -266,7 +276,7 @@ def _link_account(sociallogin: SocialLogin, user: User, people: list[Person]) ->
         record_event(SSO_ACCOUNT_LINKED, person, by=SYSTEM, name=person.name, service=get_config().name)
 
 
-def _handle_reauthentication(request: HttpRequest, sociallogin: SocialLogin, claims: dict[str, Any]) -> None:
+def _handle_reauthentication(request: HttpRequest, sociallogin: SocialLogin, claims: oidc_claims.Claims) -> None:
     """Accept the reauthentication only if the provider authenticated the same user after our redirect."""
     if not request.user.is_authenticated or sociallogin.user != request.user:
         raise SignInRejectedError("The SSO account does not match the signed-in user. Nothing was changed.")

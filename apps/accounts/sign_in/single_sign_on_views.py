@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import secrets
 import time
-from typing import Any
 
 from allauth.account.adapter import get_adapter as get_account_adapter
 from allauth.account.internal.stagekit import stash_login, unstash_login
@@ -14,6 +13,7 @@ from allauth.socialaccount.adapter import get_adapter
 from allauth.socialaccount.providers.base.constants import AuthProcess
 from allauth.socialaccount.providers.oauth2.client import OAuth2Error
 from allauth.socialaccount.providers.oauth2.views import OAuth2CallbackView
+from django import forms
 from django.conf import settings
 from django.contrib import messages
 from django.contrib.auth.decorators import login_not_required
@@ -39,7 +39,7 @@ def start_sign_in(request: HttpRequest) -> HttpResponse:
     """Redirect to the SSO provider. For a signed-in user, ask the provider to prompt again."""
     if not single_sign_on.is_configured():
         raise Http404
-    login_state: dict[str, Any] = {"nonce": secrets.token_urlsafe(32), "begun_at": time.time()}
+    login_state = {"nonce": secrets.token_urlsafe(32), "begun_at": time.time()}
     auth_params = {"nonce": login_state["nonce"]}
     process = AuthProcess.LOGIN
     if request.user.is_authenticated:
@@ -108,6 +108,10 @@ def _bind_session(request: HttpRequest, provider_login: backchannel_logout.Provi
     _store_authentication(request, provider_login["auth_time"])
 
 
+class LogoutTokenForm(forms.Form):
+    logout_token = forms.CharField(strip=False)
+
+
 @csrf_exempt  # sent and signed by the provider
 @login_not_required
 @never_cache
@@ -117,8 +121,10 @@ def handle_backchannel_logout(request: HttpRequest) -> HttpResponse:
     """Sign a user out at the provider's request (OpenID Connect Back-Channel Logout)."""
     if not single_sign_on.is_configured():
         raise Http404
+    form = LogoutTokenForm(request.POST)
+    logout_token = form.cleaned_data["logout_token"] if form.is_valid() else ""
     try:
-        backchannel_logout.handle_logout_token(request, request.POST.get("logout_token", ""))
+        backchannel_logout.handle_logout_token(request, logout_token)
     except (InvalidTokenError, OAuth2Error) as error:
         return JsonResponse({"error": "invalid_request", "error_description": str(error)}, status=400)
     return HttpResponse()
@@ -145,7 +151,9 @@ class CallbackView(OAuth2CallbackView):
 
     adapter: single_sign_on.OidcAdapter
 
-    def _get_state(self, request: HttpRequest, provider: Any) -> tuple[Any, Any]:
+    def _get_state(
+        self, request: HttpRequest, provider: object
+    ) -> tuple[dict[str, object] | None, HttpResponse | None]:
         state, response = super()._get_state(request, provider)
         self.adapter.login_state = state or {}
         return state, response

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
+from typing import cast
 
 from allauth.account import views as allauth
 from allauth.account.forms import LoginForm, ReauthenticateForm
@@ -32,12 +32,10 @@ from apps.accounts.sign_in.session_policy import NEXT_URL_SESSION_KEY
 class SignInForm(LoginForm):
     """Email and password fields without placeholders or help text."""
 
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
+    def __init__(self, *args: object, **kwargs: object) -> None:
         super().__init__(*args, **kwargs)
         self.fields["login"].label = "Email"
-        for field in self.fields.values():
-            field.widget.attrs.pop("placeholder", None)
-            field.help_text = ""
+        _strip_hints(self)
 
 
 class SignInView(LoginView):
@@ -45,13 +43,13 @@ class SignInView(LoginView):
 
     form_class = SignInForm
 
-    def form_invalid(self, form: Any) -> HttpResponse:
+    def form_invalid(self, form: SignInForm) -> HttpResponse:
         """Queue the failure for the audit log and redisplay the form, with status 429 if rate limited."""
         if {"login", "password"} <= form.cleaned_data.keys():
             audit.queue_failure(self.request, form.cleaned_data["login"], audit.WRONG_PASSWORD)
         return rate_limits.apply_rate_limit_status(super().form_invalid(form), form)
 
-    def get_context_data(self, **kwargs: Any) -> dict[str, Any]:
+    def get_context_data(self, **kwargs: object) -> dict[str, object]:
         """Add the SSO provider, and the setup command if no organisation exists yet."""
         context = super().get_context_data(**kwargs)
         return {
@@ -73,7 +71,7 @@ def reauthenticate(request: HttpRequest) -> HttpResponse:
     methods = reauthentication.get_methods(request.user)
     form_classes = {"password": ReauthenticateForm, "code": CodeForm, "credential": PasskeyForm}
     submitted_method = next((name for name in form_classes if name in request.POST and name in methods.form_fields), "")
-    forms: dict[str, Any] = {name: _strip_hints(form_classes[name](user=request.user)) for name in methods.form_fields}
+    forms = {name: _strip_hints(form_classes[name](user=request.user)) for name in methods.form_fields}
     if submitted_method:
         fields = mfa.sanitise_credential(request.POST, AuthenticationResponse)
         forms[submitted_method] = _strip_hints(form_classes[submitted_method](user=request.user, data=fields))

@@ -11,13 +11,13 @@ from typing import Any
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Model, QuerySet
 
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.people.duplicate_accounts import DISTINCTION_HINT_MESSAGE, get_cached_duplicates
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, APPROVE_RESTORES, PROPOSE
-from apps.accounts.permissions import may
+from apps.accounts.permissions import PermissionTarget, may
 from apps.approvals import events
 from apps.approvals.models import BreakGlass, ControlChange
 from apps.approvals.states import ApprovalState
@@ -62,7 +62,7 @@ def set_enabled(organisation: Organisation, *, by: Person, allowed: bool) -> Org
     return _save_enabled(organisation, by=by, allowed=allowed)
 
 
-def apply_approved_enable(by: Person, arguments: Mapping[str, Any]) -> None:
+def apply_approved_enable(by: Person, arguments: Mapping[str, object]) -> None:
     """Enable break-glass after a second person has approved it."""
     may(by, ADMINISTER, by.organisation).raise_if_denied()
     _save_enabled(_lock_organisation(by.organisation_id), by=by, allowed=True)
@@ -78,7 +78,7 @@ def _save_enabled(organisation: Organisation, *, by: Person, allowed: bool) -> O
     return organisation
 
 
-def may_open(person: Person, environment: Any, *, allowed: bool | None = None) -> PermissionResult:
+def may_open(person: Person, environment: PermissionTarget | None, *, allowed: bool | None = None) -> PermissionResult:
     """Check whether the person could open a break-glass session in the environment now."""
     if not (person.organisation.break_glass_allowed if allowed is None else allowed):
         return deny(DISABLED_MESSAGE)
@@ -100,7 +100,7 @@ def may_open(person: Person, environment: Any, *, allowed: bool | None = None) -
 
 
 @transaction.atomic
-def open_session(environment: Any, *, by: Person, reason: str, incident: Any = None) -> BreakGlass:
+def open_session(environment: Any, *, by: Person, reason: str, incident: Model | UUID | None = None) -> BreakGlass:
     """Open a 30-minute session (database time) for `by` in one environment, and announce it immediately.
 
     The caller must have reauthenticated the person in a browser. Raises ForbiddenError (no permission, disabled, or
@@ -121,7 +121,7 @@ def open_session(environment: Any, *, by: Person, reason: str, incident: Any = N
         organisation=organisation,
         person=by,
         environment=environment,
-        incident_id=getattr(incident, "pk", incident),
+        incident_id=incident.pk if isinstance(incident, Model) else incident,
         reason=reason,
         opened_at=now,
         ends_at=now,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from datetime import timedelta
-from typing import Any
 from uuid import UUID
 
 from django.db import transaction
@@ -104,7 +103,7 @@ def get_pending_for_person(person: Person) -> QuerySet[PendingAcknowledgement]:
     )
 
 
-def get_acknowledgement_or_404(request: HttpRequest, person: Person, pk: Any) -> PendingAcknowledgement:
+def get_acknowledgement_or_404(request: HttpRequest, person: Person, pk: UUID | str) -> PendingAcknowledgement:
     """Return an acknowledgement by ID. The person's own pending ones are exempt from visibility checks."""
     own_acknowledgement = next(
         (acknowledgement for acknowledgement in get_pending_for_person(person) if str(acknowledgement.pk) == str(pk)),
@@ -142,7 +141,7 @@ def record_overdue() -> int:
 
 
 @transaction.atomic
-def _mark_overdue(pk: Any) -> int:
+def _mark_overdue(pk: UUID) -> int:
     queryset = PendingAcknowledgement.objects.select_for_update(skip_locked=True, of=["self"]).select_related(
         "person", "approval_request"
     )

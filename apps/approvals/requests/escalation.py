@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Any
 from uuid import UUID
 
 from django.db import transaction
@@ -14,7 +13,7 @@ from apps.accounts.on_call.schedule import get_role_contacts
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, EscalationLevel
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules.slots import EscalationTerms, join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
@@ -24,9 +23,9 @@ BATCH_SIZE = 100
 
 
 def create_levels(
-    approval_request: ApprovalRequest, escalation_policy: Sequence[Mapping[str, Any]], requested_at: datetime
+    approval_request: ApprovalRequest, escalation_policy: Sequence[EscalationTerms], requested_at: datetime
 ) -> None:
-    """Create one escalation level per policy entry ({"minutes", "roles"}), timed from `requested_at`."""
+    """Create one escalation level per policy entry, timed from `requested_at`."""
     sorted_levels = sorted(escalation_policy, key=lambda level: level["minutes"])
     EscalationLevel.objects.bulk_create(
         EscalationLevel(
@@ -76,12 +75,14 @@ def _record_escalation(approval_request: ApprovalRequest, level: EscalationLevel
     contacts_by_role = get_role_contacts(
         approval_request.organisation_id, level.roles, excluded_person_id=approval_request.requester_id
     )
-    role_labels = [
-        f"{names_by_role.get(role, role)} ({join_names([person.name for person in contacts.people], 'and')})"
-        if contacts.from_rotation
-        else names_by_role.get(role, role)
-        for role, contacts in contacts_by_role.items()
-    ]
+    role_labels = []
+    person_ids: set[str] = set()
+    for role, contacts in contacts_by_role.items():
+        label = names_by_role.get(role, role)
+        if contacts.from_rotation:
+            label += f" ({join_names([person.name for person in contacts.people], 'and')})"
+        role_labels.append(label)
+        person_ids.update(str(person.pk) for person in contacts.people)
     record_event(
         events.ESCALATED,
         approval_request,
@@ -92,5 +93,5 @@ def _record_escalation(approval_request: ApprovalRequest, level: EscalationLevel
         rung=level.position,
         url=approval_request.url,
         minutes=round((level.at - approval_request.requested_at).total_seconds() / 60),
-        people=sorted({str(person.pk) for contacts in contacts_by_role.values() for person in contacts.people}),
+        people=sorted(person_ids),
     )

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
@@ -13,7 +12,7 @@ from apps.core.clock import database_now
 from apps.timeline.audit_log import System
 
 # (request, viewer) → a template context that names its template in "template", or None
-SectionBuilder = Callable[[ApprovalRequest, Person], dict[str, Any] | None]
+SectionBuilder = Callable[[ApprovalRequest, Person], Mapping[str, object] | None]
 
 
 @dataclass(frozen=True)
@@ -70,7 +69,7 @@ def get_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
     return handlers.facts(approval_request) if handlers and handlers.facts else []
 
 
-def build_section(approval_request: ApprovalRequest, viewer: Person) -> dict[str, Any] | None:
+def build_section(approval_request: ApprovalRequest, viewer: Person) -> Mapping[str, object] | None:
     """Return the content that the requesting app shows beside the decision form, if any."""
     handlers = DECISION_HANDLERS.get(approval_request.kind)
     return handlers.section(approval_request, viewer) if handlers and handlers.section else None

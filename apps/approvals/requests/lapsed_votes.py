@@ -6,7 +6,7 @@ with the same function that it uses for counting.
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db import connection, transaction
@@ -51,7 +51,7 @@ class LapsedVote(NamedTuple):
     request_id: UUID
 
 
-def on_event_recorded(sender: Any, *, kind: str, organisation_id: UUID, **kwargs: Any) -> None:
+def on_event_recorded(sender: object, *, kind: str, organisation_id: UUID, **kwargs: object) -> None:
     """Withdraw lapsed votes immediately after a deactivation or role change."""
     if kind in TRIGGER_EVENT_KINDS:
         withdraw_all(organisation_id)

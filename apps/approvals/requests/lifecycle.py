@@ -35,7 +35,7 @@ from apps.approvals.requests.joint_votes import vote_jointly
 from apps.approvals.requests.queries import get_open_requests, list_awaiting_vote
 from apps.approvals.requests.vote_withdrawal import withdraw_vote
 from apps.approvals.requests.votes import StaleRequestError, vote_on_request
-from apps.approvals.rules.slots import describe_requirement, expand_slots
+from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, describe_requirement, expand_slots
 from apps.approvals.states import ApprovalState
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.voters import get_eligible_holdings
@@ -65,7 +65,7 @@ DEFAULT_EXPIRES_MINUTES = 60
 NO_APPROVAL_MESSAGE = "No approval was required in advance."
 
 
-def hash_content(content: bytes | Mapping[str, Any]) -> str:
+def hash_content(content: bytes | Mapping[str, object]) -> str:
     """Return the SHA-256 hex digest of the content. A mapping is serialized as canonical JSON first."""
     if not isinstance(content, bytes):
         content = json.dumps(content, sort_keys=True, separators=(",", ":"), ensure_ascii=False).encode()
@@ -81,19 +81,19 @@ def request_approval(
     url: str = "",
     subject: models.Model,
     requester: Person,
-    content: bytes | Mapping[str, Any],
-    rule: Mapping[str, Any],
+    content: bytes | Mapping[str, object],
+    rule: ApprovalRequirement,
     due_minutes: float | None = None,
     expires_minutes: float = DEFAULT_EXPIRES_MINUTES,
-    incident: Any = None,
+    incident: models.Model | UUID | None = None,
     losses: Sequence[str] = (),
     risks: Sequence[str] = (),
     confirm: str = "",
     rule_reason: str = "",
-    service: Any = None,
+    service: models.Model | UUID | None = None,
     environment: Any = None,
     required_permission: str = "approve",
-    escalation_policy: Sequence[Mapping[str, Any]] = (),
+    escalation_policy: Sequence[EscalationTerms] = (),
     acknowledgement_roles: Sequence[str] = (),
     acknowledgement_minutes: float = 60,
     by: Person | System | None = None,
@@ -106,7 +106,6 @@ def request_approval(
     - `due_minutes` sets the countdown that people see; `expires_minutes` closes the request.
     - Voters need `required_permission` in `environment`, in its service or organisation-wide. Without a scope, only
       organisation-wide permissions count.
-    - `escalation_policy` has the form [{"minutes", "roles"}].
     - If the rule needs no approval, the request is granted immediately without calling a handler, and the holders of
       `acknowledgement_roles` must acknowledge it within `acknowledgement_minutes`. With `waits`, it stays open until a
       person starts it (see `self_approval`).
@@ -114,7 +113,10 @@ def request_approval(
     - `causes` maps the IDs of involved people to their involvement, such as “reported it”.
     - `joint` decides the request together with others. It requires `waits`.
     """
-    now, slot_roles, request_id = database_now(), expand_slots(rule), new_id()
+    now = database_now()
+    slot_roles = expand_slots(rule)
+    is_open = bool(slot_roles) or waits
+    request_id = new_id()
     approval_request = ApprovalRequest.objects.create(
         id=request_id,
         organisation=organisation,
@@ -123,24 +125,25 @@ def request_approval(
         url=url or reverse("approvals:question", args=[request_id]),
         subject_kind=get_subject_kind(subject),
         subject_id=str(subject.pk),
-        incident_id=getattr(incident, "pk", incident),
+        incident_id=_get_id(incident),
         environment=environment,
-        service_id=environment.service_id if environment else getattr(service, "pk", service),
+        service_id=environment.service_id if environment else _get_id(service),
         required_permission=required_permission,
         joint=joint,
         requester=requester,
-        **_build_involvement_fields(causes or {}),
+        involved=[UUID(person_id) for person_id in causes or {}],
+        causes=dict(causes or {}),
         content_hash=hash_content(content),
         rule=dict(rule),
         rule_reason=rule_reason,
         losses=list(losses),
         risks=list(risks),
         confirm=confirm,
-        state=ApprovalState.OPEN if slot_roles or waits else ApprovalState.GRANTED,
+        state=ApprovalState.OPEN if is_open else ApprovalState.GRANTED,
         due_at=now + timedelta(minutes=due_minutes) if due_minutes and slot_roles else None,
         requested_at=now,
         expires_at=now + timedelta(minutes=expires_minutes),
-        decided_at=None if slot_roles or waits else now,
+        decided_at=None if is_open else now,
     )
     _create_slots(approval_request, slot_roles, now)
     _record_requested_event(approval_request, by=by or requester, incident=incident)
@@ -148,8 +151,8 @@ def request_approval(
     return approval_request
 
 
-def _build_involvement_fields(causes: Mapping[str, str]) -> dict[str, Any]:
-    return {"involved": [UUID(person_id) for person_id in causes], "causes": dict(causes)}
+def _get_id(row: models.Model | UUID | None) -> UUID | None:
+    return row.pk if isinstance(row, models.Model) else row
 
 
 def _create_slots(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]], now: datetime) -> None:
@@ -158,30 +161,28 @@ def _create_slots(approval_request: ApprovalRequest, slot_roles: Sequence[Sequen
     If no other person holds the role, such as when the only commander is the requester, substitutes may vote
     immediately.
     """
-    substitutes_per_slot = (
-        list_substitute_ids(approval_request, slot_roles) if approval_request.due_at else [[] for _ in slot_roles]
-    )
-    staffed_roles = (
-        set(get_eligible_holdings(approval_request, ()).values_list("role__slug", flat=True))
-        if any(substitutes_per_slot)
-        else set()
-    )
-    ApproverSlot.objects.bulk_create(
+    slots = [
         ApproverSlot(
             organisation_id=approval_request.organisation_id,
             approval_request=approval_request,
             position=position,
             roles=list(roles),
-            substitutes=substitute_ids,
-            substitutes_from=(approval_request.due_at if staffed_roles.intersection(roles) else now)
-            if substitute_ids
-            else None,
         )
-        for position, (roles, substitute_ids) in enumerate(zip(slot_roles, substitutes_per_slot, strict=True), start=1)
-    )
+        for position, roles in enumerate(slot_roles, start=1)
+    ]
+    substitutes_per_slot = list_substitute_ids(approval_request, slot_roles) if approval_request.due_at else []
+    if any(substitutes_per_slot):
+        staffed_roles = set(get_eligible_holdings(approval_request, ()).values_list("role__slug", flat=True))
+        for slot, substitute_ids in zip(slots, substitutes_per_slot, strict=True):
+            if substitute_ids:
+                slot.substitutes = substitute_ids
+                slot.substitutes_from = approval_request.due_at if staffed_roles.intersection(slot.roles) else now
+    ApproverSlot.objects.bulk_create(slots)
 
 
-def _record_requested_event(approval_request: ApprovalRequest, *, by: Person | System, incident: Any) -> None:
+def _record_requested_event(
+    approval_request: ApprovalRequest, *, by: Person | System, incident: models.Model | UUID | None
+) -> None:
     requirement = describe_requirement(approval_request.rule, get_role_names(approval_request.organisation_id))
     record_event(
         events.APPROVAL_REQUESTED,
@@ -197,7 +198,7 @@ def _record_requested_event(approval_request: ApprovalRequest, *, by: Person | S
 def _schedule_follow_ups(
     approval_request: ApprovalRequest,
     now: datetime,
-    escalation_policy: Sequence[Mapping[str, Any]],
+    escalation_policy: Sequence[EscalationTerms],
     acknowledging_roles: Sequence[str],
     within_minutes: float,
 ) -> None:

@@ -10,7 +10,7 @@ from apps.accounts.people.duplicate_accounts import DISTINCTION_HINT_MESSAGE, ge
 from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules.slots import join_names, join_role_names
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_holdings, get_roles_with_permission
@@ -28,7 +28,7 @@ def get_unsatisfiable_reason(approval_request: ApprovalRequest, slot_roles: Sequ
     if not unfillable_indexes:
         return ""
     roles, names_by_role = slot_roles[unfillable_indexes[0]], get_role_names(approval_request.organisation_id)
-    role_label = join_names([names_by_role.get(role, role) for role in roles], "or") or "An eligible approver"
+    role_label = join_role_names(roles, names_by_role, "or") or "An eligible approver"
     if eligible_ids[unfillable_indexes[0]]:
         return (
             f"This request requires {len(slot_roles)} different approvers, but too few are available. "

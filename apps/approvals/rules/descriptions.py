@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
-from apps.approvals.rules.slots import describe_requirement, join_names
+from apps.approvals.models import Rule
+from apps.approvals.rules.slots import describe_requirement, join_names, join_role_names
 from apps.approvals.rules.vocabulary import IMPACTS, REQUEST_KINDS
 
 
-def describe_rule(rule: Any, names_by_role: Mapping[str, str]) -> str:
+def describe_rule(rule: Rule, names_by_role: Mapping[str, str]) -> str:
     """Describe the whole rule in one sentence."""
     deadline_text = f" within {rule.due_minutes} minutes" if rule.due_minutes and requires_approval(rule) else ""
     acknowledgement_text = ""
     if rule.acknowledgement_roles and not requires_approval(rule):
-        role_names = join_names([names_by_role.get(role, role) for role in rule.acknowledgement_roles], "and")
+        role_names = join_role_names(rule.acknowledgement_roles, names_by_role, "and")
         acknowledgement_text = f"; {role_names} must acknowledge within {rule.acknowledgement_minutes} minutes"
     return (
         f"{describe_conditions(rule)}: "
@@ -22,11 +22,10 @@ def describe_rule(rule: Any, names_by_role: Mapping[str, str]) -> str:
     )
 
 
-def describe_conditions(rule: Any) -> str:
+def describe_conditions(rule: Rule) -> str:
     """Describe the rule's conditions as the start of a sentence. A rule without conditions always applies."""
-    parts = (
-        [join_names([REQUEST_KINDS.get(kind, kind) for kind in rule.kinds], "or")] if rule.kinds else ["Any request"]
-    )
+    kind_labels = [REQUEST_KINDS.get(kind, kind) for kind in rule.kinds]
+    parts = [join_names(kind_labels, "or") or "Any request"]
     if rule.severities:
         parts.append(f"at {join_names(rule.severities, 'or')}")
     if rule.procedures:
@@ -38,7 +37,7 @@ def describe_conditions(rule: Any) -> str:
     return ", ".join(parts)
 
 
-def describe_scope(rule: Any) -> str:
+def describe_scope(rule: Rule) -> str:
     """Describe where the rule applies, or return "" if it applies everywhere."""
     target = rule.environment or rule.service
     parts = [str(target)] if target else []
@@ -47,5 +46,5 @@ def describe_scope(rule: Any) -> str:
     return ", ".join(parts)
 
 
-def requires_approval(rule: Any) -> bool:
+def requires_approval(rule: Rule) -> bool:
     return bool(rule.required_approvers.get("all_of") or rule.required_approvers.get("any_of"))

@@ -10,21 +10,20 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from functools import cache, partial
 from types import SimpleNamespace
-from typing import Any, NotRequired, cast
+from typing import Any, NotRequired
 from uuid import UUID
 
 from django.db.models import Q
-from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
 
-from apps.accounts.models import Role
+from apps.accounts.models import Organisation, Role
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
 from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.models import Rule
 from apps.approvals.rules.approvers import get_participants
 from apps.approvals.rules.explanation import explain_decision
-from apps.approvals.rules.matching import Situation, get_environment_scopes, rule_matches, to_candidate
+from apps.approvals.rules.matching import EnvironmentLike, Situation, get_environment_scopes, rule_matches, to_candidate
 from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, select_rule
-from apps.approvals.rules.slots import expand_slots
+from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, expand_slots
 from apps.approvals.rules.vocabulary import is_additive
 
 DEFAULT_EXPIRES_MINUTES = 60
@@ -47,15 +46,15 @@ class SubjectPolicy:
     """
 
     name: str
-    required_approvers: Mapping[str, Any]
+    required_approvers: ApprovalRequirement
     due_minutes: int | None = None
     expires_minutes: int | None = None
     fallback: bool = False
     floor: bool = False
     acknowledgement_roles: tuple[str, ...] = ()
-    escalation_policy: tuple[Mapping[str, Any], ...] = ()
+    escalation_policy: tuple[EscalationTerms, ...] = ()
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         """Serialize the policy for storage with an approval request."""
         return {STORED_POLICY_KEYS.get(name, name): value for name, value in asdict(self).items()}
 
@@ -79,31 +78,23 @@ class SubjectPolicy:
         )
 
 
-class ApproverGroup(TypedDict, total=False):
-    """Requires `needed` approvers, each with one of the roles in `any_of`."""
-
-    any_of: list[str]
-    needed: int
-
-
-class ApprovalRequirement(ApproverGroup, total=False):
-    """The required approvers. See `rules.slots.expand_slots`."""
-
-    all_of: list[str]
-    also: list[ApproverGroup]
-
-
 class ApprovalTerms(ApprovalRequirement):
     """A policy decision as stored in a plan. Older plans lack the `NotRequired` keys."""
 
     due_minutes: int | None
     expires_minutes: int
-    ladder: NotRequired[list[dict[str, Any]]]  # escalation policy
+    ladder: NotRequired[list[EscalationTerms]]  # escalation policy
     told_after: NotRequired[list[str]]  # roles to notify afterwards
     told_within_minutes: NotRequired[int]  # their acknowledgement deadline
     right: NotRequired[str]  # permission code that voters need
     name: NotRequired[str]  # name of the rule
     because: NotRequired[str]  # explanation
+
+
+class StoredRule(ApprovalTerms):
+    """A policy decision as stored in an approval request."""
+
+    decided_by: dict[str, object]  # the inputs needed to evaluate it again
 
 
 @dataclass(frozen=True)
@@ -113,10 +104,10 @@ class PolicyDecision:
     See `rules.slots.expand_slots` for the format of `required_approvers`.
     """
 
-    required_approvers: Mapping[str, Any]
+    required_approvers: ApprovalRequirement
     due_minutes: int | None
     expires_minutes: int
-    escalation_policy: tuple[Mapping[str, Any], ...]
+    escalation_policy: tuple[EscalationTerms, ...]
     acknowledgement_roles: tuple[str, ...]
     acknowledgement_minutes: int
     required_permission: str
@@ -129,10 +120,10 @@ class PolicyDecision:
     def as_plan(self) -> ApprovalTerms:
         """Return the terms that are frozen into a plan, so that the plan's hash covers the required approvers."""
         return {
-            **cast(ApprovalRequirement, self.required_approvers),
+            **self.required_approvers,
             "due_minutes": self.due_minutes,
             "expires_minutes": self.expires_minutes,
-            "ladder": [dict(level) for level in self.escalation_policy],
+            "ladder": [level.copy() for level in self.escalation_policy],
             "told_after": list(self.acknowledgement_roles),
             "told_within_minutes": self.acknowledgement_minutes,
             "right": self.required_permission,
@@ -159,44 +150,39 @@ class PolicyDecision:
     @property
     def waiving_rule_id(self) -> str:
         """The ID of the organisation rule that waives approval, or ""."""
-        return (
-            next((candidate.rule_id for candidate in self.considered if candidate.waives_approval), "")
-            if self.needs_no_approval
-            else ""
-        )
+        if not self.needs_no_approval:
+            return ""
+        return next((candidate.rule_id for candidate in self.considered if candidate.waives_approval), "")
 
-    def as_rule(self) -> dict[str, Any]:
+    def as_rule(self) -> StoredRule:
         """Return what a request stores: the plan's terms, plus the inputs needed to evaluate it again."""
         subject_policy = self.subject_policy.as_json() if self.subject_policy else None
         return {**self.as_plan(), "decided_by": {"situation": self.situation.as_json(), "own": subject_policy}}
 
 
 def evaluate_policy(
-    organisation: Any,
+    organisation: Organisation | UUID,
     *,
     kind: str,
     severity: str = "",
     procedure: str = "",
-    environment: Any = None,
+    environment: EnvironmentLike | None = None,
     impacts: Iterable[str] = (),
     otherwise: SubjectPolicy | None = None,
-    environments: Sequence[Any] = (),
+    environments: Sequence[EnvironmentLike] = (),
     required_permission: str = APPROVE,
 ) -> PolicyDecision:
     """Return who must approve a request of `kind` (a key of `REQUEST_KINDS`). Two queries.
 
-    `organisation` is an Organisation or its ID, `procedure` a playbook slug, and `impacts` are keys of `IMPACTS`. Pass
-    the target as `environment`, or several as `environments`. Voters need `required_permission` if
-    `otherwise`, the subject's own policy, decides. If no rule matches, no approval is needed.
+    `procedure` is a playbook slug, and `impacts` are keys of `IMPACTS`. Pass the target as `environment`, or several as
+    `environments`. Voters need `required_permission` if `otherwise`, the subject's own policy, decides. If no rule
+    matches, no approval is needed.
     """
-    all_environments = (*environments, *([environment] if environment else []))
+    all_environments = [*environments, environment] if environment else environments
     scopes = tuple(scope for target in all_environments for scope in get_environment_scopes(target))
-    organisation_id = getattr(organisation, "pk", organisation)
-    return evaluate_situation(
-        organisation_id,
-        Situation(kind, severity, procedure, scopes, frozenset(impacts), required_permission),
-        otherwise,
-    )
+    organisation_id = organisation.pk if isinstance(organisation, Organisation) else organisation
+    situation = Situation(kind, severity, procedure, scopes, frozenset(impacts), required_permission)
+    return evaluate_situation(organisation_id, situation, otherwise)
 
 
 def evaluate_situation(
@@ -206,7 +192,9 @@ def evaluate_situation(
     return evaluate_situations(organisation_id, [(situation, subject_policy)])[0]
 
 
-def evaluate_automatic_action(environment: Any, situation: Situation, subject_policy: SubjectPolicy) -> PolicyDecision:
+def evaluate_automatic_action(
+    environment: EnvironmentLike, situation: Situation, subject_policy: SubjectPolicy
+) -> PolicyDecision:
     """Return who must approve an automatic action in the environment. At least one approver is always required."""
     policy_decision = evaluate_situation(environment.organisation_id, situation, subject_policy)
     if not policy_decision.needs_no_approval:
@@ -224,10 +212,10 @@ def evaluate_situations(
     """Evaluate several (situation, subject policy) pairs with two queries in total."""
     kinds = {situation.kind for situation, _ in cases}
     rule_queryset = Rule.objects.filter(Q(kinds=[]) | Q(kinds__overlap=list(kinds)), organisation_id=organisation_id)
-    rules, roles = list(rule_queryset.filter(active=True)), list(Role.objects.filter(organisation_id=organisation_id))
+    rules = list(rule_queryset.filter(active=True))
+    roles = sorted(Role.objects.filter(organisation_id=organisation_id), key=lambda role: role.slug)
     if any(rule.required_approvers.get("alone") for rule in rules) and get_participants(organisation_id).count() > 1:
         rules = [rule for rule in rules if not rule.required_approvers.get("alone")]  # no longer a team of one
-    roles.sort(key=lambda role: role.slug)
     names_by_role = {role.slug: role.name for role in roles}
     get_approver_roles = cache(partial(_list_approver_roles, organisation_id))
     return [
@@ -266,15 +254,11 @@ def _select_with_minimums(
         primary_roles = [role for role in roles if role.slug not in additive_roles]
         selection = select_rule([*candidates, _build_elevated_minimum(primary_roles, situation.elevated_permission)])
     has_approvers = selection is not None and expand_slots(selection.required_approvers)
-    if (
-        situation.changes_production
-        and not has_approvers
-        and not any(candidate.waives_approval for candidate in candidates)
-    ):
+    is_waived = any(candidate.waives_approval for candidate in candidates)
+    if situation.changes_production and not has_approvers and not is_waived:
         scope = situation.scopes[0]
-        selection = select_rule(
-            [*candidates, _build_second_person_minimum(get_approver_roles(scope.service, scope.environment))]
-        )
+        minimum = _build_second_person_minimum(get_approver_roles(scope.service, scope.environment))
+        selection = select_rule([*candidates, minimum])
     return selection
 
 
@@ -325,25 +309,13 @@ def build_policy_decision(
     """
     winner = selection.winner if selection else RuleCandidate("No rule", {})
     defaults = subject_policy or SubjectPolicy("", {})
-    considered = (
-        (
-            winner,
-            *([selection.retained] if selection.retained else []),
-            *selection.additive_rules,
-            *selection.less_strict,
-            *selection.insufficient_for_restore,
-            *selection.overridden,
-        )
-        if selection
-        else ()
-    )
+    considered = selection.considered if selection else ()
+    escalation_policies = [candidate.escalation_policy for candidate in considered if candidate.escalation_policy]
     return PolicyDecision(
         required_approvers=_normalise_requirement(selection.required_approvers if selection else {}),
         due_minutes=winner.due_minutes or defaults.due_minutes,
         expires_minutes=winner.expires_minutes or defaults.expires_minutes or DEFAULT_EXPIRES_MINUTES,
-        escalation_policy=next(
-            (candidate.escalation_policy for candidate in considered if candidate.escalation_policy), ()
-        ),
+        escalation_policy=escalation_policies[0] if escalation_policies else (),
         acknowledgement_roles=winner.acknowledgement_roles,
         acknowledgement_minutes=winner.acknowledgement_minutes,
         required_permission=get_vote_permission(situation, decided_by_subject=winner.is_subject_policy),
@@ -363,10 +335,12 @@ def get_vote_permission(situation: Situation, *, decided_by_subject: bool) -> st
     return situation.elevated_permission or (situation.required_permission if decided_by_subject else APPROVE)
 
 
-def _normalise_requirement(requirement: Mapping[str, Any]) -> dict[str, Any]:
-    return {
+def _normalise_requirement(requirement: ApprovalRequirement) -> ApprovalRequirement:
+    normalised: ApprovalRequirement = {
         "all_of": list(requirement.get("all_of", [])),
         "any_of": list(requirement.get("any_of", [])),
         "needed": int(requirement.get("needed", 1)),
-        **({"also": extra_groups} if (extra_groups := list(requirement.get("also", []))) else {}),
     }
+    if extra_groups := requirement.get("also"):
+        normalised["also"] = list(extra_groups)
+    return normalised

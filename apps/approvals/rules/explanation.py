@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
-from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, merge_requirements, rank_requirement
+from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, rank_requirement
 from apps.approvals.rules.slots import describe_requirement, expand_slots, format_approvers, join_names
 
 NO_RULE_MESSAGE = "No approval needed: no rule requires one"
@@ -17,9 +16,7 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
     if selection is None:
         return f"{NO_RULE_MESSAGE}."
     winner = selection.winner
-    clauses = [
-        f"{describe_requirement(_get_combined_requirement(selection), names_by_role)}: {_describe_winner(winner)}"
-    ]
+    clauses = [f"{describe_requirement(selection.primary_requirement, names_by_role)}: {_describe_winner(winner)}"]
     if selection.retained:
         clauses.append(
             f"“{selection.retained.name}” also requires "
@@ -38,24 +35,12 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
         for candidate in selection.less_strict
         if expand_slots(candidate.required_approvers) != expand_slots(winner.required_approvers)
     ]
-    if weaker_rules := [
-        candidate for candidate in differing_rules if rank_requirement(candidate) < rank_requirement(winner)
-    ]:
+    winner_rank = rank_requirement(winner)
+    if weaker_rules := [candidate for candidate in differing_rules if rank_requirement(candidate) < winner_rank]:
         clauses.append(f"this rule is stricter than {_format_rule_names(weaker_rules)}")
-    if equal_rules := [
-        candidate for candidate in differing_rules if rank_requirement(candidate) == rank_requirement(winner)
-    ]:
+    if equal_rules := [candidate for candidate in differing_rules if rank_requirement(candidate) == winner_rank]:
         clauses.append(f"{_format_rule_names(equal_rules)} {'is' if len(equal_rules) == 1 else 'are'} equally strict")
     return f"{'; '.join(clauses)}."
-
-
-def _get_combined_requirement(selection: RuleSelection) -> Mapping[str, Any]:
-    """Return the winning rule's requirement, merged with that of the retained rule if there is one."""
-    return (
-        merge_requirements(selection.winner.required_approvers, selection.retained.required_approvers)
-        if selection.retained
-        else selection.winner.required_approvers
-    )
 
 
 def _describe_winner(winner: RuleCandidate) -> str:

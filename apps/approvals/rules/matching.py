@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, Protocol
+from uuid import UUID
 
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
+from apps.approvals.models import Rule
 from apps.approvals.rules.precedence import RuleCandidate
 from apps.approvals.rules.vocabulary import DESTRUCTIVE, ENVIRONMENT_KINDS, PROCEDURE_IMPACTS, RESTORE, is_additive
 
@@ -19,6 +21,22 @@ def is_production(kind: str) -> bool:
     return kind.strip().lower() not in NON_PRODUCTION_KINDS
 
 
+class EnvironmentLike(Protocol):
+    """An `Environment`, which this app cannot import."""
+
+    @property
+    def pk(self) -> UUID: ...
+
+    @property
+    def organisation_id(self) -> UUID: ...
+
+    @property
+    def service_id(self) -> UUID: ...
+
+    @property
+    def kind(self) -> str: ...
+
+
 @dataclass(frozen=True)
 class EnvironmentScope:
     """An environment as seen by rule matching, with its IDs as strings."""
@@ -28,11 +46,13 @@ class EnvironmentScope:
     kind: str
 
     @classmethod
-    def from_environment(cls, environment: Any) -> EnvironmentScope:
+    def from_environment(cls, environment: EnvironmentLike) -> EnvironmentScope:
         return cls(str(environment.pk), str(environment.service_id), environment.kind)
 
 
-def get_environment_scopes(environment: Any, *, reaches_production: bool = False) -> tuple[EnvironmentScope, ...]:
+def get_environment_scopes(
+    environment: EnvironmentLike, *, reaches_production: bool = False
+) -> tuple[EnvironmentScope, ...]:
     """Return the scopes to match for an Environment. One of unknown kind also matches as production.
 
     An environment that reaches production matches only as production, whatever its kind.
@@ -71,7 +91,7 @@ class Situation:
             return APPROVE_RESTORES
         return APPROVE_DESTRUCTION if DESTRUCTIVE in self.impacts else ""
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         """Serialize the situation for storage."""
         scopes = [vars(scope) for scope in self.scopes]
         return {
@@ -101,18 +121,21 @@ class Situation:
         )
 
 
-def rule_matches(rule: Any, situation: Situation) -> bool:
-    """Return whether every condition of the Rule holds. One matching impact or scope of several is enough."""
-    return (
+def rule_matches(rule: Rule, situation: Situation) -> bool:
+    """Return whether every condition of the rule holds. One matching impact or scope of several is enough."""
+    if not (
         _condition_allows(rule.kinds, situation.kind)
         and _condition_allows(rule.severities, situation.severity)
         and _condition_allows(rule.procedures, situation.procedure)
-        and (not rule.impacts or not situation.impacts.isdisjoint(rule.impacts))
-        and (not _has_scope_condition(rule) or any(_matches_scope(rule, scope) for scope in situation.scopes))
-    )
+    ):
+        return False
+    if rule.impacts and situation.impacts.isdisjoint(rule.impacts):
+        return False
+    has_scope_condition = rule.environment_kinds or rule.service_id or rule.environment_id
+    return not has_scope_condition or any(_matches_scope(rule, scope) for scope in situation.scopes)
 
 
-def to_candidate(rule: Any, situation: Situation) -> RuleCandidate:
+def to_candidate(rule: Rule, situation: Situation) -> RuleCandidate:
     """Convert a matching Rule to a candidate. It is procedure-specific if it names a procedure or an impact of one."""
     procedure_impacts = situation.impacts & PROCEDURE_IMPACTS & set(rule.impacts)
     return RuleCandidate(
@@ -138,13 +161,9 @@ def _condition_allows(condition: list[str], value: str) -> bool:
     return not condition or value in condition
 
 
-def _has_scope_condition(rule: Any) -> bool:
-    return bool(rule.environment_kinds or rule.service_id or rule.environment_id)
-
-
-def _matches_scope(rule: Any, scope: EnvironmentScope) -> bool:
-    return (
-        _condition_allows(rule.environment_kinds, scope.kind)
-        and (not rule.service_id or str(rule.service_id) == scope.service)
-        and (not rule.environment_id or str(rule.environment_id) == scope.environment)
-    )
+def _matches_scope(rule: Rule, scope: EnvironmentScope) -> bool:
+    if rule.service_id and str(rule.service_id) != scope.service:
+        return False
+    if rule.environment_id and str(rule.environment_id) != scope.environment:
+        return False
+    return _condition_allows(rule.environment_kinds, scope.kind)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
+from itertools import combinations
+from uuid import UUID
 
+from apps.approvals.models import Rule
 from apps.approvals.rules.matching import EnvironmentScope, Situation, to_candidate
 from apps.approvals.rules.precedence import rank_requirement, select_rule
 from apps.approvals.rules.slots import expand_slots
@@ -16,37 +18,36 @@ from apps.approvals.rules.vocabulary import REQUEST_KINDS, is_additive
 class Overlap:
     """Two rules that can match the same request, and the `winner`. `is_tie` means that only their names decide."""
 
-    rule_a: Any
-    rule_b: Any
-    winner: Any
+    rule_a: Rule
+    rule_b: Rule
+    winner: Rule
     is_tie: bool
 
 
-def find_overlaps(rules: Sequence[Any]) -> list[Overlap]:
+def find_overlaps(rules: Sequence[Rule]) -> list[Overlap]:
     """Return every pair of active rules that can match the same request but require different people.
 
     Additive rules never conflict.
     """
-    rules, conflicts = [rule for rule in rules if not is_additive(rule.impacts)], []
-    for index, rule_a in enumerate(rules):
-        for rule_b in rules[index + 1 :]:
-            if _get_outcome(rule_a) != _get_outcome(rule_b) and (
-                shared_situation := _find_shared_situation(rule_a, rule_b)
-            ):
-                conflicts.append(_resolve_overlap(rule_a, rule_b, shared_situation))
-    return conflicts
+    competing_rules = [rule for rule in rules if not is_additive(rule.impacts)]
+    overlaps = []
+    for rule_a, rule_b in combinations(competing_rules, 2):
+        if _involve_same_roles(rule_a, rule_b):
+            continue
+        if shared_situation := _find_shared_situation(rule_a, rule_b):
+            overlaps.append(_resolve_overlap(rule_a, rule_b, shared_situation))
+    return overlaps
 
 
-def _resolve_overlap(rule_a: Any, rule_b: Any, shared_situation: Situation) -> Overlap:
-    candidates_by_id = {str(rule.pk): (rule, to_candidate(rule, shared_situation)) for rule in (rule_a, rule_b)}
-    selection = select_rule([candidate for _, candidate in candidates_by_id.values()])
+def _resolve_overlap(rule_a: Rule, rule_b: Rule, shared_situation: Situation) -> Overlap:
+    selection = select_rule([to_candidate(rule_a, shared_situation), to_candidate(rule_b, shared_situation)])
     assert selection is not None
-    winner, candidate = candidates_by_id[selection.winner.rule_id]
-    is_tie = any(rank_requirement(loser) == rank_requirement(candidate) for loser in selection.less_strict)
+    winner = rule_a if selection.winner.rule_id == str(rule_a.pk) else rule_b
+    is_tie = any(rank_requirement(loser) == rank_requirement(selection.winner) for loser in selection.less_strict)
     return Overlap(rule_a, rule_b, winner, is_tie)
 
 
-def _find_shared_situation(rule_a: Any, rule_b: Any) -> Situation | None:
+def _find_shared_situation(rule_a: Rule, rule_b: Rule) -> Situation | None:
     """Return a situation that both rules match, or None."""
     kinds, severities, procedures, environment_kinds = (
         _intersect_conditions(getattr(rule_a, name), getattr(rule_b, name))
@@ -70,28 +71,26 @@ def _intersect_conditions(condition_a: Sequence[str], condition_b: Sequence[str]
     return [option for option in condition_a if option in condition_b] or None
 
 
-def _scopes_overlap(rule_a: Any, rule_b: Any) -> bool:
+def _scopes_overlap(rule_a: Rule, rule_b: Rule) -> bool:
     """Return whether both rules can apply to the same environment."""
     if rule_a.environment_id and rule_b.environment_id:
         return bool(rule_a.environment_id == rule_b.environment_id)
     for rule, other_rule in ((rule_a, rule_b), (rule_b, rule_a)):
-        if (
-            rule.environment_id
-            and other_rule.environment_kinds
-            and rule.environment.kind not in other_rule.environment_kinds
-        ):
+        allowed_kinds = other_rule.environment_kinds
+        if rule.environment and allowed_kinds and rule.environment.kind not in allowed_kinds:
             return False
-    return not (
-        _get_service_id(rule_a) and _get_service_id(rule_b) and _get_service_id(rule_a) != _get_service_id(rule_b)
-    )
+    service_ids = {_get_service_id(rule_a), _get_service_id(rule_b)} - {None}
+    return len(service_ids) < 2
 
 
-def _get_service_id(rule: Any) -> Any:
-    return rule.environment.service_id if rule.environment_id else rule.service_id
+def _get_service_id(rule: Rule) -> UUID | None:
+    return rule.environment.service_id if rule.environment else rule.service_id
 
 
-def _get_outcome(rule: Any) -> tuple[Any, ...]:
-    """Return a comparable summary of whom the rule involves: its approvers or, if it has none, who must acknowledge."""
-    slots = expand_slots(rule.required_approvers)
-    acknowledging_roles = [] if slots else sorted(rule.acknowledgement_roles)
-    return sorted(map(sorted, slots)), acknowledging_roles
+def _involve_same_roles(rule_a: Rule, rule_b: Rule) -> bool:
+    """Return whether both rules have the same approvers or, if they have none, the same acknowledging roles."""
+    slots_a = sorted(map(sorted, expand_slots(rule_a.required_approvers)))
+    slots_b = sorted(map(sorted, expand_slots(rule_b.required_approvers)))
+    if slots_a or slots_b:
+        return slots_a == slots_b
+    return sorted(rule_a.acknowledgement_roles) == sorted(rule_b.acknowledgement_roles)

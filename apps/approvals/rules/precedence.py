@@ -15,11 +15,11 @@ in addition. `select_rule` ranks the others in four steps:
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import NamedTuple
 
-from apps.approvals.rules.slots import expand_slots
+from apps.approvals.rules.slots import ApprovalRequirement, ApproverGroup, EscalationTerms, expand_slots
 
 UNRESTRICTED_ROLE_COUNT = 1000  # weight of a slot that is open to any role
 
@@ -29,7 +29,7 @@ class RuleCandidate:
     """A matching rule with its approval requirement, deadlines and specificity."""
 
     name: str
-    required_approvers: Mapping[str, Any] = field(default_factory=dict)
+    required_approvers: ApprovalRequirement = field(default_factory=lambda: ApprovalRequirement())
     is_procedure_specific: bool = False
     is_severity_specific: bool = False
     is_restore_rule: bool = False
@@ -39,7 +39,7 @@ class RuleCandidate:
     severities: tuple[str, ...] = ()
     due_minutes: int | None = None
     expires_minutes: int | None = None
-    escalation_policy: tuple[Mapping[str, Any], ...] = ()
+    escalation_policy: tuple[EscalationTerms, ...] = ()
     acknowledgement_roles: tuple[str, ...] = ()
     acknowledgement_minutes: int = 60
     reason: str = ""
@@ -76,26 +76,43 @@ class RuleSelection:
     retained: RuleCandidate | None = None
 
     @property
-    def required_approvers(self) -> dict[str, Any]:
+    def primary_requirement(self) -> ApprovalRequirement:
+        """The winner's requirement, merged with that of the retained rule if there is one."""
+        if self.retained is None:
+            return self.winner.required_approvers
+        return merge_requirements(self.winner.required_approvers, self.retained.required_approvers)
+
+    @property
+    def required_approvers(self) -> ApprovalRequirement:
         """The combined requirement of the winner, the retained rule and the additive rules."""
-        base_requirement = (
-            merge_requirements(self.winner.required_approvers, self.retained.required_approvers)
-            if self.retained
-            else self.winner.required_approvers
-        )
-        added_roles = [
-            role for candidate in self.additive_rules for role in candidate.required_approvers.get("all_of", [])
-        ]
-        return {**base_requirement, "all_of": list(dict.fromkeys([*base_requirement.get("all_of", []), *added_roles]))}
+        requirement = self.primary_requirement
+        all_of = list(requirement.get("all_of", []))
+        for candidate in self.additive_rules:
+            all_of += candidate.required_approvers.get("all_of", [])
+        return {**requirement, "all_of": list(dict.fromkeys(all_of))}
+
+    @property
+    def considered(self) -> tuple[RuleCandidate, ...]:
+        """All the rules, starting with those that apply."""
+        retained = [self.retained] if self.retained else []
+        outranked = (*self.less_strict, *self.insufficient_for_restore, *self.overridden)
+        return (self.winner, *retained, *self.additive_rules, *outranked)
 
 
-def rank_requirement(candidate: RuleCandidate) -> tuple[int, int]:
-    """Return the strictness of the requirement as a sort key: more votes, then fewer eligible roles."""
+class RequirementRank(NamedTuple):
+    """The strictness of a requirement as a sort key, where larger is stricter."""
+
+    vote_count: int
+    negated_role_count: int  # fewer eligible roles are stricter
+
+
+def rank_requirement(candidate: RuleCandidate) -> RequirementRank:
     slots = expand_slots(candidate.required_approvers)
-    return len(slots), -sum(len(roles) or UNRESTRICTED_ROLE_COUNT for roles in slots)
+    role_count = sum(len(roles) or UNRESTRICTED_ROLE_COUNT for roles in slots)
+    return RequirementRank(len(slots), -role_count)
 
 
-def strictness_key(candidate: RuleCandidate) -> tuple[Any, ...]:
+def strictness_key(candidate: RuleCandidate) -> tuple[object, ...]:
     """Return the sort key for candidates, where larger is stricter. It is a total order over distinct rules."""
     slots = sorted(map(sorted, expand_slots(candidate.required_approvers)))
     return (
@@ -171,42 +188,43 @@ def _is_overridden(candidate: RuleCandidate, contenders: Sequence[RuleCandidate]
 
 def _find_retained_rule(winner: RuleCandidate, remaining: Sequence[RuleCandidate]) -> RuleCandidate | None:
     """Return the organisation rule that still applies if a playbook won, or the playbook policy if a rule won."""
-    counterparts = [
-        candidate
-        for candidate in remaining
-        if candidate.requires_approval
-        and candidate.is_playbook_policy != winner.is_playbook_policy
-        and (candidate.rule_id or candidate.is_playbook_policy)
-    ]
-    retained = max(counterparts, key=strictness_key, default=None)
-    return (
-        retained
-        if retained
-        and winner.requires_approval
-        and not satisfies(winner.required_approvers, retained.required_approvers)
-        else None
-    )
+    if not winner.requires_approval:
+        return None
+    if winner.is_playbook_policy:
+        counterparts = [candidate for candidate in remaining if candidate.rule_id]
+    else:
+        counterparts = [candidate for candidate in remaining if candidate.is_playbook_policy]
+    demanding = [candidate for candidate in counterparts if candidate.requires_approval]
+    strictest = max(demanding, key=strictness_key, default=None)
+    if strictest is None or satisfies(winner.required_approvers, strictest.required_approvers):
+        return None
+    return strictest
 
 
-def merge_requirements(requirement_a: Mapping[str, Any], requirement_b: Mapping[str, Any]) -> dict[str, Any]:
+def merge_requirements(requirement_a: ApprovalRequirement, requirement_b: ApprovalRequirement) -> ApprovalRequirement:
     """Return the weakest requirement that satisfies both: the stricter one, their shared roles, or all their slots."""
     for stricter, weaker in ((requirement_a, requirement_b), (requirement_b, requirement_a)):
         if satisfies(stricter, weaker):
-            return dict(stricter)
+            return stricter.copy()
     slots_a, slots_b = expand_slots(requirement_a), expand_slots(requirement_b)
     if len(slots_a) == len(slots_b) == 1 and (shared_roles := [role for role in slots_a[0] if role in slots_b[0]]):
         return {"any_of": shared_roles, "needed": 1}
     all_of = list(dict.fromkeys([*requirement_a.get("all_of", []), *requirement_b.get("all_of", [])]))
-    any_of_groups = [
+    any_of_groups: list[ApproverGroup] = [
         {"any_of": list(requirement["any_of"]), "needed": requirement.get("needed", 1)}
         for requirement in (requirement_a, requirement_b)
         if requirement.get("any_of")
     ]
-    first_group, *extra_groups = any_of_groups or [{}]
-    return {"all_of": all_of, **first_group, **({"also": extra_groups} if extra_groups else {})}
+    merged: ApprovalRequirement = {"all_of": all_of}
+    if any_of_groups:
+        merged["any_of"] = any_of_groups[0]["any_of"]
+        merged["needed"] = any_of_groups[0]["needed"]
+    if len(any_of_groups) > 1:
+        merged["also"] = any_of_groups[1:]
+    return merged
 
 
-def satisfies(stricter: Mapping[str, Any], weaker: Mapping[str, Any]) -> bool:
+def satisfies(stricter: ApprovalRequirement, weaker: ApprovalRequirement) -> bool:
     """Return whether meeting `stricter` always meets `weaker`: each slot of `weaker` matches a narrower one."""
     strict_slots, weak_slots = expand_slots(stricter), expand_slots(weaker)
     matching: dict[int, int] = {}

@@ -5,20 +5,23 @@ from __future__ import annotations
 from typing import Any
 from uuid import UUID
 
+from django.db.models import Model
+
 from apps.approvals.models import Rule
+from apps.approvals.rules.matching import EnvironmentLike
 from apps.core.exceptions import InvalidInputError
 
 ServiceModel: Any = Rule._meta.get_field("service").related_model
 EnvironmentModel: Any = Rule._meta.get_field("environment").related_model
 
 
-def list_environments(organisation_id: UUID) -> list[Any]:
+def list_environments(organisation_id: UUID) -> list[EnvironmentLike]:
     """Return the organisation's environments with their services, ordered by name. One query."""
     environments = EnvironmentModel.objects.filter(organisation_id=organisation_id).select_related("service")
     return list(environments.order_by("service__name", "name"))
 
 
-def resolve_scope(organisation_id: UUID, service_slug: str, environment_name: str) -> dict[str, Any]:
+def resolve_scope(organisation_id: UUID, service_slug: str, environment_name: str) -> dict[str, Model | None]:
     """Resolve names to {"service", "environment"}, where "" means none. An environment name needs its service.
 
     Raises InvalidInputError (`unknown_reference`) with the same message for foreign and unknown names.
@@ -38,10 +41,10 @@ def resolve_scope(organisation_id: UUID, service_slug: str, environment_name: st
     return {"service": None, "environment": environment}
 
 
-def _get_referenced(model: Any, field: str, **lookup: Any) -> Any:
+def _get_referenced(model: type[Model], field: str, **lookup: object) -> Model:
     if not all(value.isprintable() for value in lookup.values() if isinstance(value, str)):
         raise _unknown_reference_error(field)
-    instance = model.objects.filter(**lookup).first()
+    instance = model._default_manager.filter(**lookup).first()
     if instance is None:
         raise _unknown_reference_error(field)
     return instance

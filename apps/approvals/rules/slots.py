@@ -2,11 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Iterable, Mapping, Sequence
+
+from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
 
 
-def expand_slots(requirement: Mapping[str, Any]) -> list[list[str]]:
+class ApproverGroup(TypedDict, total=False):
+    """Requires `needed` approvers, each with one of the roles in `any_of`."""
+
+    any_of: list[str]
+    needed: int
+
+
+class ApprovalRequirement(ApproverGroup, total=False):
+    """The required approvers. See `expand_slots`."""
+
+    all_of: list[str]
+    also: list[ApproverGroup]
+
+
+class EscalationTerms(TypedDict):
+    """One level of an escalation policy: the roles to notify once a request has been open for `minutes`."""
+
+    minutes: int
+    roles: list[str]
+
+
+def expand_slots(requirement: ApprovalRequirement) -> list[list[str]]:
     """Return the roles that may fill each slot of the requirement.
 
     `{"all_of": ["founder", "cto"]}` needs one slot per role. `{"any_of": [...], "needed": 2}` needs two slots that any
@@ -20,24 +42,25 @@ def expand_slots(requirement: Mapping[str, Any]) -> list[list[str]]:
     return slots
 
 
-def describe_requirement(requirement: Mapping[str, Any], names_by_role: Mapping[str, str]) -> str:
+def describe_requirement(requirement: ApprovalRequirement, names_by_role: Mapping[str, str]) -> str:
     """Return a sentence such as "Founder and Client Success Lead must approve"."""
     approvers_text = format_approvers(requirement, names_by_role)
     return f"{approvers_text} must approve" if approvers_text else "No approval needed"
 
 
-def format_approvers(requirement: Mapping[str, Any], names_by_role: Mapping[str, str]) -> str:
+def format_approvers(requirement: ApprovalRequirement, names_by_role: Mapping[str, str]) -> str:
     """Return the required approvers as a phrase, or "" if there are none."""
-    all_of_names = [names_by_role.get(role, role) for role in requirement.get("all_of", [])]
-    parts = [join_names(all_of_names, "and")] if all_of_names else []
+    parts = []
+    if all_of := requirement.get("all_of"):
+        parts.append(join_role_names(all_of, names_by_role, "and"))
     for group in (requirement, *requirement.get("also", [])):
-        if any_of_names := [names_by_role.get(role, role) for role in group.get("any_of", [])]:
+        if any_of := group.get("any_of"):
+            alternatives = join_role_names(any_of, names_by_role, "or")
             needed = int(group.get("needed", 1))
-            parts.append(
-                join_names(any_of_names, "or") if needed == 1 else f"{needed} of {join_names(any_of_names, 'or')}"
-            )
-    last_part = parts.pop() if requirement.get("also") else ""
-    return " and ".join(parts) + (f", and {last_part}" if last_part else "")
+            parts.append(alternatives if needed == 1 else f"{needed} of {alternatives}")
+    if not requirement.get("also"):
+        return " and ".join(parts)
+    return f"{' and '.join(parts[:-1])}, and {parts[-1]}"
 
 
 def join_names(names: Sequence[str], conjunction: str, *, limit: int | None = None) -> str:
@@ -47,3 +70,8 @@ def join_names(names: Sequence[str], conjunction: str, *, limit: int | None = No
     if len(names) < 2:
         return "".join(names)
     return f"{', '.join(names[:-1])} {conjunction} {names[-1]}"
+
+
+def join_role_names(roles: Iterable[str], names_by_role: Mapping[str, str], conjunction: str) -> str:
+    """Join the names of the roles with these slugs. A deleted role is shown by its slug."""
+    return join_names([names_by_role.get(role, role) for role in roles], conjunction)

@@ -17,7 +17,7 @@ from apps.approvals.rules.validation import clean_rule
 from apps.approvals.rules.vocabulary import PRIVACY, RESTORE
 from apps.timeline.audit_log import SYSTEM, record_event
 
-RESTORE_RULE: Mapping[str, Any] = {  # even at P0 or if the playbook names others
+RESTORE_RULE: Mapping[str, object] = {  # even at P0 or if the playbook names others
     "name": "Restores",
     "because": "A restore discards all data written since the backup.",
     "kinds": ["rollback.start"],
@@ -25,14 +25,14 @@ RESTORE_RULE: Mapping[str, Any] = {  # even at P0 or if the playbook names other
     "all_of": ["cto"],
     "due_minutes": 15,
 }
-PERSONAL_DATA_RULE: Mapping[str, Any] = {  # in addition to the playbook's approvers
+PERSONAL_DATA_RULE: Mapping[str, object] = {  # in addition to the playbook's approvers
     "name": "Personal data and compliance",
     "because": "A data protection specialist must review the rollback before any change is made.",
     "kinds": ["rollback.start"],
     "impacts": [PRIVACY],
     "all_of": ["security-specialist"],
 }
-DEFAULT_RULES: Sequence[Mapping[str, Any]] = (RESTORE_RULE, PERSONAL_DATA_RULE)
+DEFAULT_RULES: Sequence[Mapping[str, object]] = (RESTORE_RULE, PERSONAL_DATA_RULE)
 
 
 def create_missing_rules(organisation: Organisation, rules: Sequence[Mapping[str, Any]] = DEFAULT_RULES) -> list[Rule]:
@@ -59,7 +59,7 @@ def create_missing_rules(organisation: Organisation, rules: Sequence[Mapping[str
         ]
 
 
-def on_event_recorded(sender: Any, *, kind: str, organisation_id: UUID, **kwargs: Any) -> None:
+def on_event_recorded(sender: object, *, kind: str, organisation_id: UUID, **kwargs: object) -> None:
     """Create a new organisation's default rules early.
 
     `bin/portal prepare` does it for all organisations at startup.

@@ -8,6 +8,7 @@ from uuid import UUID
 
 from apps.approvals.rules.procedures import list_procedures
 from apps.approvals.rules.scopes import list_environments, resolve_scope
+from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, IMPACTS, REQUEST_KINDS, SEVERITIES, is_additive
 from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.whitespace import is_printable
@@ -17,7 +18,7 @@ MAX_VOTES = 20
 MAX_LIST_LENGTH = 50
 
 
-def clean_rule(organisation_id: UUID, rule_input: Mapping[str, Any], roles: Iterable[str]) -> dict[str, Any]:
+def clean_rule(organisation_id: UUID, rule_input: Mapping[str, Any], roles: Iterable[str]) -> dict[str, object]:
     """Validate the input and return the fields of a Rule. `roles` are the organisation's role slugs.
 
     `rule_input` can have `name`, `because`, `kinds`, `severities`, `procedures`, `environment_kinds`, `service`,
@@ -25,34 +26,31 @@ def clean_rule(organisation_id: UUID, rule_input: Mapping[str, Any], roles: Iter
     `told_within_minutes`. Missing keys are treated as empty. Raises InvalidInputError naming the field.
     """
     role_slugs = set(roles)
-    procedures = _clean_string_list(rule_input, "procedures")
+    procedures = _clean_string_list(rule_input.get("procedures"), "procedures")
     if procedures:
-        _require_known(
-            procedures,
-            {procedure.slug for procedure in list_procedures(organisation_id)},
-            "procedures",
-            "unknown_reference",
-        )
-    fields = {
-        "name": _clean_text(rule_input, "name", 200),
-        "reason": _clean_text(rule_input, "because", 300, allow_empty=True),
-        "kinds": _require_known(_clean_string_list(rule_input, "kinds"), REQUEST_KINDS, "kinds"),
-        "severities": _require_known(_clean_string_list(rule_input, "severities"), SEVERITIES, "severities"),
+        known_slugs = {procedure.slug for procedure in list_procedures(organisation_id)}
+        _require_known(procedures, known_slugs, "procedures", "unknown_reference")
+    fields: dict[str, Any] = {
+        "name": _clean_text(rule_input.get("name"), "name", 200),
+        "reason": _clean_text(rule_input.get("because"), "because", 300, allow_empty=True),
+        "kinds": _require_known(_clean_string_list(rule_input.get("kinds"), "kinds"), REQUEST_KINDS, "kinds"),
+        "severities": _require_known(
+            _clean_string_list(rule_input.get("severities"), "severities"), SEVERITIES, "severities"
+        ),
         "procedures": procedures,
-        "environment_kinds": _clean_environment_kinds(organisation_id, rule_input),
-        "impacts": _require_known(_clean_string_list(rule_input, "impacts"), IMPACTS, "impacts"),
+        "environment_kinds": _clean_environment_kinds(organisation_id, rule_input.get("environment_kinds")),
+        "impacts": _require_known(_clean_string_list(rule_input.get("impacts"), "impacts"), IMPACTS, "impacts"),
         "required_approvers": _clean_requirement(rule_input, role_slugs),
-        "due_minutes": _clean_minutes(rule_input, "due_minutes"),
-        "expires_minutes": _clean_minutes(rule_input, "expires_minutes"),
-        "escalation_policy": _clean_escalation_policy(rule_input, role_slugs),
-        "acknowledgement_roles": _clean_roles(rule_input, "told_after", role_slugs),
-        "acknowledgement_minutes": _clean_minutes(rule_input, "told_within_minutes") or 60,
+        "due_minutes": _clean_minutes(rule_input.get("due_minutes"), "due_minutes"),
+        "expires_minutes": _clean_minutes(rule_input.get("expires_minutes"), "expires_minutes"),
+        "escalation_policy": _clean_escalation_policy(rule_input.get("ladder") or [], role_slugs),
+        "acknowledgement_roles": _clean_roles(rule_input.get("told_after"), "told_after", role_slugs),
+        "acknowledgement_minutes": _clean_minutes(rule_input.get("told_within_minutes"), "told_within_minutes") or 60,
         **resolve_scope(organisation_id, rule_input.get("service") or "", rule_input.get("environment") or ""),
     }
-    _require_due_before_expiry(fields)
-    if is_additive(fields["impacts"]) and (
-        fields["required_approvers"]["any_of"] or not fields["required_approvers"]["all_of"]
-    ):
+    _require_due_before_expiry(fields["due_minutes"], fields["expires_minutes"])
+    requirement = fields["required_approvers"]
+    if is_additive(fields["impacts"]) and (requirement["any_of"] or not requirement["all_of"]):
         raise InvalidInputError(
             "all_of: this rule adds approvers to other rules. List its roles here and leave “any of” empty.",
             field="all_of",
@@ -60,22 +58,19 @@ def clean_rule(organisation_id: UUID, rule_input: Mapping[str, Any], roles: Iter
     return fields
 
 
-def _clean_environment_kinds(organisation_id: UUID, rule_input: Mapping[str, Any]) -> list[str]:
+def _clean_environment_kinds(organisation_id: UUID, values: Iterable[str] | None) -> list[str]:
     """Accept the standard kinds, and any custom kind that an environment has from an earlier version."""
-    kinds = [kind.lower() for kind in _clean_string_list(rule_input, "environment_kinds")]
+    kinds = [kind.lower() for kind in _clean_string_list(values, "environment_kinds")]
     if set(kinds) <= set(ENVIRONMENT_KINDS):
         return kinds
-    return _require_known(
-        kinds,
-        {*ENVIRONMENT_KINDS, *(environment.kind for environment in list_environments(organisation_id))},
-        "environment_kinds",
-    )
+    kinds_in_use = [environment.kind for environment in list_environments(organisation_id)]
+    return _require_known(kinds, [*ENVIRONMENT_KINDS, *kinds_in_use], "environment_kinds")
 
 
-def _clean_requirement(rule_input: Mapping[str, Any], role_slugs: set[str]) -> dict[str, Any]:
-    all_of, any_of = _clean_roles(rule_input, "all_of", role_slugs), _clean_roles(rule_input, "any_of", role_slugs)
-    needed = rule_input.get("needed")
-    needed = 1 if needed is None else needed
+def _clean_requirement(rule_input: Mapping[str, Any], role_slugs: set[str]) -> ApprovalRequirement:
+    all_of = _clean_roles(rule_input.get("all_of"), "all_of", role_slugs)
+    any_of = _clean_roles(rule_input.get("any_of"), "any_of", role_slugs)
+    needed = 1 if rule_input.get("needed") is None else rule_input["needed"]
     if not 1 <= needed <= MAX_VOTES:
         raise InvalidInputError(f"needed: must be an integer from 1 to {MAX_VOTES}.", field="needed")
     if needed > 1 and not any_of:
@@ -85,13 +80,13 @@ def _clean_requirement(rule_input: Mapping[str, Any], role_slugs: set[str]) -> d
     return {"all_of": all_of, "any_of": any_of, "needed": needed}
 
 
-def _clean_escalation_policy(rule_input: Mapping[str, Any], role_slugs: set[str]) -> list[dict[str, Any]]:
-    levels: list[dict[str, Any]] = [
-        {
-            "minutes": _clean_minutes(level, "minutes", field="ladder"),
-            "roles": _clean_roles(level, "roles", role_slugs, field="ladder"),
-        }
-        for level in rule_input.get("ladder") or []
+def _clean_escalation_policy(raw_levels: Iterable[EscalationTerms], role_slugs: set[str]) -> list[EscalationTerms]:
+    levels = [
+        EscalationTerms(
+            minutes=_clean_minutes(level.get("minutes"), "ladder") or 0,
+            roles=_clean_roles(level.get("roles"), "ladder", role_slugs),
+        )
+        for level in raw_levels
     ]
     if any(not level["minutes"] or not level["roles"] for level in levels):
         raise InvalidInputError(
@@ -105,18 +100,15 @@ def _clean_escalation_policy(rule_input: Mapping[str, Any], role_slugs: set[str]
     return levels
 
 
-def _require_due_before_expiry(fields: Mapping[str, Any]) -> None:
-    due_minutes, expires_minutes = fields["due_minutes"], fields["expires_minutes"]
+def _require_due_before_expiry(due_minutes: int | None, expires_minutes: int | None) -> None:
     if due_minutes and expires_minutes and due_minutes > expires_minutes:
         raise InvalidInputError(
             "due_minutes: the due time must not be later than the expiry time.", field="due_minutes"
         )
 
 
-def _clean_roles(rule_input: Mapping[str, Any], name: str, role_slugs: set[str], *, field: str = "") -> list[str]:
-    return _require_known(
-        _clean_string_list(rule_input, name, field=field), role_slugs, field or name, "unknown_reference"
-    )
+def _clean_roles(values: Iterable[str] | None, field: str, role_slugs: set[str]) -> list[str]:
+    return _require_known(_clean_string_list(values, field), role_slugs, field, "unknown_reference")
 
 
 def _require_known(entries: list[str], valid_entries: Iterable[str], field: str, code: str = "invalid") -> list[str]:
@@ -126,29 +118,26 @@ def _require_known(entries: list[str], valid_entries: Iterable[str], field: str,
     return entries
 
 
-def _clean_string_list(rule_input: Mapping[str, Any], name: str, *, field: str = "") -> list[str]:
-    entries = list(dict.fromkeys(entry.strip() for entry in rule_input.get(name) or []))
-    if len(entries) > MAX_LIST_LENGTH or any(
-        not entry or not entry.isprintable() or len(entry) > 40 for entry in entries
-    ):
+def _clean_string_list(values: Iterable[str] | None, field: str) -> list[str]:
+    entries = list(dict.fromkeys(value.strip() for value in values or []))
+    are_valid = all(entry.isprintable() and 1 <= len(entry) <= 40 for entry in entries)
+    if len(entries) > MAX_LIST_LENGTH or not are_valid:
         raise InvalidInputError(
-            f"{field or name}: expected up to {MAX_LIST_LENGTH} entries of 1 to 40 printable characters each.",
-            field=field or name,
+            f"{field}: expected up to {MAX_LIST_LENGTH} entries of 1 to 40 printable characters each.", field=field
         )
     return entries
 
 
-def _clean_text(rule_input: Mapping[str, Any], name: str, max_length: int, *, allow_empty: bool = False) -> str:
-    text = (rule_input.get(name) or "").strip()
+def _clean_text(value: str | None, field: str, max_length: int, *, allow_empty: bool = False) -> str:
+    text = (value or "").strip()
     if not text and not allow_empty:
-        raise InvalidInputError(f"{name}: enter a name for the rule.", field=name)
+        raise InvalidInputError(f"{field}: enter a name for the rule.", field=field)
     if len(text) > max_length or not is_printable(text):
-        raise InvalidInputError(f"{name}: must be a single line of at most {max_length} characters.", field=name)
+        raise InvalidInputError(f"{field}: must be a single line of at most {max_length} characters.", field=field)
     return text
 
 
-def _clean_minutes(rule_input: Mapping[str, Any], name: str, *, field: str = "") -> int | None:
-    minutes = rule_input.get(name)
+def _clean_minutes(minutes: int | None, field: str) -> int | None:
     if minutes is not None and not 1 <= minutes <= MAX_MINUTES:
-        raise InvalidInputError(f"{field or name}: must be between 1 and {MAX_MINUTES} minutes.", field=field or name)
+        raise InvalidInputError(f"{field}: must be between 1 and {MAX_MINUTES} minutes.", field=field)
     return minutes

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -11,6 +10,7 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.reauthentication import has_recent_sign_in, pop_pending_form, require_recent_sign_in
@@ -19,7 +19,7 @@ from apps.accounts.rest_api import get_or_404
 from apps.accounts.visibility import can_see, filter_visible_to
 from apps.approvals import control_changes, permissions
 from apps.approvals.break_glass import lifecycle as break_glass
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.requests import acknowledgements, lifecycle, reminders
 from apps.approvals.requests.confirmation import confirm_request
@@ -47,21 +47,15 @@ def approval_request_list(request: Request) -> HttpResponse:
         "other_requests": other_requests,
         "recent_votes": recent_votes,
         "acknowledgements": list(acknowledgements.get_pending_for_person(request.person)),
-        "unreviewed_session": next(
-            (
-                session
-                for session in _list_unreviewed_sessions(request)
-                if break_glass.may_review(request.person, session)
-            ),
-            None,
-        ),
+        "unreviewed_session": _find_session_to_review(request.person),
         "now": database_now(),
     }
     return render(request, "approvals/request_list.html", context)
 
 
-def _list_unreviewed_sessions(request: Request) -> list[break_glass.BreakGlass]:
-    return list(filter_visible_to(break_glass.get_unreviewed(request.organisation.pk), request.person))
+def _find_session_to_review(person: Person) -> BreakGlass | None:
+    sessions = filter_visible_to(break_glass.get_unreviewed(person.organisation_id), person)
+    return next((session for session in sessions if break_glass.may_review(person, session)), None)
 
 
 @require_GET
@@ -77,7 +71,7 @@ def approval_request_detail(request: Request, pk: UUID) -> HttpResponse:
     return render(request, "approvals/request_detail.html", context)
 
 
-def build_decision_context(request: Request, approval_request: ApprovalRequest) -> dict[str, Any]:
+def build_decision_context(request: Request, approval_request: ApprovalRequest) -> dict[str, object]:
     """Return the context of `approvals/_decision_card.html`, restoring input saved before a reauthentication."""
     permission = permissions.may_vote(request.person, approval_request, now=database_now())
     pending_form = pop_pending_form(request, reverse("approvals:create_vote", args=[approval_request.pk]))

@@ -5,6 +5,7 @@ They only parse the input. The rules are checked by the functions that the views
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from django import forms
@@ -19,7 +20,7 @@ class StatementsField(forms.Field):
 
     widget = forms.MultipleHiddenInput
 
-    def to_python(self, value: Any) -> list[str]:
+    def to_python(self, value: Iterable[str] | None) -> list[str]:
         return list(value or [])
 
 
@@ -53,7 +54,7 @@ class VoteForm(AcceptanceForm):
 class ReminderForm(forms.Form):
     """The position of the approver slot to remind. If it is empty, all pending approvers are reminded."""
 
-    seat = forms.CharField(
+    slot_position = forms.CharField(
         required=False,
         strip=False,
         validators=[RegexValidator(r"\A[0-9]{1,3}\Z", "No pending approval found at this position.")],
@@ -61,7 +62,7 @@ class ReminderForm(forms.Form):
 
     def get_position(self) -> int | None:
         """Return the position, if any. Raises `InvalidInputError`."""
-        position = clean_or_raise(self)["seat"]
+        position = clean_or_raise(self)["slot_position"]
         return int(position) if position else None
 
 

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Iterable
 
 from django import forms
+from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.accounts.pickers.registry import get_picker
 from apps.approvals.models import Rule
 from apps.approvals.permissions import get_role_names
+from apps.approvals.rules.slots import EscalationTerms
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, IMPACTS, PROCEDURE_IMPACTS, REQUEST_KINDS, SEVERITIES
 from apps.core.parsing import ParseError
 from apps.core.parsing.durations import parse_duration
@@ -22,7 +24,7 @@ from apps.core.pickers.picker import Picker
 class CheckboxListField(forms.MultipleChoiceField):
     """An optional multiple choice field rendered as checkboxes."""
 
-    def __init__(self, label: str, choices: Any = (), help_text: str = "") -> None:
+    def __init__(self, label: str, choices: Iterable[tuple[str, str]] = (), help_text: str = "") -> None:
         super().__init__(
             label=label, choices=choices, help_text=help_text, required=False, widget=forms.CheckboxSelectMultiple
         )
@@ -81,8 +83,8 @@ class RuleForm(forms.Form):
     )
     told_within_minutes = MinutesField("Acknowledgement deadline (minutes)", "Defaults to 60.")
 
-    def __init__(self, person: Person, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, person: Person, data: QueryDict | None, initial: dict[str, object] | None = None) -> None:
+        super().__init__(data, initial=initial)
         role_choices = sorted(get_role_names(person.organisation_id).items(), key=lambda role: role[1])
         for name in ("all_of", "any_of", "told_after"):
             self.fields[name].choices = role_choices  # type: ignore[attr-defined]
@@ -91,7 +93,7 @@ class RuleForm(forms.Form):
         kinds = dict.fromkeys([*ENVIRONMENT_KINDS, *stored_kinds])
         self.fields["environment_kinds"].choices = [(kind, kind) for kind in kinds]  # type: ignore[attr-defined]
 
-    def clean_ladder(self) -> list[dict[str, Any]]:
+    def clean_ladder(self) -> list[EscalationTerms]:
         """Parse the escalation levels, one per line. `rules.validation` checks their content."""
         lines = [line.partition(":") for line in split_lines(self.cleaned_data["ladder"])]
         try:
@@ -104,7 +106,7 @@ class RuleForm(forms.Form):
                 "Use the format “minutes: roles” on each line, for example “10: cto”."
             ) from None
 
-    def get_rule_input(self) -> dict[str, Any]:
+    def get_rule_input(self) -> dict[str, object]:
         """Return the input for `rule_lifecycle`."""
         scope = self.cleaned_data["where"]  # an environment, a service or None
         if hasattr(scope, "service"):
@@ -114,7 +116,7 @@ class RuleForm(forms.Form):
         return {**self.cleaned_data, "service": service_slug, "environment": environment_name}
 
 
-def get_rule_initial(rule: Rule) -> dict[str, Any]:
+def get_rule_initial(rule: Rule) -> dict[str, object]:
     """Return the form's initial data for an existing rule."""
     service_value = f"service:{rule.service_id}" if rule.service_id else ""
     scope_value = f"environment:{rule.environment_id}" if rule.environment_id else service_value
@@ -147,6 +149,6 @@ class ApproverPreviewForm(forms.Form):
         "Impact conditions", [(name, label) for name, label in IMPACTS.items() if name in PROCEDURE_IMPACTS]
     )
 
-    def __init__(self, person: Person, environments: Picker, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, person: Person, environments: Picker, data: QueryDict | None, initial: dict[str, str]) -> None:
+        super().__init__(data, initial=initial)
         bind_pickers(self, procedure=get_picker("playbooks", person), environment=environments)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -135,7 +134,7 @@ def eligible_approvers(request: Request) -> HttpResponse:
     form = ApproverPreviewForm(
         request.person, environments, _get_query_with_defaults(request, defaults), initial=defaults
     )
-    context: dict[str, Any] = {"form": form}
+    context: dict[str, object] = {"form": form}
     if form.is_valid():
         criteria = parse_query(request.organisation, form.cleaned_data, form.cleaned_data["environment"])
         approver_preview = build_preview(request.organisation, criteria)
@@ -149,7 +148,7 @@ def eligible_approvers(request: Request) -> HttpResponse:
     )
 
 
-def _get_default_query(environments: Picker) -> dict[str, Any]:
+def _get_default_query(environments: Picker) -> dict[str, str]:
     """Return the default query: a P1 rollback in the first production environment.
 
     If there are many environments, the most recently used production environment is chosen.
@@ -166,7 +165,7 @@ def _get_default_query(environments: Picker) -> dict[str, Any]:
     }
 
 
-def _get_query_with_defaults(request: Request, defaults: dict[str, Any]) -> QueryDict | None:
+def _get_query_with_defaults(request: Request, defaults: dict[str, str]) -> QueryDict | None:
     """Return the query string with defaults filled in, or None if it is empty."""
     if not request.GET:
         return None
@@ -176,7 +175,7 @@ def _get_query_with_defaults(request: Request, defaults: dict[str, Any]) -> Quer
     return query
 
 
-def _build_rule_row(rule: Rule, role_labels: dict[str, str], has_conflict: bool) -> dict[str, Any]:
+def _build_rule_row(rule: Rule, role_labels: dict[str, str], has_conflict: bool) -> dict[str, object]:
     notified_roles = [role_labels.get(role, role) for role in rule.acknowledgement_roles]
     return {
         "rule": rule,

@@ -8,7 +8,7 @@ also needs its requester's confirmation. PostgreSQL enforces the same rules (`re
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db import connection
@@ -25,8 +25,8 @@ from apps.timeline.audit_log import record_event
 ROLLBACK_START_KIND = "rollback.start"
 SUSPECTED_DUPLICATES_SQL = """
 SELECT p.one, p.other, p.same FROM approvals_question q, possible_duplicate_accounts(q.organisation_id) p
- WHERE q.organisation_id = %(organisation)s AND q.id = %(question)s AND (
-   (p.one = ANY (%(agreed)s) AND (p.other = q.requester_id OR p.other = ANY (%(agreed)s)))
+ WHERE q.organisation_id = %(organisation)s AND q.id = %(request)s AND (
+   (p.one = ANY (%(approvers)s) AND (p.other = q.requester_id OR p.other = ANY (%(approvers)s)))
    OR (q.state = 'open' AND p.other = q.requester_id
        AND p.one IN (SELECT r.person_id FROM permitted_role_assignments(q) r)))
 """
@@ -39,6 +39,14 @@ class InvolvedPerson:
     email: str
     name: str
     involvement: str
+
+
+class SuspectedDuplicate(NamedTuple):
+    """A row of `SUSPECTED_DUPLICATES_SQL`: two accounts that may belong to one person."""
+
+    person_id: UUID
+    other_id: UUID
+    match_reason: str  # a key of MATCH_LABELS
 
 
 def get_last_slot_denial_reason(person: Person, approval_request: ApprovalRequest) -> str:
@@ -94,10 +102,9 @@ def list_involved_people(approval_request: ApprovalRequest) -> list[InvolvedPers
     Those who caused the request come first, followed by suspected duplicate accounts.
     """
     duplicates = _list_suspected_duplicates(approval_request)
-    person_ids = {
-        *approval_request.involved,
-        *(person_id for first_id, second_id, _ in duplicates for person_id in (first_id, second_id)),
-    }
+    person_ids = set(approval_request.involved)
+    for duplicate in duplicates:
+        person_ids |= {duplicate.person_id, duplicate.other_id}
     if not person_ids:
         return []
     queryset = Person.objects.filter(
@@ -109,17 +116,13 @@ def list_involved_people(approval_request: ApprovalRequest) -> list[InvolvedPers
         for person in people_by_id.values()
         if person.pk in approval_request.involved
     ]
-    return involved + [
-        InvolvedPerson(
-            email=people_by_id[first_id].email,
-            name=people_by_id[first_id].name,
-            involvement=(
-                f"may be a duplicate of {people_by_id[second_id].name} ({people_by_id[second_id].email}): "
-                f"both have {MATCH_LABELS[match_reason]}"
-            ),
-        )
-        for first_id, second_id, match_reason in duplicates
-    ]
+    for duplicate in duplicates:
+        person = people_by_id[duplicate.person_id]
+        other = people_by_id[duplicate.other_id]
+        match_label = MATCH_LABELS[duplicate.match_reason]
+        involvement = f"may be a duplicate of {other.name} ({other.email}): both have {match_label}"
+        involved.append(InvolvedPerson(email=person.email, name=person.name, involvement=involvement))
+    return involved
 
 
 def format_involvement(approval_request: ApprovalRequest) -> str:
@@ -187,9 +190,12 @@ def _list_approver_ids(approval_request: ApprovalRequest) -> list[UUID]:
     return [vote.person_id for vote in approval_request.votes.all() if vote.decision == "approve"]
 
 
-def _list_suspected_duplicates(approval_request: ApprovalRequest) -> list[tuple[UUID, UUID, str]]:
+def _list_suspected_duplicates(approval_request: ApprovalRequest) -> list[SuspectedDuplicate]:
     with connection.cursor() as cursor:
-        params: dict[str, Any] = {"organisation": approval_request.organisation_id, "question": approval_request.pk}
-        params["agreed"] = _list_approver_ids(approval_request)
+        params = {
+            "organisation": approval_request.organisation_id,
+            "request": approval_request.pk,
+            "approvers": _list_approver_ids(approval_request),
+        }
         cursor.execute(SUSPECTED_DUPLICATES_SQL, params)
-        return sorted(cursor.fetchall())
+        return sorted(SuspectedDuplicate(*row) for row in cursor.fetchall())

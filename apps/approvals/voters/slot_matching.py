@@ -2,18 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping, Sequence
-from typing import Any
+from collections.abc import Hashable, Sequence
+from typing import NamedTuple
 from uuid import UUID
 
 from apps.accounts.models import Person, RoleAssignment
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.rules.slots import expand_slots
+from apps.approvals.rules.slots import ApprovalRequirement, expand_slots
 from apps.approvals.voters.voters import SlotAssignment, Voter, get_eligible_holdings, list_open_slots
 from apps.core.exceptions import ApplicationError
 
 
-def require_other_approver(organisation_id: UUID, requirement: Mapping[str, Any], *, by: Person, advice: str) -> None:
+class SlotCost(NamedTuple):
+    """The sort key for choosing a slot. Lower is better."""
+
+    unfillable_count: int
+    is_substitute: bool
+    eligible_count: int
+
+
+def require_other_approver(organisation_id: UUID, requirement: ApprovalRequirement, *, by: Person, advice: str) -> None:
     """Raise ApplicationError unless a person other than `by` holds a role listed in `requirement`.
 
     Also raises if `requirement` lists no roles. `advice` is appended to the error message.
@@ -45,12 +53,12 @@ def choose_slot(
         for slot in list_open_slots(approval_request)
     }
 
-    def cost(candidate: SlotAssignment) -> tuple[int, bool, int]:
+    def cost(candidate: SlotAssignment) -> SlotCost:
         remaining_slots = [people for slot, people in eligible_by_slot.items() if slot != candidate.slot.pk]
-        return (
-            len(find_unfillable_slots(remaining_slots)),
-            candidate.is_substitute,
-            len(set(eligible_by_slot[candidate.slot.pk])),
+        return SlotCost(
+            unfillable_count=len(find_unfillable_slots(remaining_slots)),
+            is_substitute=candidate.is_substitute,
+            eligible_count=len(set(eligible_by_slot[candidate.slot.pk])),
         )
 
     return min(candidates, key=cost)

@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
-from typing import Any, NamedTuple
-from uuid import UUID
+from typing import NamedTuple
 
 from django.db.models import Q, QuerySet
 from django.db.models.expressions import RawSQL
@@ -144,9 +143,5 @@ def get_roles_with_permission(approval_request: ApprovalRequest) -> QuerySet[Rol
 
 def get_scope_ids(approval_request: ApprovalRequest) -> frozenset[str]:
     """Return the request's organisation, service and environment ids. As UUIDs, they cannot collide."""
-    ids: tuple[UUID | Any, ...] = (
-        approval_request.organisation_id,
-        approval_request.service_id,
-        approval_request.environment_id,
-    )
+    ids = (approval_request.organisation_id, approval_request.service_id, approval_request.environment_id)
     return frozenset(str(scope_id) for scope_id in ids if scope_id is not None)

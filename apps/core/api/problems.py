@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from http import HTTPStatus
-from typing import Any
 
 from django.core.serializers.json import DjangoJSONEncoder
 from django.http import HttpResponse
@@ -45,7 +44,7 @@ class RateLimitError(ApplicationError):
         super().__init__(message, retry_after=retry_after)
 
 
-def problem_response(status: int, code: str, detail: str, **extra: Any) -> HttpResponse:
+def problem_response(status: int, code: str, detail: str, **extra: object) -> HttpResponse:
     """Return a problem+json response. `extra` adds members but cannot override the four standard ones."""
     payload = {**extra, "title": HTTPStatus(status).phrase, "status": status, "detail": detail, "code": code}
     response = HttpResponse(json.dumps(payload, cls=DjangoJSONEncoder), status=status, content_type=MEDIA_TYPE)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from datetime import date, timedelta
+from typing import NamedTuple
 
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import parse_leading_date
@@ -13,13 +14,19 @@ MAX_RANGE_DAYS = 366
 RANGE_SEPARATOR_RE = re.compile(r" ?(?:-|–|—|\.\.\.?|…|→| to | until | till | through ) ?")
 
 
-def parse_date_range(line: str, date_order: str = "") -> tuple[list[date], str]:
+class LabelledDates(NamedTuple):
+    days: list[date]
+    label: str
+
+
+def parse_date_range(line: str, date_order: str = "") -> LabelledDates:
     """Return the dates of the single day or range that starts the line, and the label after it. Raises ParseError."""
     first_day, remainder = parse_leading_date(line, date_order)
     last_day = first_day
     if (separator := RANGE_SEPARATOR_RE.match(remainder)) and remainder[separator.end() :][:1].isdecimal():
         last_day, remainder = parse_leading_date(remainder[separator.end() :], date_order)
-    return expand_date_range(first_day, last_day, line), normalise_whitespace(remainder).strip(" ,;:-–—")
+    label = normalise_whitespace(remainder).strip(" ,;:-–—")
+    return LabelledDates(expand_date_range(first_day, last_day, line), label)
 
 
 def expand_date_range(first_day: date, last_day: date, source_text: str) -> list[date]:

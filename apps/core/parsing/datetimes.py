@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from datetime import MINYEAR, date, datetime, time
+from typing import NamedTuple
 
 from apps.core.parsing import ParseError
 from apps.core.parsing.whitespace import excerpt, normalise_whitespace
@@ -38,7 +39,7 @@ TIME_RE = re.compile(
     r"(?:t|,? ?at |,? )(\d{1,2})(?:[:.h](\d{2})(?::(\d{2})(?:[.,](\d{1,9}))?)?)? ?([ap]\.?m\.?)?(?![\d:])",
     re.IGNORECASE,
 )
-DATE_FORMAT_RE = re.compile(r"\b(?:(dd?)[-/.]mm?|mm?[-/.]dd?)[-/.]yy", re.IGNORECASE)
+DATE_FORMAT_RE = re.compile(r"\b(?:(?P<leading_day>dd?)[-/.]mm?|mm?[-/.]dd?)[-/.]yy", re.IGNORECASE)
 
 
 class MissingDateError(ParseError):
@@ -47,6 +48,18 @@ class MissingDateError(ParseError):
 
 class AmbiguousDateError(ParseError):
     """The date differs depending on whether the day or the month comes first."""
+
+
+class LeadingDate(NamedTuple):
+    day: date
+    remainder: str
+
+
+class DateMatch(NamedTuple):
+    year: int
+    month: int
+    day: int
+    end: int  # the index after the date in the text
 
 
 def parse_date(text: str, date_order: str = "") -> date:
@@ -61,15 +74,15 @@ def parse_date(text: str, date_order: str = "") -> date:
     return parsed_date
 
 
-def parse_leading_date(text: str, date_order: str = "") -> tuple[date, str]:
+def parse_leading_date(text: str, date_order: str = "") -> LeadingDate:
     """Return the date at the start of the text and the remainder. Raises ParseError.
 
     `date_order` disambiguates dates such as 03/04/2026.
     """
     line = normalise_whitespace(text)
-    year, month, day, end = _match_date(line, date_order)
+    match = _match_date(line, date_order)
     try:
-        return date(year, month, day), line[end:]
+        return LeadingDate(date(match.year, match.month, match.day), line[match.end :])
     except ValueError:
         if re.fullmatch(r"[3-6]\d{4}(?:[.,]\d+)?", line):
             hint = (
@@ -94,12 +107,14 @@ def infer_date_order(texts: Iterable[str]) -> str:
 def find_date_order(label: str) -> str:
     """Return the day/month order that a label such as “Date (DD/MM/YYYY)” states, or ""."""
     match = DATE_FORMAT_RE.search(label)
-    return "" if match is None else DAY_FIRST if match[1] else MONTH_FIRST
+    if match is None:
+        return ""
+    return DAY_FIRST if match["leading_day"] else MONTH_FIRST
 
 
 def starts_with_date(text: str) -> bool:
     """Return whether the text starts with something shaped like a date, which may be ambiguous or invalid."""
-    return bool(_match_date(normalise_whitespace(text), DAY_FIRST)[1])
+    return bool(_match_date(normalise_whitespace(text), DAY_FIRST).month)
 
 
 def is_time_of_day(text: str) -> bool:
@@ -141,28 +156,38 @@ def parse_timestamp(text: str, date_order: str = "") -> datetime:
         raise _invalid_timestamp_error(text) from None
 
 
-def _match_date(line: str, date_order: str) -> tuple[int, int, int, int]:
-    """Return (year, month, day, end of match) unvalidated, or zeros if nothing matches. Raises AmbiguousDateError."""
+def _match_date(line: str, date_order: str) -> DateMatch:
+    """Return the unvalidated date at the start of the line, or zeros if there is none. Raises AmbiguousDateError."""
     if match := YEAR_FIRST_RE.match(line):
-        return int(match[1]), int(match[3] or match[4]), int(match[5]), match.end()
+        year, _, separated_month, compact_month, day = match.groups()
+        return DateMatch(int(year), int(separated_month or compact_month), int(day), match.end())
     if match := NUMERIC_DATE_RE.match(line):
-        first_number, second_number, year = int(match[1]), int(match[3]), _parse_year(match[4])
-        is_dotted = match[2] == "."  # dotted dates are always day-first
-        is_ambiguous = (
-            not is_dotted
-            and first_number != second_number
-            and _is_valid_in_both_orders(first_number, second_number, year)
-        )
-        if is_ambiguous and not date_order:
-            raise _ambiguous_date_error(match[0], first_number, second_number, year)
-        month_first = (is_ambiguous and date_order == MONTH_FIRST) or (second_number > 12 and not is_dotted)
-        month, day = (first_number, second_number) if month_first else (second_number, first_number)
-        return year, month, day, match.end()
+        return _read_numeric_date(match, date_order)
     if match := DAY_MONTH_RE.match(line):
-        return _parse_year(match[3]), _parse_month(match[2]), int(match[1]), match.end()
+        day, month, year = match.groups()
+        return DateMatch(_parse_year(year), _parse_month(month), int(day), match.end())
     if match := MONTH_DAY_RE.match(line):
-        return int(match[3]), _parse_month(match[1]), int(match[2]), match.end()
-    return 0, 0, 0, 0
+        month, day, year = match.groups()
+        return DateMatch(int(year), _parse_month(month), int(day), match.end())
+    return DateMatch(0, 0, 0, 0)
+
+
+def _read_numeric_date(match: re.Match[str], date_order: str) -> DateMatch:
+    """Decide which of the first two numbers is the month. Raises AmbiguousDateError."""
+    first_digits, separator, second_digits, year_digits = match.groups()
+    first_number, second_number = int(first_digits), int(second_digits)
+    year = _parse_year(year_digits)
+    if separator == ".":  # dotted dates are always day-first
+        is_month_first = False
+    elif first_number != second_number and _is_valid_in_both_orders(first_number, second_number, year):
+        if not date_order:
+            raise _ambiguous_date_error(match[0], first_number, second_number, year)
+        is_month_first = date_order == MONTH_FIRST
+    else:
+        is_month_first = second_number > 12
+    if is_month_first:
+        return DateMatch(year, month=first_number, day=second_number, end=match.end())
+    return DateMatch(year, month=second_number, day=first_number, end=match.end())
 
 
 def _is_valid_in_both_orders(first_number: int, second_number: int, year: int) -> bool:

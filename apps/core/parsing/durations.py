@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from fractions import Fraction
+from typing import NamedTuple
 
 from apps.core.parsing import ParseError
 from apps.core.parsing.whitespace import excerpt, normalise_whitespace
@@ -23,6 +24,13 @@ ISO_8601_RE = re.compile(
     r"p(?:(?P<weeks>\d+)w|(?:(?P<days>\d+)d)?(?:t(?:(?P<hours>\d+)h)?(?:(?P<minutes>\d+)m)?(?:(?P<seconds>\d+)s)?)?)"
 )
 NEXT_SMALLER_UNIT = {"hours": "minutes", "minutes": "seconds"}  # 1h30 is an hour and thirty minutes
+
+
+class Component(NamedTuple):
+    """One part of a duration, such as the 30 minutes of 1h30."""
+
+    amount: Fraction
+    unit: str
 
 
 def parse_duration(unit: str, text: str) -> int:
@@ -50,16 +58,17 @@ def format_hint(unit: str) -> str:
     return f"Enter a number of {unit}, such as 90, or a duration such as {example}."
 
 
-def _parse_components(text: str, default_unit: str) -> list[tuple[Fraction, str]]:
-    """Return (amount, unit) pairs, or [] if a component is invalid or the units are not in descending order."""
-    components: list[tuple[Fraction, str]] = []
+def _parse_components(text: str, default_unit: str) -> list[Component]:
+    """Return the components, or [] if one is invalid or the units are not in descending order."""
+    components: list[Component] = []
     position = 0
     while position < len(text):
         match = COMPONENT_RE.match(text, position)
         if match is None:
             return []
-        number, unit_alias, position = match[1], match[2], match.end()
-        previous_unit = components[-1][1] if components else ""
+        number, unit_alias = match.groups()
+        position = match.end()
+        previous_unit = components[-1].unit if components else ""
         if unit_alias:
             unit = UNIT_BY_ALIAS.get(unit_alias, "")
         elif components:
@@ -68,10 +77,10 @@ def _parse_components(text: str, default_unit: str) -> list[tuple[Fraction, str]
             unit = default_unit
         if not unit or (previous_unit and SECONDS_PER_UNIT[unit] >= SECONDS_PER_UNIT[previous_unit]):
             return []
-        components.append((Fraction(number.replace(",", ".")), unit))
+        components.append(Component(Fraction(number.replace(",", ".")), unit))
     return components
 
 
-def _parse_iso_8601(text: str) -> list[tuple[Fraction, str]]:
+def _parse_iso_8601(text: str) -> list[Component]:
     match = ISO_8601_RE.fullmatch(text)
-    return [(Fraction(number), unit) for unit, number in match.groupdict().items() if number] if match else []
+    return [Component(Fraction(number), unit) for unit, number in match.groupdict().items() if number] if match else []

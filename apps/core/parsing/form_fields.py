@@ -18,7 +18,7 @@ class DurationField(forms.IntegerField):
         self.unit = unit
         super().__init__(**kwargs)
 
-    def to_python(self, value: Any) -> int | None:
+    def to_python(self, value: object) -> int | None:
         """Return the duration as a whole number of `unit`."""
         if value in self.empty_values or isinstance(value, int):
             return super().to_python(value)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import cache
+from typing import NamedTuple
 from zoneinfo import ZoneInfo, available_timezones
 
 from apps.core.parsing import ParseError
@@ -27,13 +28,20 @@ INFORMAL_ZONE_RE = re.compile(
 INFORMAL_ABBREVIATIONS = frozenset({"PT", "MT", "CT", "ET", "AET", "MEZ", "MESZ", "SGT", "BRT", "GST"})
 
 
+class ZonedLabel(NamedTuple):
+    label: str  # without the zone
+    zone: str  # as written, or empty
+
+
 def parse_zone(text: str, year: int) -> tzinfo:
     """Parse a UTC offset, an IANA name or an abbreviation that is unambiguous in `year`. Raises ParseError."""
     if text.upper() in ("Z", "ZULU", "UTC", "GMT", "COORDINATED UNIVERSAL TIME"):
         return UTC
-    if (match := UTC_OFFSET_RE.fullmatch(text)) and int(match[2]) < 24 and int(match[3] or 0) < 60:
-        offset = timedelta(hours=int(match[2]), minutes=int(match[3] or 0))
-        return timezone(offset if match[1] == "+" else -offset)
+    if match := UTC_OFFSET_RE.fullmatch(text):
+        sign, hours, minutes = match.groups(default="0")
+        if int(hours) < 24 and int(minutes) < 60:
+            offset = timedelta(hours=int(hours), minutes=int(minutes))
+            return timezone(offset if sign == "+" else -offset)
     if name := _get_names_by_lowercase().get(text.lower()):
         return ZoneInfo(name)
     abbreviation_match = ZONE_ABBREVIATION_RE.fullmatch(text.upper())
@@ -48,16 +56,16 @@ def parse_zone(text: str, year: int) -> tzinfo:
     )
 
 
-def split_zone(label: str) -> tuple[str, str]:
-    """Return the label without its time zone, and the zone as written or "". The zone may still be ambiguous."""
+def split_zone(label: str) -> ZonedLabel:
+    """Separate a label from the time zone in it. The zone may still be ambiguous."""
     match = (
         EXPLICIT_ZONE_RE.search(label)
         or next((word for word in WORD_RE.finditer(label) if _is_abbreviation(word[0].upper())), None)
         or INFORMAL_ZONE_RE.search(label)
     )
     if match is None:
-        return label, ""
-    return label[: match.start()].removesuffix(" in ") + label[match.end() :], match[0]
+        return ZonedLabel(label, "")
+    return ZonedLabel(label[: match.start()].removesuffix(" in ") + label[match.end() :], match[0])
 
 
 def _is_abbreviation(word: str) -> bool:

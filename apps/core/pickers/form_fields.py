@@ -38,11 +38,11 @@ class PickerField(forms.Field):
     def picker(self, picker: Picker) -> None:
         self.widget.picker = picker
 
-    def prepare_value(self, value: Any) -> Any:
+    def prepare_value(self, value: object) -> object:
         """Accept a model instance as well as its primary key as the initial value."""
         return getattr(value, "pk", value)
 
-    def clean(self, value: Any) -> Any:
+    def clean(self, value: list[str] | None) -> object:
         """Return the selection. On ValidationError, the widget lists the possible matches."""
         submitted = [text for text in value or [] if text]
         if not submitted:
@@ -83,13 +83,13 @@ class MultiplePickerField(forms.Field):
     def picker(self, picker: Picker) -> None:
         self.widget.picker = picker
 
-    def prepare_value(self, value: Any) -> Any:
+    def prepare_value(self, value: Iterable[object] | None) -> list[object]:
         """Accept model instances as well as their primary keys as initial values."""
         return [getattr(instance, "pk", instance) for instance in value or []]
 
-    def clean(self, value: Any) -> list[Any]:
+    def clean(self, value: list[str] | None) -> list[object]:
         """Return the selections without duplicates. Raises ValidationError for the first unknown or ambiguous name."""
-        selected: dict[str, Any] = {}
+        selected: dict[str, object] = {}
         names = [name for query in value or [] for name in parse_identifiers(query)]
         if len(names) > MAX_SELECTIONS:
             raise ValidationError(f"Select at most {MAX_SELECTIONS} at a time.")

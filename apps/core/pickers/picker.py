@@ -6,10 +6,12 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from itertools import chain, zip_longest
 from typing import Any
 
 from django.core.exceptions import ValidationError
-from django.db.models import Case, CharField, F, Q, QuerySet, Value, When
+from django.db.models import Case, CharField, F, Model, Q, QuerySet, Value, When
+from django.db.models.expressions import Combinable
 from django.db.models.functions import Concat
 
 from apps.core.pickers.normalisation import NormalisedName, normalise_name, split_words
@@ -65,7 +67,7 @@ class Picker(ABC):
         match = self.resolve(query) if query else None
         return match.instance if isinstance(match, Choice) else None
 
-    def preload(self, values: Iterable[Any]) -> None:
+    def preload(self, values: Iterable[object]) -> None:
         """Load the choices for a form's current values before rendering."""
         for value in values:
             self.get_by_value(str(value))
@@ -88,7 +90,7 @@ class QuerySetPicker(Picker):
 
     value_field = "pk"  # the column used as the form value
     value_lookup = "exact"  # how a submitted value is compared with that column
-    name_fields: Sequence[Sequence[Any]] = (("name",),)  # the columns of each form of the name
+    name_fields: Sequence[Sequence[str | Value]] = (("name",),)  # the columns of each form of the name
     extra_search_fields: Sequence[str] = ()  # searched in addition to the names
 
     def __init__(self, rows: QuerySet[Any]) -> None:
@@ -126,7 +128,8 @@ class QuerySetPicker(Picker):
             for alias in search_aliases:
                 word_filter |= Q(**{f"{alias}__contains": term})
             rows = rows.filter(word_filter)
-        first_word, normalised_query = terms[0] if terms else "", "".join(terms)
+        first_word = terms[0] if terms else ""
+        normalised_query = "".join(terms)
         rank_lookups = (  # best match first; `search_0` is the first name column
             {"search_0__startswith": normalised_query},
             {"search_0__startswith": first_word},
@@ -153,12 +156,13 @@ class QuerySetPicker(Picker):
     def get_by_value(self, value: str) -> Choice | None:
         """Look up by `value_field`, falling back to the primary key. At most two queries per value."""
         if value not in self.choice_cache:
-            self.choice_cache[value] = self._get_by_column(f"{self.value_field}__{self.value_lookup}", value) or (
-                None if self.value_field == "pk" else self._get_by_column("pk", value)
-            )
+            choice = self._get_by_column(f"{self.value_field}__{self.value_lookup}", value)
+            if choice is None and self.value_field != "pk":
+                choice = self._get_by_column("pk", value)
+            self.choice_cache[value] = choice
         return self.choice_cache[value]
 
-    def preload(self, values: Iterable[Any]) -> None:
+    def preload(self, values: Iterable[object]) -> None:
         """Load all uncached values with at most one query."""
         if missing_values := {str(value) for value in values} - self.choice_cache.keys():
             self._load_choices(self.rows.filter(**{f"{self.value_field}__in": missing_values}))
@@ -183,7 +187,7 @@ class QuerySetPicker(Picker):
         except (ValueError, ValidationError):  # invalid for this column, such as a name for an ID
             return None
 
-    def _load_choices(self, rows: Iterable[Any]) -> list[Choice]:
+    def _load_choices(self, rows: Iterable[Model]) -> list[Choice]:
         choices = [
             Choice(str(getattr(row, self.value_field)), self.get_text(row), self.get_note(row), row) for row in rows
         ]
@@ -281,23 +285,15 @@ class CompositePicker(Picker):
     def _interleave(self, static_choices: Sequence[Choice], choices_by_prefix: dict[str, list[Choice]]) -> list[Choice]:
         """Return the fixed choices, followed by those of each picker in round-robin order."""
         choice_lists = [_prefix_values(prefix, choices) for prefix, choices in choices_by_prefix.items()]
-        max_length = max(map(len, choice_lists), default=0)
-        return [
-            *static_choices,
-            *(
-                choice_list[index]
-                for index in range(max_length)
-                for choice_list in choice_lists
-                if index < len(choice_list)
-            ),
-        ]
+        rounds = zip_longest(*choice_lists)
+        return [*static_choices, *filter(None, chain.from_iterable(rounds))]
 
 
 def _prefix_values(prefix: str, choices: Iterable[Choice]) -> list[Choice]:
     return [replace(choice, value=f"{prefix}:{choice.value}") for choice in choices]
 
 
-def _concat_name(name_parts: Sequence[Any]) -> Any:
+def _concat_name(name_parts: Sequence[str | Value]) -> Combinable:
     """Return an expression that concatenates the name parts, each a column name or a Value."""
     expressions = [part if isinstance(part, Value) else F(part) for part in name_parts]
     return Concat(*expressions, output_field=CharField()) if len(expressions) > 1 else expressions[0]

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterable, Mapping
+from typing import Any, NamedTuple
 
 from django import forms
+from django.forms.renderers import BaseRenderer
 from django.template.loader import render_to_string
 from django.utils.safestring import SafeString
 
 from apps.core.pickers.normalisation import sanitise_input
 from apps.core.pickers.picker import Choice, Picker
+
+
+class ResolvedValue(NamedTuple):
+    selected: list[Choice]
+    unmatched_text: str
 
 
 class _PickerWidgetMixin:
@@ -25,24 +31,30 @@ class _PickerWidgetMixin:
         empty_option = [] if self.empty is None else [("", self.empty)]
         return [*empty_option, *((choice.value, choice.text) for choice in self.picker.plain_choices or ())]
 
-    def value_from_datadict(self, data: Any, files: Any, name: str) -> list[str]:
+    def value_from_datadict(self, data: Mapping[str, object], files: object, name: str) -> list[str]:
         """Return all submitted values: the value or typed name, and any checked suggestions."""
         raw_values = data.getlist(name) if hasattr(data, "getlist") else [data.get(name)]
         return [text for raw_value in raw_values if (text := sanitise_input(str(raw_value or "")))]
 
-    def value_omitted_from_data(self, data: Any, files: Any, name: str) -> bool:
+    def value_omitted_from_data(self, data: Mapping[str, object], files: object, name: str) -> bool:
         return name not in data
 
-    def resolve_value(self, value: Any) -> tuple[list[Choice], str]:
+    def resolve_value(self, value: object) -> ResolvedValue:
         """Split a field value into the choices it identifies and the remaining unmatched text."""
-        texts = [
-            str(text) for text in (value if isinstance(value, list | tuple) else [value]) if text not in (None, "")
-        ]
-        lookups = [(text, self.picker.get_by_value(text)) for text in texts]
-        return [choice for _, choice in lookups if choice], ", ".join(text for text, choice in lookups if not choice)
+        entries = value if isinstance(value, list | tuple) else [value]
+        selected = []
+        unmatched = []
+        for entry in entries:
+            if entry in (None, ""):
+                continue
+            if choice := self.picker.get_by_value(str(entry)):
+                selected.append(choice)
+            else:
+                unmatched.append(str(entry))
+        return ResolvedValue(selected, ", ".join(unmatched))
 
     def render_search_box(
-        self, name: str, attrs: Any, selected: list[Choice], unmatched_text: str, multiple: bool
+        self, name: str, attrs: dict[str, object] | None, selected: list[Choice], unmatched_text: str, multiple: bool
     ) -> SafeString:
         context = {
             "name": name,
@@ -65,7 +77,9 @@ class PickerWidget(_PickerWidgetMixin, forms.Select):
         self.choices = self.get_plain_options()
         return self.picker.plain_choices is None or super().use_required_attribute(initial)
 
-    def render(self, name: str, value: Any, attrs: Any = None, renderer: Any = None) -> SafeString:
+    def render(
+        self, name: str, value: object, attrs: dict[str, object] | None = None, renderer: BaseRenderer | None = None
+    ) -> SafeString:
         """Render the select element or the search box."""
         selected, unmatched_text = self.resolve_value(value)
         if self.picker.plain_choices is None:
@@ -79,7 +93,9 @@ class PickerWidget(_PickerWidgetMixin, forms.Select):
 class MultiplePickerWidget(_PickerWidgetMixin, forms.CheckboxSelectMultiple):
     """Multiple selection: checkboxes for few choices, a search box for many."""
 
-    def render(self, name: str, value: Any, attrs: Any = None, renderer: Any = None) -> SafeString:
+    def render(
+        self, name: str, value: object, attrs: dict[str, object] | None = None, renderer: BaseRenderer | None = None
+    ) -> SafeString:
         """Render the checkboxes or the search box."""
         selected, unmatched_text = self.resolve_value(value)
         if self.picker.plain_choices is None:
@@ -87,7 +103,7 @@ class MultiplePickerWidget(_PickerWidgetMixin, forms.CheckboxSelectMultiple):
             return self.render_search_box(name, attrs, selected, unmatched_text, multiple=True)
         return super().render(name, [choice.value for choice in selected], attrs, renderer)
 
-    def optgroups(self, name: str, value: Any, attrs: Any = None) -> Any:
+    def optgroups(self, name: str, value: list[str], attrs: dict[str, object] | None = None) -> Any:
         """Load the choices first, since a template may render the checkboxes individually."""
         self.choices = self.get_plain_options()
         return super().optgroups(name, value, attrs)

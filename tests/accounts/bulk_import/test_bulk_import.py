@@ -168,16 +168,22 @@ def test_people_import_is_previewed_then_confirmed(team: Organisation, ada: Pers
         "Ada;Admin;ada@harbour.example;;\n"
         "Bob;;bob@example.com;Wizard;\n"
     )
-    html = compact_html(browser.post("/people/import/", {"text": text, "deed": "look"}))
+    html = compact_html(browser.post("/people/import/", {"text": text, "import_action": "preview"}))
     assert "1 user will be added" in html
     assert "Role “Wizard” not found" in html
     assert Person.objects.filter(organisation=team).count() == 1
-    preview_token = html.partition('name="seen" value="')[2].partition('"')[0]
+    preview_token = html.partition('name="previewed_digest" value="')[2].partition('"')[0]
     changed = browser.post(
-        "/people/import/", {"text": text + "x;y;z@example.com;;", "deed": "keep", "seen": preview_token}
+        "/people/import/",
+        {"text": text + "x;y;z@example.com;;", "import_action": "import", "previewed_digest": preview_token},
     )
     assert "2 users will be added" in compact_html(changed)  # a changed list is previewed again
-    assert browser.post("/people/import/", {"text": text, "deed": "keep", "seen": preview_token}).status_code == 302
+    assert (
+        browser.post(
+            "/people/import/", {"text": text, "import_action": "import", "previewed_digest": preview_token}
+        ).status_code
+        == 302
+    )
     ann = Person.objects.get(email="ann@example.com")
     assert (ann.name, ann.phone, [role.name for role in ann.roles.all()]) == (
         "Ann Lee",

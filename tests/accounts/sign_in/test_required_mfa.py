@@ -28,7 +28,7 @@ def test_admin_needs_mfa_before_requiring_it(ada: Person) -> None:
         mfa_policy.set_required(ada.organisation, True, by=ada)
     browser = sign_in(ada)
     enrol_totp(browser)
-    assert browser.post("/people/access/two-factor/", {"wanted": "yes"}).status_code == 302
+    assert browser.post("/people/access/two-factor/", {"mfa_required": "yes"}).status_code == 302
     assert Event.objects.filter(kind="second_factor.demanded", actor=ada).count() == 1
     assert browser.get("/people/access/").status_code == 200
 

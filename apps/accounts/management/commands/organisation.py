@@ -26,7 +26,7 @@ class Command(BaseCommand):
         create_parser.add_argument("--admin", required=True, metavar="EMAIL")
         create_parser.add_argument("--time-zone", default="UTC")
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, **options: Any) -> None:
         """Create the organisation and its administrator atomically."""
         with as_command_error(), transaction.atomic():
             organisation = lifecycle.create_organisation(

@@ -45,7 +45,7 @@ class Command(BaseCommand):
         erase_parser.add_argument("--organisation", required=True, metavar="SLUG")
         erase_parser.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, **options: Any) -> None:
         """Dispatch to the subcommand."""
         organisation = get_organisation(options["organisation"])
         if options["deed"] in ("mark-distinct", "apart"):
@@ -78,7 +78,8 @@ class Command(BaseCommand):
 
     def _create(self, organisation: Organisation, options: dict[str, Any]) -> None:
         """Add the person. If they have no password, print the link for setting one."""
-        email, roles = _split_email_and_roles(options["email"], options["roles"])
+        email = options["email"] or _find_email_among_roles(options["roles"])
+        roles = [role for role in options["roles"] if role != email]
         password = _read_password(email) if options["password_stdin"] else None
         user_existed = User.objects.filter(email=email.strip().lower()).exists()
         with as_command_error():
@@ -104,12 +105,12 @@ def _get_person(organisation: Organisation, email: str) -> Person:
     return person
 
 
-def _split_email_and_roles(email: str | None, roles: list[str]) -> tuple[str, list[str]]:
-    """Return the email and roles, also when argparse consumed the email as a role after `--role founder`."""
-    email = email or next((argument for argument in roles if "@" in argument), None)
-    if email is None:
-        raise CommandError("email: an email address is required. No user was added.")
-    return email, [role for role in roles if role != email]
+def _find_email_among_roles(roles: list[str]) -> str:
+    """Return the email that argparse consumed as a role, as in `--role founder ada@example.com`."""
+    for argument in roles:
+        if "@" in argument:
+            return argument
+    raise CommandError("email: an email address is required. No user was added.")
 
 
 def _read_password(email: str) -> str:

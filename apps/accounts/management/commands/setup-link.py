@@ -1,7 +1,5 @@
 """Prints the single-use link for creating the first administrator of an empty installation."""
 
-from typing import Any
-
 from django.core.management.base import BaseCommand, CommandParser
 
 from apps.accounts.sign_in import first_administrator
@@ -17,7 +15,7 @@ class Command(BaseCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("--if-empty", action="store_true", help="exit silently if an organisation already exists")
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, **options: object) -> None:
         """Create and print a setup link."""
         try:
             self.stdout.write(first_administrator.create_link())

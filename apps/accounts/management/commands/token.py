@@ -27,7 +27,7 @@ class Command(BaseCommand):
             "--scope", action="extend", nargs="+", default=[], dest="scopes", metavar="SCOPE", help=", ".join(SCOPES)
         )
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, **options: Any) -> None:
         """Create the token. The default scope is `read`."""
         person = _get_active_person(options["user"], options["organisation"])
         with as_command_error():
