@@ -116,8 +116,9 @@ def revoke(user: User, *, except_key: str | None = None, only_keys: Collection[s
 @transaction.atomic
 def revoke_others(request: HttpRequest) -> int:
     """Revoke all of the user's sessions except the current one, and return the count."""
-    revoked_count = revoke(request.user, except_key=request.session.session_key)
-    record_account_event(SESSIONS_ENDED, cast(User, request.user), count=revoked_count)
+    user = cast(User, request.user)
+    revoked_count = revoke(user, except_key=request.session.session_key)
+    record_account_event(SESSIONS_ENDED, user, count=revoked_count)
     return revoked_count
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from typing import Any
 from uuid import UUID
 
 from django.utils import timezone
@@ -28,7 +29,7 @@ MAX_LISTED_ROLES = 3
 MAX_LISTED_APPROVERS = 4
 
 
-def build_card(approval_request: ApprovalRequest, viewer: Person | None = None) -> dict[str, object]:
+def build_card(approval_request: ApprovalRequest, viewer: Person | None = None) -> dict[str, Any]:
     """Return the card context: countdown, slots with votes, escalation, rule and requester.
 
     Costs three queries if `CARD_PREFETCHES` were prefetched, and one more if there are substitutes. `viewer` only

@@ -5,7 +5,7 @@ Such a time is accepted and resolved to the most plausible instant, and the user
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from datetime import UTC, date, datetime, timedelta, timezone, tzinfo
 from typing import Any, NamedTuple
 
 from django import forms
@@ -71,7 +71,7 @@ class LocalDateTimeField(forms.DateTimeField):
         super().__init__(**kwargs)
         self.error_messages.setdefault("out_of_range", FUTURE_RANGE_MESSAGE if ahead else PAST_RANGE_MESSAGE)
 
-    def to_python(self, value: object) -> datetime | None:
+    def to_python(self, value: str | date | None) -> datetime | None:
         """Return an aware datetime, and set `dst_note` if a DST change affected the input."""
         self.dst_note = ""
         # Parse under a marker zone, so that input without a zone can be recognised and resolved below.

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from django.db.models import Model
-
 from apps.accounts.actors import Actor, Principal
 from apps.accounts.permission_codes import ADMINISTER, FREEZE, REGISTER_DEPLOYMENTS, SEE_INTERNAL
-from apps.accounts.permissions import may, may_in_any_scope
+from apps.accounts.permissions import PermissionTarget, may, may_in_any_scope
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, get_internal_visibility, get_visibility
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
@@ -18,12 +16,12 @@ def may_manage_services(person: Actor) -> PermissionResult:
     return may(person, ADMINISTER)
 
 
-def may_register(person: Actor, target: Model | None = None) -> PermissionResult:
+def may_register(person: Actor, target: PermissionTarget | None = None) -> PermissionResult:
     """Check the permission to register deployments, held by deploy pipelines and release owners."""
     return may(person, REGISTER_DEPLOYMENTS, target)
 
 
-def may_see_releases(person: Actor, target: Model | None = None) -> PermissionResult:
+def may_see_releases(person: Actor, target: PermissionTarget | None = None) -> PermissionResult:
     """Releases are visible with internal visibility or permission to register them, in both the UI and the API."""
     if target is None:
         return ALLOWED if may_in_any_scope(person, REGISTER_DEPLOYMENTS) else may_in_any_scope(person, SEE_INTERNAL)
@@ -48,7 +46,7 @@ def get_release_visibility(person: Principal) -> Visibility:
     )
 
 
-def may_freeze(person: Actor, scope: str, target: Model | None = None) -> PermissionResult:
+def may_freeze(person: Actor, scope: str, target: PermissionTarget | None = None) -> PermissionResult:
     """Check the freeze permission on the target. A global freeze also requires an installation operator."""
     if scope == "all" and not is_installation_operator(person):
         return deny(

@@ -24,7 +24,7 @@ from apps.approvals.request_card import MAX_LISTED_ROLES
 from apps.approvals.requests import lifecycle
 from apps.approvals.rules.approvers import get_approvers, list_approver_roles
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_policy
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules.slots import ApprovalRequirement, join_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.slot_matching import require_other_approver
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
@@ -100,7 +100,7 @@ def needs_review(content: str, playbook: Playbook, *, by: Person) -> bool:
 
 
 def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by: Person) -> PolicyDecision:
-    requirement: dict[str, Any] = {"all_of": list_reviewer_roles(revision, playbook)}
+    requirement: ApprovalRequirement = {"all_of": list_reviewer_roles(revision, playbook)}
     # Weakening needs an extra approver, but only if there is one other than the publisher.
     if weakening and get_approvers(playbook.organisation_id).exclude(pk=by.pk).exists():
         requirement |= {"any_of": list_approver_roles(playbook.organisation_id), "needed": 1}

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
+from typing import cast
 
 from django import forms
+from django.http import QueryDict
 
 from apps.accounts.models import Organisation, Role
 from apps.accounts.rest_api.tokens import SCOPES
@@ -41,8 +42,8 @@ class TokenForm(forms.Form):
 class ServiceTokenForm(TokenForm):
     """Creates a service token, which can only read and report."""
 
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, data: QueryDict | None = None) -> None:
+        super().__init__(data)
         scope_labels = {
             "read": "Read: view internal data",
             "write": "Write: deployments, incidents, updates and checklists",
@@ -60,7 +61,7 @@ class MappingForm(forms.Form):
     )
     role = forms.ChoiceField(label="Role")
 
-    def __init__(self, organisation: Organisation, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, organisation: Organisation, data: QueryDict | None) -> None:
+        super().__init__(data)
         roles = Role.objects.filter(organisation=organisation).order_by("name")
         cast(forms.ChoiceField, self.fields["role"]).choices = [(role.slug, role.name) for role in roles]

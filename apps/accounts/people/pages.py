@@ -38,15 +38,13 @@ def build_people_context(request: Request) -> dict[str, object]:
 
 
 def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict[str, object]:
-    overview, invited_state = role_pages.build_overview(request.person), Membership.INVITED
+    overview = role_pages.build_overview(request.person)
     without_role = all_people.filter(active=True, role_assignments=None)
-    former_members = all_people.filter(active=False).exclude(membership=invited_state)
+    former_members = all_people.filter(active=False).exclude(membership=Membership.INVITED)
     return {
-        "active_roles": search_list(
-            request, overview["held"], singular="role", plural="roles", page_param="roles_page"
-        ),
-        "gaps": search_list(request, overview["gaps"], singular="gap", plural="gaps", page_param="gaps_page"),
-        "vacant_roles": overview["vacant"],
+        "active_roles": search_list(request, overview.held, singular="role", plural="roles", page_param="roles_page"),
+        "gaps": search_list(request, overview.gaps, singular="gap", plural="gaps", page_param="gaps_page"),
+        "vacant_roles": overview.vacant,
         "duplicate_pairs": search_list(
             request,
             duplicate_accounts.list_active_pairs(request.person.organisation_id),
@@ -56,7 +54,7 @@ def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict
         ),
         "without_role": _search_people(request, without_role, "without_page"),
         "invited": _search_people(
-            request, all_people.filter(membership=invited_state).prefetch_related("roles"), "invited_page"
+            request, all_people.filter(membership=Membership.INVITED).prefetch_related("roles"), "invited_page"
         ),
         "deactivated": _search_people(request, former_members, "gone_page"),
     }
@@ -103,6 +101,7 @@ def build_person_context(person: Person, viewer: Person) -> dict[str, object]:
 
 def build_profile_context(viewer: Person) -> dict[str, object]:
     """Return the viewer's roles, tokens, MFA factors and sessions, latest first."""
+    assert viewer.user is not None  # the viewer is signed in
     factors = mfa.list_factors(viewer.user)
     return {
         "factors": factors,

@@ -114,9 +114,7 @@ def _apply_change(role: Role, name: str, duties: str, permission_codes: Iterable
 
 
 @transaction.atomic
-def set_grant(
-    role: Role, target: OrganisationRow, *, permission_codes: Iterable[str], by: Person | System
-) -> Grant | None:
+def set_grant(role: Role, target: Any, *, permission_codes: Iterable[str], by: Person | System) -> Grant | None:
     """Set a role's additional permissions in `target`, a service or an environment.
 
     An empty list deletes the grant and returns None. If added permissions need a second approval, the grant is returned

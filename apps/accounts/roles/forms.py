@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django import forms
+from django.http import QueryDict
 
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
@@ -51,16 +50,16 @@ class GrantForm(forms.Form):
         help_text="Clear all checkboxes to remove the grant.",
     )
 
-    def __init__(self, person: Person, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, person: Person, data: QueryDict | None = None) -> None:
+        super().__init__(data, auto_id="grant_%s")
         bind_pickers(self, place=get_picker("places", person))
 
 
 class SubstitutesForm(forms.Form):
     """The ordered substitutes of a role."""
 
-    def __init__(self, role: Role, person: Person, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, role: Role, person: Person, data: QueryDict | None = None) -> None:
+        super().__init__(data, auto_id="substitutes_%s")
         people_picker = get_picker("people", person)
         substitute_ids = list(role.substitutes.values_list("person_id", flat=True))
         people_picker.preload(substitute_ids)

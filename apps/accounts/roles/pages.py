@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.db.models import Prefetch, QuerySet
 
@@ -29,17 +29,22 @@ def get_roles(organisation: Organisation) -> QuerySet[Role]:
     )
 
 
-def build_overview(viewer: Person) -> dict[str, object]:
-    """Return the roles that are held or needed, the vacant ones, and a message for each staffing gap."""
+class RoleOverview(NamedTuple):
+    held: list[RoleStaffing]  # or needed
+    vacant: list[RoleStaffing]
+    gaps: list[tuple[Role, str]]  # a role and the message about its staffing gap
+
+
+def build_overview(viewer: Person) -> RoleOverview:
     all_staffing = _list_role_staffing(viewer)
-    return {
-        "held": [staffing for staffing in all_staffing if staffing.holders or staffing.is_needed],
-        "vacant": [staffing for staffing in all_staffing if not staffing.holders and not staffing.is_needed],
-        "gaps": [(staffing.role, gap) for staffing in all_staffing for gap in staffing.gaps],
-    }
+    return RoleOverview(
+        held=[staffing for staffing in all_staffing if staffing.holders or staffing.is_needed],
+        vacant=[staffing for staffing in all_staffing if not staffing.holders and not staffing.is_needed],
+        gaps=[(staffing.role, gap) for staffing in all_staffing for gap in staffing.gaps],
+    )
 
 
-def build_role_context(role: Role, viewer: Person) -> dict[str, object]:
+def build_role_context(role: Role, viewer: Person) -> dict[str, Any]:
     """Return the context of a role's page: holders, substitutes, and organisation-wide and scoped permissions."""
     all_staffing = _list_role_staffing(viewer)
     staffing = next(candidate for candidate in all_staffing if candidate.role == role)

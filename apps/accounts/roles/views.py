@@ -70,7 +70,7 @@ def update_role(request: Request, slug: str) -> HttpResponse:
 def update_grant(request: Request, slug: str) -> HttpResponse:
     """Set the role's permissions in one scope."""
     role = _get_role_for_update(request, slug)
-    form = GrantForm(request.person, request.POST, auto_id="grant_%s")
+    form = GrantForm(request.person, request.POST)
     if form.is_valid():
         with capture_form_errors(form):
             changes.set_grant(
@@ -83,7 +83,7 @@ def update_grant(request: Request, slug: str) -> HttpResponse:
 @require_POST
 def update_substitutes(request: Request, slug: str) -> HttpResponse:
     role = _get_role_for_update(request, slug)
-    form = SubstitutesForm(role, request.person, request.POST, auto_id="substitutes_%s")
+    form = SubstitutesForm(role, request.person, request.POST)
     if form.is_valid():
         with capture_form_errors(form):
             changes.set_substitutes(role, form.selected_people, by=request.person)
@@ -104,8 +104,8 @@ def _render_role(request: Request, role: Role, *, status: int = 200, **bound_for
         initial = {"name": role.name, "duties": role.duties, "rights": role.permission_codes}
         context |= {
             "role_form": RoleForm(initial=initial, auto_id="role_%s"),
-            "grant_form": GrantForm(request.person, auto_id="grant_%s"),
-            "substitutes_form": SubstitutesForm(role, request.person, auto_id="substitutes_%s"),
+            "grant_form": GrantForm(request.person),
+            "substitutes_form": SubstitutesForm(role, request.person),
         }
     holders = search_list(
         request,

@@ -192,7 +192,7 @@ def _list_approver_ids(approval_request: ApprovalRequest) -> list[UUID]:
 
 def _list_suspected_duplicates(approval_request: ApprovalRequest) -> list[SuspectedDuplicate]:
     with connection.cursor() as cursor:
-        params = {
+        params: dict[str, UUID | list[UUID]] = {
             "organisation": approval_request.organisation_id,
             "request": approval_request.pk,
             "approvers": _list_approver_ids(approval_request),

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from apps.approvals.rules.evaluation import SubjectPolicy
+from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms
 from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, RESTORE
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import DEFAULT_APPROVALS, ActionStep, Approvals, Definition, HumanStep
@@ -26,8 +27,12 @@ def build_playbook_rule(definition: Definition, revision_number: int, severity: 
 
 def build_rule(approvals: Approvals, name: str, *, fallback: bool = False) -> SubjectPolicy:
     """Convert the approvals of a playbook or of one of its steps into a rule called `name`."""
-    requirement = {"all_of": list(approvals.all_of), "any_of": list(approvals.any_of), "needed": approvals.needed}
-    escalation_policy = tuple({"minutes": level.minutes, "roles": list(level.roles)} for level in approvals.ladder)
+    requirement = ApprovalRequirement(
+        all_of=list(approvals.all_of), any_of=list(approvals.any_of), needed=approvals.needed
+    )
+    escalation_policy = tuple(
+        EscalationTerms(minutes=level.minutes, roles=list(level.roles)) for level in approvals.ladder
+    )
     return SubjectPolicy(
         name,
         requirement,

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Iterable
 
 from apps.approvals.rules.precedence import satisfies
+from apps.approvals.rules.slots import ApprovalRequirement
 from apps.approvals.rules.vocabulary import SEVERITIES
 from apps.playbooks.definition.approval_rule import build_rule
 from apps.playbooks.definition.playbook import Approvals, Definition
@@ -16,7 +16,7 @@ def find_weakening(new: Definition, current: Definition | None, approver_roles: 
 
     A first revision must require at least one of `approver_roles`.
     """
-    any_approver = {"any_of": sorted(approver_roles), "needed": 1}
+    any_approver: ApprovalRequirement = {"any_of": sorted(approver_roles), "needed": 1}
     for severity in SEVERITIES:
         current_requirement = _get_requirement(current.approvals_for(severity)) if current else any_approver
         if not satisfies(_get_requirement(new.approvals_for(severity)), current_requirement):
@@ -35,5 +35,5 @@ def find_weakening(new: Definition, current: Definition | None, approver_roles: 
     return ""
 
 
-def _get_requirement(approvals: Approvals) -> Mapping[str, Any]:
+def _get_requirement(approvals: Approvals) -> ApprovalRequirement:
     return build_rule(approvals, "").required_approvers
