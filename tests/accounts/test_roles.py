@@ -244,7 +244,7 @@ def test_overview_reports_roles_required_by_rules(team: Organisation, rae: Perso
         escalation_policy=[],
         acknowledgement_roles=["auditor"],
     )
-    gaps = {role.slug: gap for role, gap in build_overview(rae)["gaps"]}
+    gaps = {role.slug: gap for role, gap in build_overview(rae).gaps}
     assert gaps["security-specialist"] == "This role has no members but is required by the rule “Payments”."
     assert "Payments" in gaps["auditor"]
 
