@@ -226,7 +226,7 @@ def test_exported_csv_can_be_reimported(team: Organisation, ada: Person, mallory
         assert [row.entry.skip_reason for row in preview.skipped_rows if row.entry] == ["Already a member."]
         assert (preview.new_rows, preview.invalid_rows) == ([], [])
         foreign_preview = build_preview(PEOPLE_IMPORTER, ImportContext(mallory.organisation, mallory), file)
-        assert [row.entry.value["name"] for row in foreign_preview.new_rows if row.entry] == ["=Ada"]
+        assert [row.entry.value.name for row in foreign_preview.new_rows if row.entry] == ["=Ada"]
 
 
 def test_holidays_import_from_calendar_or_csv(team: Organisation, ada: Person) -> None:

@@ -49,9 +49,7 @@ def parse_events(*events: str) -> tuple[Row, ...]:
 def test_directory_exports_skip_inactive_users(team: Organisation, ada: Person) -> None:
     for source, text in DIRECTORY_EXPORTS.items():
         preview = build_preview(PEOPLE_IMPORTER, ImportContext(team, ada), text.encode())
-        entries = [
-            (row.entry.key, row.entry.value["name"], row.entry.warnings) for row in preview.new_rows if row.entry
-        ]
+        entries = [(row.entry.key, row.entry.value.name, row.entry.warnings) for row in preview.new_rows if row.entry]
         assert entries == [("ann@example.com", "Ann Lee", [])], source
         assert [row.row.line_number for row in preview.skipped_rows] == [3], source
 
@@ -79,7 +77,7 @@ def test_names_may_contain_joiners_but_not_other_invisible_characters(team: Orga
     name, context = "Ann 👩\u200d💻", ImportContext(team, ada)
     text = f"email,first name,last name\na@example.com,,{name}\nb@example.com,Ann,Mann\nc@example.com,,A\u200dnn"
     preview = build_preview(PEOPLE_IMPORTER, context, text.encode())
-    assert [row.entry.value["name"] for row in preview.new_rows if row.entry] == [name, "Ann Mann"]
+    assert [row.entry.value.name for row in preview.new_rows if row.entry] == [name, "Ann Mann"]
     apply_import(build_preview(HOLIDAY_IMPORTER, context, f"day,name\n2090-01-02,{name}".encode()), context)
     assert Holiday.objects.get().name == visible(name) == name
     assert visible("A\u200dnn") == "A␣U+200Dnn"
