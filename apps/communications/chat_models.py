@@ -84,12 +84,8 @@ class LiveMessage(OrganisationRow):
 class MentionPolicy(OrganisationRow):
     """The severities at which an incident thread's first message mentions the whole channel. Default: none."""
 
-    channel_severities = ArrayField(
-        models.CharField(max_length=4), default=list, db_column="everybody"
-    )  # all members (@channel)
-    here_severities = ArrayField(
-        models.CharField(max_length=4), default=list, db_column="present"
-    )  # active members (@here)
+    channel_severities = ArrayField(models.CharField(max_length=4), default=list, db_column="everybody")  # @channel
+    here_severities = ArrayField(models.CharField(max_length=4), default=list, db_column="present")  # @here
 
     class Meta:
         db_table = "communications_loudness"

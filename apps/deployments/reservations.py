@@ -80,14 +80,8 @@ def reserve(environment: Environment, *, by: Person, reason: str, until: datetim
     )
     reservation.reason, reservation.until = reason, until
     reservation.save()
-    record_event(
-        events.ENVIRONMENT_RESERVED,
-        reservation,
-        by=by,
-        until=_format_local_time(environment, until),
-        reason=reason,
-        **get_environment_names(environment),
-    )
+    details = {"until": _format_local_time(environment, until), "reason": reason}
+    record_event(events.ENVIRONMENT_RESERVED, reservation, details, by=by, **get_environment_names(environment))
     return reservation
 
 

@@ -43,11 +43,9 @@ def is_same_commit(first: str, second: str) -> bool:
 def list_spellings(version: str) -> tuple[str, ...]:
     """Return every spelling under which a version may be registered, starting with the given one."""
     unprefixed = _strip_v_prefix(version)
-    return (
-        tuple(dict.fromkeys((version, unprefixed, f"v{unprefixed}", f"V{unprefixed}")))
-        if unprefixed[:1].isdecimal()
-        else (version,)
-    )
+    if not unprefixed[:1].isdecimal():
+        return (version,)
+    return tuple(dict.fromkeys((version, unprefixed, f"v{unprefixed}", f"V{unprefixed}")))
 
 
 def _strip_v_prefix(version: str) -> str:

@@ -152,11 +152,9 @@ def find_in_force(watch: Watch) -> PreApproval | None:
     is_valid = (
         pre_approval and pre_approval.revision_id == watch.playbook.published_id and pre_approval.until > database_now()
     )
-    return (
-        pre_approval
-        if pre_approval and is_valid and pre_approval.approval_request.state == ApprovalState.GRANTED
-        else None
-    )
+    if pre_approval and is_valid and pre_approval.approval_request.state == ApprovalState.GRANTED:
+        return pre_approval
+    return None
 
 
 def covers_failure(watch: Watch, failed_at: datetime) -> bool:
@@ -223,14 +221,8 @@ def grant_start(rollback: Rollback, pre_approval: PreApproval) -> None:
 def on_granted(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Write the audit event for a pre-approval that has come into force."""
     pre_approval = _get_for_request(approval_request)
-    record_event(
-        events.PRE_APPROVAL_GRANTED,
-        pre_approval,
-        by=by,
-        playbook=pre_approval.revision.playbook.name,
-        environment=str(approval_request.environment),
-        until=f"{pre_approval.until:%-d %B, %H:%M} UTC",
-    )
+    until = f"{pre_approval.until:%-d %B, %H:%M} UTC"
+    record_event(events.PRE_APPROVAL_GRANTED, pre_approval, _get_event_names(pre_approval), by=by, until=until)
 
 
 def on_rejected(approval_request: ApprovalRequest, by: Person) -> None:
@@ -278,14 +270,7 @@ def _close_stale_or_raise(existing: PreApproval, published: Revision) -> None:
 def _close(pre_approval: PreApproval, by: Person | System, reason: str) -> None:
     pre_approval.ended_at = database_now()
     pre_approval.save(update_fields=["ended_at"])
-    record_event(
-        events.PRE_APPROVAL_ENDED,
-        pre_approval,
-        by=by,
-        playbook=pre_approval.revision.playbook.name,
-        environment=str(pre_approval.approval_request.environment),
-        because=reason,
-    )
+    record_event(events.PRE_APPROVAL_ENDED, pre_approval, _get_event_names(pre_approval), by=by, because=reason)
 
 
 def _get_for_request(approval_request: ApprovalRequest) -> PreApproval:
@@ -303,3 +288,8 @@ def build_request_options(policy_decision: PolicyDecision) -> dict[str, Any]:
         "escalation_policy": (),
         "acknowledgement_roles": (),
     }
+
+
+def _get_event_names(pre_approval: PreApproval) -> dict[str, str]:
+    environment = pre_approval.approval_request.environment
+    return {"playbook": pre_approval.revision.playbook.name, "environment": str(environment)}

@@ -80,11 +80,9 @@ def detect_file_type(content: bytes) -> FileType:
         return _detect_zip_type(content)
     if content.startswith(b"%PDF-"):
         has_active_content = any(marker in content for marker in ACTIVE_PDF_MARKERS)
-        return (
-            FileType(rejection_reason="is a PDF with active content, such as scripts or embedded files")
-            if has_active_content
-            else FileType(PDF)
-        )
+        if has_active_content:
+            return FileType(rejection_reason="is a PDF with active content, such as scripts or embedded files")
+        return FileType(PDF)
     return _detect_text_type(content)
 
 

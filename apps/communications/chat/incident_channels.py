@@ -218,15 +218,9 @@ def _save_success(channel: IncidentChannel, reference: str, url: str, note: str)
         return
     incident, connection = channel.incident, channel.connection
     notes = [f"The name #{channel.base_name} was already taken." if channel.name_conflicts else "", note]
-    event = record_event(
-        events.CHAT_CHANNEL_CREATED,
-        channel,
-        by=SYSTEM,
-        incident=incident,
-        channel=channel.name,
-        connection=connection.name,
-        note="".join(f" {text}" for text in notes if text),
-    )
+    note = "".join(f" {text}" for text in notes if text)
+    details = {"channel": channel.name, "connection": connection.name, "note": note}
+    event = record_event(events.CHAT_CHANNEL_CREATED, channel, details, by=SYSTEM, incident=incident)
     enqueue(
         connection,
         f"{incident.reference} {incident.severity} {incident.title}",
@@ -251,12 +245,5 @@ def _save_failure(channel: IncidentChannel, outcome: Outcome, may_exist: bool) -
         delay = timedelta(seconds=max(backoff_seconds, outcome.retry_after_seconds or 0))
         claim.update(may_exist=may_exist, next_attempt_at=now + delay)
     elif claim.update(may_exist=may_exist, next_attempt_at=None):
-        record_event(
-            events.CHAT_CHANNEL_FAILED,
-            channel,
-            by=SYSTEM,
-            incident=channel.incident,
-            channel=channel.name,
-            connection=channel.connection.name,
-            reason=outcome.message,
-        )
+        details = {"channel": channel.name, "connection": channel.connection.name, "reason": outcome.message}
+        record_event(events.CHAT_CHANNEL_FAILED, channel, details, by=SYSTEM, incident=channel.incident)

@@ -187,11 +187,10 @@ def build_card(notification: Notification, kind: str) -> CardContent:
     if kind == LiveMessageKind.INCIDENT:
         incident = Incident.objects.with_related().select_related("organisation").get(notifications=notification)
         is_internal = is_internal_chat(notification.required_connection)
-        card = (
-            replace(build_internal_card(incident), mentions=tuple(notification.mentions))
-            if is_internal
-            else build_public_card(incident)
-        )
+        if is_internal:
+            card = replace(build_internal_card(incident), mentions=tuple(notification.mentions))
+        else:
+            card = build_public_card(incident)
         return CardContent(card, is_final=incident.state == IncidentState.RESOLVED)
     approval_requests = ApprovalRequest.objects.select_related("organisation", "incident", "environment")
     approval_request = approval_requests.prefetch_related("slots", "votes__person").get(notifications=notification)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TypedDict
 from uuid import UUID
 
 from apps.accounts.actors import Principal
@@ -46,13 +45,8 @@ def publish(
         organisation=organisation, author_id=by.pk, window=window, **get_model_fields(announcement)
     )
     _set_components(maintenance, announcement.component_ids)
-    record_event(
-        events.MAINTENANCE_ANNOUNCED,
-        maintenance,
-        by=by,
-        visibility="public",
-        **_build_event_details(maintenance, announcement),
-    )
+    details = _build_event_details(maintenance, announcement)
+    record_event(events.MAINTENANCE_ANNOUNCED, maintenance, details, by=by, visibility="public")
     return maintenance
 
 
@@ -63,13 +57,8 @@ def save_revision(maintenance: Maintenance, announcement: Announcement, *, by: P
     maintenance.revision += 1
     maintenance.save()
     _set_components(maintenance, announcement.component_ids)
-    record_event(
-        events.MAINTENANCE_CHANGED,
-        maintenance,
-        by=by,
-        visibility="public",
-        **_build_event_details(maintenance, announcement),
-    )
+    details = _build_event_details(maintenance, announcement)
+    record_event(events.MAINTENANCE_CHANGED, maintenance, details, by=by, visibility="public")
     return maintenance
 
 
@@ -89,16 +78,7 @@ def _set_components(maintenance: Maintenance, component_ids: Collection[UUID]) -
     MaintenanceComponent.objects.bulk_create(links, ignore_conflicts=True)
 
 
-class MaintenanceDetails(TypedDict):
-    """The details of the event that announces or changes maintenance."""
-
-    title: str
-    text: str
-    since: str
-    until: str
-
-
-def _build_event_details(maintenance: Maintenance, announcement: Announcement) -> MaintenanceDetails:
+def _build_event_details(maintenance: Maintenance, announcement: Announcement) -> dict[str, str]:
     organisation = maintenance.organisation
     return {
         "title": announcement.title,

@@ -154,12 +154,10 @@ def _list_recipients(event: Event, subject: ApprovalRequest | Reservation | None
     details = RecipientDetails.parse(event.details)
     person_ids = [*details.person_ids, *details.substitute_ids, details.person_id]
     people = Person.objects.filter(organisation_id=event.organisation_id, pk__in=filter(None, person_ids), active=True)
-    pending_approvers = (
-        get_pending_approvers(subject)
-        if event.kind == events.OVERDUE.name and isinstance(subject, ApprovalRequest)
-        else {}
-    )
-    return list(dict.fromkeys([*people.select_related("user", "organisation"), *pending_approvers]))
+    recipients = list(people.select_related("user", "organisation"))
+    if event.kind == events.OVERDUE.name and isinstance(subject, ApprovalRequest):
+        recipients += get_pending_approvers(subject)
+    return list(dict.fromkeys(recipients))
 
 
 def get_incidents_due_for_update() -> QuerySet[Incident]:

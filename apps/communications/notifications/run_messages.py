@@ -106,11 +106,8 @@ def format_ended_message(run: Rollback) -> str:
 
 def _describe_health(run: Rollback) -> str:
     """Describe the latest measurement against its threshold, or state that there is none."""
-    return (
-        f"Service health: {measurement_text}."
-        if (measurement_text := get_health(run.environment).text)
-        else "No service health data is available."
-    )
+    health = get_health(run.environment)
+    return f"Service health: {health.text}." if health.text else "No service health data is available."
 
 
 def _build_run_url(view_name: str, run: Rollback) -> str:

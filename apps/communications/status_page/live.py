@@ -28,12 +28,10 @@ def build_context(incident: Incident, *, oldest_first: bool = False, audience: s
 
 def is_affected_by(event: Event, key: str) -> bool:
     """Return True if the event changes the incident's external status page."""
-    return str(event.incident_id) == key and (
-        event.visibility != Visibility.INTERNAL
-        or event.kind in RUN_MILESTONES
-        or event.kind in GROUP_MILESTONES
-        or event.kind in SCOPE_EVENT_KINDS
-    )
+    if str(event.incident_id) != key:
+        return False
+    is_milestone = event.kind in RUN_MILESTONES or event.kind in GROUP_MILESTONES
+    return event.visibility != Visibility.INTERNAL or is_milestone or event.kind in SCOPE_EVENT_KINDS
 
 
 def is_ongoing(key: str) -> bool:

@@ -82,11 +82,9 @@ class PublicIncident:
     @property
     def title(self) -> str:
         """The published title, or a generic one until there is a public update."""
-        return (
-            self.titled_incident.title
-            if self.updates
-            else status_labels.GENERIC_INCIDENT_TITLE.format(part=self.component_name)
-        )
+        if self.updates:
+            return self.titled_incident.title
+        return status_labels.GENERIC_INCIDENT_TITLE.format(part=self.component_name)
 
     @property
     def titled_incident(self) -> Incident:

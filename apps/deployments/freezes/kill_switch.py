@@ -92,11 +92,5 @@ def join_global_freezes(organisation_id: UUID) -> None:
         )
         freeze.group_id = global_freeze.group_id
         freeze.save(force_insert=True)
-        record_event(
-            events.FREEZE_CREATED,
-            freeze,
-            by=SYSTEM,
-            stops=freeze.stops,
-            scope=format_scope(freeze),
-            reason=freeze.reason,
-        )
+        details = {"stops": freeze.stops, "scope": format_scope(freeze), "reason": freeze.reason}
+        record_event(events.FREEZE_CREATED, freeze, details, by=SYSTEM)

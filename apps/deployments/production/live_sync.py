@@ -181,14 +181,8 @@ def _save_rollout(
         environment.save(update_fields=["desired", "stuck_reason"])
     if desired and stuck_reason and desired != was_stuck:
         incident = find_cause(environment, desired).incident
-        record_event(
-            events.ROLLOUT_STALLED,
-            desired,
-            by=SYSTEM,
-            incident=incident,
-            reason=stuck_reason,
-            **get_deployment_names(desired),
-        )
+        names = get_deployment_names(desired)
+        record_event(events.ROLLOUT_STALLED, desired, by=SYSTEM, incident=incident, reason=stuck_reason, **names)
 
 
 def _is_seen_in_future(environment: Environment) -> bool:
@@ -328,14 +322,9 @@ def get_served_reference(live: LiveRelease) -> str:
 
 def matches_version(deployment: Deployment, reported_version: str) -> bool:
     """Return True if a string reported by a public URL is this deployment's reference, version or commit."""
+    is_commit = len(reported_version) >= SHORT_COMMIT_LENGTH and deployment.commit.startswith(reported_version)
     return (
-        reported_version in deployment.references
-        or is_same_version(reported_version, deployment.version)
-        or bool(
-            deployment.commit
-            and len(reported_version) >= SHORT_COMMIT_LENGTH
-            and deployment.commit.startswith(reported_version)
-        )
+        is_commit or reported_version in deployment.references or is_same_version(reported_version, deployment.version)
     )
 
 

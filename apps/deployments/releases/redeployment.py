@@ -77,14 +77,8 @@ def request_redeployment(
         rule_reason=policy_decision.explanation[:300],
         **policy_decision.as_request_kwargs(),
     )
-    record_event(
-        events.REDEPLOYMENT_REQUESTED,
-        environment,
-        content,
-        by=by,
-        question=str(approval_request.pk),
-        **get_environment_names(environment),
-    )
+    details = content | {"question": str(approval_request.pk)}
+    record_event(events.REDEPLOYMENT_REQUESTED, environment, details, by=by, **get_environment_names(environment))
     return approval_request
 
 
@@ -92,15 +86,8 @@ def on_granted(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Log the approval in the audit log. The gate reads the decision from the approval request itself."""
     pin = Pin.objects.select_related("environment__service").get(pk=approval_request.subject_id)
     content = get_verified_content(approval_request) or {}
-    record_event(
-        events.REDEPLOYMENT_ALLOWED,
-        pin.environment,
-        by=by,
-        environment=pin.environment.name,
-        service=pin.environment.service.name,
-        version=content.get("version", ""),
-        question=str(approval_request.pk),
-    )
+    details = {"version": content.get("version", ""), "question": str(approval_request.pk)}
+    record_event(events.REDEPLOYMENT_ALLOWED, pin.environment, details, by=by, **get_environment_names(pin.environment))
 
 
 def get_pin_block_reason(environment: Environment, version: str, commit: str = "") -> str:
@@ -125,11 +112,10 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
         until = f"{pending_request.expires_at:%Y-%m-%d %H:%M} UTC"
         return f"{reason}. The request from {pending_request.requester.name} is pending and expires at {until}."
     if identity.is_ambiguous(environment, version, commit):
-        advice = (
-            f"Request approval for {commit}"
-            if commit
-            else "Pass the commit to the deploy gate and request approval for that commit"
-        )
+        if commit:
+            advice = f"Request approval for {commit}"
+        else:
+            advice = "Pass the commit to the deploy gate and request approval for that commit"
         return f"{reason}. {version} refers to more than one release. {advice}."
     return f"{reason}. Approval has not been requested."
 
@@ -168,11 +154,8 @@ def list_blocking_rollbacks(
 def list_requests(environment: Environment) -> list[tuple[ApprovalRequest, Mapping[str, str]]]:
     """Return the approval requests for the environment's open pin with their content, latest first."""
     pin = get_active_pin(environment)
-    pairs = (
-        [(approval_request, get_verified_content(approval_request)) for approval_request in list_pin_requests(pin)]
-        if pin
-        else []
-    )
+    pin_requests = list_pin_requests(pin) if pin else []
+    pairs = [(approval_request, get_verified_content(approval_request)) for approval_request in pin_requests]
     return [(approval_request, content) for approval_request, content in pairs if content]
 
 
@@ -232,11 +215,8 @@ def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
         if approval_request.state in {ApprovalState.OPEN, ApprovalState.GRANTED} and covers(
             approval_request, environment.service_id, name
         ):
-            status_text = (
-                "already has a pending approval request"
-                if approval_request.state == ApprovalState.OPEN
-                else "is already approved"
-            )
+            is_open = approval_request.state == ApprovalState.OPEN
+            status_text = "already has a pending approval request" if is_open else "is already approved"
             raise ApplicationError(
                 f"{version} {status_text}. No new request was created.",
                 code="already_asked",

@@ -107,15 +107,8 @@ def plan_window(
     )
     zone = ZoneInfo(environment.organisation.time_zone)
     since, until = (f"{timestamp.astimezone(zone):%-d %b, %H:%M %Z}" for timestamp in (starts_at, ends_at))
-    record_event(
-        events.WINDOW_PLANNED,
-        window,
-        by=by,
-        since=since,
-        until=until,
-        window=window.name,
-        **get_environment_names(window.environment),
-    )
+    names = get_environment_names(window.environment)
+    record_event(events.WINDOW_PLANNED, window, by=by, since=since, until=until, window=window.name, **names)
     return window
 
 

@@ -6,11 +6,9 @@ supplies the `post` function because the HTTP module is in a layer above the tim
 
 from __future__ import annotations
 
-import fcntl
 import hashlib
 import json
 import logging
-import os
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from functools import partial
@@ -23,6 +21,7 @@ from django.utils import timezone
 
 from apps.core.clock import format_timestamp
 from apps.core.task_isolation import process_each
+from apps.timeline.anchors.files import replace_json, try_lock
 
 logger = logging.getLogger(__name__)
 
@@ -77,9 +76,7 @@ def _lock_and_deliver(url: str, post: PostFunction) -> int:
         return 0
     settings.ANCHOR_FOLDER.mkdir(parents=True, exist_ok=True)
     with _get_state_path(url).with_suffix(".lock").open("a") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if not try_lock(lock.fileno()):
             return 0
         return _deliver(url, load_state(url), post)
 
@@ -128,9 +125,4 @@ def _matches_saved_offset(file: BinaryIO, state: DeliveryState) -> bool:
 
 
 def _save_state(url: str, state: DeliveryState) -> None:
-    temp_path = _get_state_path(url).with_suffix(".part")
-    with temp_path.open("w") as file:
-        json.dump(asdict(state), file)
-        file.flush()
-        os.fsync(file.fileno())
-    temp_path.replace(_get_state_path(url))
+    replace_json(_get_state_path(url), asdict(state))

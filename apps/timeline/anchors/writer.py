@@ -7,7 +7,6 @@ anchor, and the log is anchored at least once a minute, so the window of exposur
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import logging
 import os
 from collections.abc import Collection, Iterator
@@ -21,6 +20,7 @@ from django.conf import settings
 from apps.core.clock import database_now, format_timestamp
 from apps.core.task_isolation import process_each, run_phases
 from apps.timeline.anchors import lines
+from apps.timeline.anchors.files import try_lock
 from apps.timeline.anchors.lines import Anchor
 from apps.timeline.anchors.signatures import SigningKey, get_active_key
 from apps.timeline.models import ChainHead, Event
@@ -151,17 +151,9 @@ def _open_locked(path: Path) -> Iterator[int | None]:
         path.parent.mkdir(parents=True, exist_ok=True)  # never create an operator's mount point
     fd = os.open(path, os.O_RDWR | os.O_APPEND | os.O_CREAT, 0o644)
     try:
-        yield fd if _try_lock(fd) else None
+        yield fd if try_lock(fd) else None
     finally:
         os.close(fd)
-
-
-def _try_lock(fd: int) -> bool:
-    try:
-        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
 
 
 def _refresh_index(path: Path, fd: int) -> AnchorIndex:

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
 import logging
-import os
 import time
 from dataclasses import asdict, dataclass, field
 from datetime import datetime, timedelta
@@ -20,6 +18,7 @@ from django.utils import timezone
 from apps.core.clock import format_timestamp, is_recent
 from apps.core.task_isolation import process_each
 from apps.timeline.anchors import lines, signatures
+from apps.timeline.anchors.files import replace_json, try_lock
 from apps.timeline.audit.verifier import ChainFault, count_erasures, summarize_erasures, verify_chain
 from apps.timeline.models import ChainHead
 
@@ -85,9 +84,7 @@ def run_if_due() -> VerificationReport | None:
     """Verify everything once a day, in whichever worker takes the lock. Return None if not due or locked."""
     settings.ANCHOR_FOLDER.mkdir(parents=True, exist_ok=True)
     with _get_report_path().with_suffix(".lock").open("a") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if not try_lock(lock.fileno()):
             return None
         last_report = load_latest_report()
         if last_report and is_recent(datetime.fromisoformat(last_report.at), timezone.now(), CHECK_INTERVAL):
@@ -110,12 +107,7 @@ def _verify_and_save() -> VerificationReport:
         report = VerificationReport(at=format_timestamp(timezone.now()), faults=[str(error)])
     for message in report.faults:
         logger.error("Daily audit log verification failed: %s", message)
-    temp_path = _get_report_path().with_suffix(".part")
-    with temp_path.open("w") as file:
-        json.dump(asdict(report), file)
-        file.flush()
-        os.fsync(file.fileno())
-    temp_path.replace(_get_report_path())
+    replace_json(_get_report_path(), asdict(report))
     return report
 
 
