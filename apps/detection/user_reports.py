@@ -48,12 +48,6 @@ def create_report(
         critical=critical,
         entered_by_id=by.pk or answers,
     )
-    record_event(
-        events.USER_REPORTED,
-        report,
-        by=by,
-        incident=incident,
-        critical=" (critical)" if critical else "",
-        text=f": {report.text}" if report.text else "",
-    )
+    suffixes = {"critical": " (critical)" if critical else "", "text": f": {report.text}" if report.text else ""}
+    record_event(events.USER_REPORTED, report, suffixes, by=by, incident=incident)
     return report

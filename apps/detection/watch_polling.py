@@ -86,14 +86,8 @@ def _claim(watch_id: UUID) -> Watch | None:
         return None
     watch.next_check_at = now + CLAIM_DURATION
     watch.save(update_fields=["next_check_at"])
-    related = (
-        "environment__service",
-        "environment__live",
-        "environment__organisation",
-        "playbook__published",
-        "person",
-    )
-    return Watch.objects.select_related(*related).get(pk=watch_id)
+    watches = Watch.objects.select_related("environment__service", "environment__live", "environment__organisation")
+    return watches.select_related("playbook__published", "person").get(pk=watch_id)
 
 
 @transaction.atomic
@@ -115,6 +109,7 @@ def _store_readings(
         get_history_key(trigger): reading.history.as_json() for trigger, reading in readings.values() if reading.history
     }
     watch.checked_at, watch.next_check_at = now, now + POLL_INTERVAL
-    watch.problem = watch.problem if has_failure or any(state.met for state in states.values()) else ""
+    if not has_failure and not any(state.met for state in states.values()):
+        watch.problem = ""
     watch.save(update_fields=["trigger_states", "metric_histories", "checked_at", "next_check_at", "problem"])
     return states

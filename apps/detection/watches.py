@@ -101,10 +101,8 @@ def list_triggers(watch: Watch) -> list[Trigger]:
 
 def lock(watch: Watch) -> Watch:
     """Reload the watch with a row lock that is held until the transaction ends."""
-    queryset = Watch.objects.select_for_update(of=("self",)).select_related(
-        "environment__service", "playbook__published"
-    )
-    return queryset.select_related("person").get(pk=watch.pk, organisation_id=watch.organisation_id)
+    watches = Watch.objects.select_related("environment__service", "playbook__published", "person")
+    return watches.select_for_update(of=("self",)).get(pk=watch.pk, organisation_id=watch.organisation_id)
 
 
 def get_unwatchable_reason(playbook: Playbook, environment: Environment) -> str:

@@ -96,15 +96,16 @@ def apply_corrections(event: Event) -> Event:
 
 def item_stream(incident: Incident, by: Principal, after: int) -> StreamingHttpResponse:
     """Return a stream of the incident's events as JSON, starting after the sequence number `after`."""
-    audience, incident_id = get_audience(by, incident), incident.pk
-    is_internal, visibility = audience.startswith(INTERNAL), get_audience_visibility(audience)
-    key = str(incident_id) if visibility.unrestricted else f"{incident_id}/{visibility.key}"
+    audience = get_audience(by, incident)
+    is_internal = audience.startswith(INTERNAL)
+    visibility = get_audience_visibility(audience)
+    key = str(incident.pk) if visibility.unrestricted else f"{incident.pk}/{visibility.key}"
     topic = stream.Topic(incident.organisation_id, ITEM_TOPICS[INTERNAL if is_internal else EXTERNAL], key, audience)
     return stream.build_event_stream(
         topic,
         after=after,
         allowed=build_access_check(by, audience, incident),
-        load_page=lambda seq: list(get_visible_events(incident_id, audience).after(seq)[: stream.EVENT_PAGE_SIZE]),
+        load_page=lambda seq: list(get_visible_events(incident.pk, audience).after(seq)[: stream.EVENT_PAGE_SIZE]),
     )
 
 
@@ -114,14 +115,12 @@ def anonymous_item_stream(
     """Return the event stream for a reader without an account: stakeholder events, or only public ones."""
     events = Event.objects.for_incident(incident_id).filter(seq__isnull=False)
     is_public = audience == PUBLIC
-    events = (
-        entries.exclude_replaced(events.filter(visibility=PUBLIC)) if is_public else entries.filter_external(events)
-    )
-    events = prefetch_corrections(events, incident_id)
-    topic = stream.Topic(organisation_id, ANONYMOUS_ITEM_TOPICS[audience == PUBLIC], str(incident_id), audience)
-    events_after = events.after
+    if is_public:
+        events = events.filter(visibility=PUBLIC)
+    events = prefetch_corrections(entries.filter_external(events), incident_id)
+    topic = stream.Topic(organisation_id, ANONYMOUS_ITEM_TOPICS[is_public], str(incident_id), audience)
     return stream.build_event_stream(
-        topic, after=after, allowed=allowed, load_page=lambda seq: list(events_after(seq)[: stream.EVENT_PAGE_SIZE])
+        topic, after=after, allowed=allowed, load_page=lambda seq: list(events.after(seq)[: stream.EVENT_PAGE_SIZE])
     )
 
 
@@ -144,7 +143,7 @@ def poll(
     """Return what the stream would send now, for polling clients. Raises `ForbiddenError`."""
     may(request.person, SEE_INTERNAL, subject).raise_if_denied()
     visibility = visibility or get_internal_visibility(request.person)
-    return _render_topic(topic_name, subject.pk, INTERNAL + visibility.key)
+    return stream.build_fragment_response(topic_name, subject.pk, INTERNAL + visibility.key)
 
 
 def overview_stream(request: Request, topic_name: str) -> StreamingHttpResponse:
@@ -161,7 +160,7 @@ def overview_stream(request: Request, topic_name: str) -> StreamingHttpResponse:
 def overview_poll(request: Request, topic_name: str) -> HttpResponse:
     """Return what the overview stream would send now. Raises `ForbiddenError`."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
-    return _render_topic(topic_name, request.organisation.pk, get_internal_audience(request.person))
+    return stream.build_fragment_response(topic_name, request.organisation.pk, get_internal_audience(request.person))
 
 
 def build_access_check(by: Principal, audience: str, subject: Model) -> Callable[[], bool]:
@@ -178,12 +177,6 @@ def build_access_check(by: Principal, audience: str, subject: Model) -> Callable
         return not is_internal or bool(may(person, SEE_INTERNAL, subject))
 
     return _build_recheck(by, has_same_access)
-
-
-def _render_topic(topic_name: str, key: UUID, audience: str) -> HttpResponse:
-    render = stream.RENDERERS[topic_name].render
-    assert render is not None
-    return HttpResponse(render(str(key), audience))
 
 
 def _build_recheck(by: Principal, condition: Callable[[Person], bool]) -> Callable[[], bool]:

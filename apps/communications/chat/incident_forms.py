@@ -151,7 +151,8 @@ def build_resolve_form(context: CommandContext) -> Form:
 
 def submit_resolution(person: Person, submission: FormSubmission) -> Dialog:
     """Resolve the incident, or ask for confirmation if an alert is firing or a threshold is exceeded."""
-    confirmed_id, note = submission.context.get("confirmed_incident", ""), submission.values.get("note", "")
+    confirmed_id = submission.context.get("confirmed_incident", "")
+    note = submission.values.get("note", "")
     incident = get_submitted_incident(person, confirmed_id or submission.values.get("incident", ""))
     may(person, SEE_INTERNAL, incident).raise_if_denied()
     try:
@@ -159,7 +160,8 @@ def submit_resolution(person: Person, submission: FormSubmission) -> Dialog:
     except ApplicationError as error:
         if error.code not in ("limit_broken", "alert_firing"):
             raise
-        fields, context = (_build_resolution_note_field(note),), {"confirmed_incident": str(incident.pk)}
+        fields = (_build_resolution_note_field(note),)
+        context = {"confirmed_incident": str(incident.pk)}
         return Form(RESOLVE_FORM, "Resolve anyway?", "Resolve anyway", fields, error.message, context)
     return _build_confirmation("Incident resolved", f"{incident.reference} was resolved.", incident)
 

@@ -39,11 +39,8 @@ def _queue_warning(stage: FollowUpStage) -> int:
     if chat is None:
         return 0
     link = settings.BASE_URL + reverse("rollbacks:detail", args=[run.pk])
-    lines = [
-        f"{run.service.slug} {WARNING_BY_STATE[StageState(stage.state)]} after {run.reference}.",
-        stage.message,
-        link,
-    ]
+    headline = f"{run.service.slug} {WARNING_BY_STATE[StageState(stage.state)]} after {run.reference}."
+    lines = [headline, stage.message, link]
     reason = f"not-well:{stage.pk}"
     if run.group:  # one warning of each kind, however many members share the problem
         reason = f"not-well:{run.group_id}:{stage.state}"

@@ -19,7 +19,7 @@ from apps.accounts.visibility import Visibility, get_internal_visibility
 from apps.communications.chat import group_progress
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
-from apps.communications.notifications.run_notifications import MAX_AGE
+from apps.communications.notifications.run_notifications import MAX_AGE, list_failure_recipients
 from apps.communications.notifications.scoped_channels import list_run_connections
 from apps.core.task_isolation import load_rows, process_each
 from apps.deployments.models import Pin
@@ -66,7 +66,8 @@ def _announce_start(group: RollbackGroup) -> int:
 
 @transaction.atomic
 def _announce_end(group: RollbackGroup) -> int:
-    status, reason = group_progress.load_status(group), f"ended:{group.pk}"
+    status = group_progress.load_status(group)
+    reason = f"ended:{group.pk}"
     has_succeeded = group.state == RollbackState.SUCCEEDED
     subject = f"{'Completed' if has_succeeded else group.get_state_display()}: {group.title}"
     summary = "All required steps and checks passed in every environment." if has_succeeded else group.reason
@@ -76,9 +77,9 @@ def _announce_end(group: RollbackGroup) -> int:
     def render(visibility: Visibility) -> str:
         return "\n".join([subject, summary, *group_progress.describe_stages(status, visibility), *notes])
 
-    candidates = [group.incident.commander, group.requester] if group.state == RollbackState.FAILED else []
-    people = list(dict.fromkeys(person for person in candidates if person and person.active))
-    return _post(status, render, reason, people) + notify_people(
+    people = list_failure_recipients(group)
+    queued_count = _post(status, render, reason, people)
+    return queued_count + notify_people(
         RecipientChannels(people, group.incident, group.organisation_id),
         lambda person: render(get_internal_visibility(person)),
         subject=subject,

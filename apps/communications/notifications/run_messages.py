@@ -73,18 +73,15 @@ def build_stopped_group_message(
 
 def format_started_message(run: Rollback) -> str:
     """Format the start message: the run's title, then the playbook's own text if it has one."""
-    lines = [f"Started: {run.approval_request.title}", f"{run.incident.severity} {run.incident.title}"]
-    playbook_text = next(
-        (
-            template.text
-            for template in list_templates(run.incident)
-            if template.name.casefold() == STARTED_TEMPLATE_NAME
-            and template.audience == Visibility.INTERNAL
-            and "[[" not in template.text  # skip templates with unfilled placeholders
-        ),
-        "",
-    )
-    return "\n".join([lines[0], playbook_text or lines[1], _build_run_url("rollbacks:detail", run)])
+    body = f"{run.incident.severity} {run.incident.title}"
+    for template in list_templates(run.incident):
+        is_start_message = (
+            template.name.casefold() == STARTED_TEMPLATE_NAME and template.audience == Visibility.INTERNAL
+        )
+        if is_start_message and "[[" not in template.text:  # "[[" marks an unfilled placeholder
+            body = template.text or body
+            break
+    return f"Started: {run.approval_request.title}\n{body}\n{_build_run_url(run)}"
 
 
 def format_ended_message(run: Rollback) -> str:
@@ -96,7 +93,7 @@ def format_ended_message(run: Rollback) -> str:
             *failure.lines,
             _describe_health(run),
         ]
-        return "\n".join([*lines, _build_run_url("rollbacks:detail", run)])
+        return "\n".join([*lines, _build_run_url(run)])
     lines = [f"Completed: {run.approval_request.title}", "All required steps and checks passed.", _describe_health(run)]
     if Pin.objects.filter(rollback_id=run.pk, lifted_at=None).exists():
         environment_name, version = run.environment.name, run.target.version
@@ -110,5 +107,5 @@ def _describe_health(run: Rollback) -> str:
     return f"Service health: {health.text}." if health.text else "No service health data is available."
 
 
-def _build_run_url(view_name: str, run: Rollback) -> str:
-    return settings.BASE_URL + reverse(view_name, args=[run.pk])
+def _build_run_url(run: Rollback) -> str:
+    return settings.BASE_URL + reverse("rollbacks:detail", args=[run.pk])

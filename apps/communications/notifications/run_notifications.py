@@ -22,6 +22,7 @@ from apps.communications.notifications.run_messages import format_ended_message,
 from apps.communications.notifications.scoped_channels import list_run_connections
 from apps.core.task_isolation import load_rows, process_batch
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
+from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import RollbackState, StepState
 
@@ -38,9 +39,8 @@ def get_recently_started_runs() -> QuerySet[Rollback]:
 
 def get_recently_ended_runs() -> QuerySet[Rollback]:
     """Return the runs whose end may still need announcing."""
-    has_ended = Q(state__in=[RollbackState.SUCCEEDED, RollbackState.FAILED]) | Q(
-        HAS_STARTED, state=RollbackState.CANCELLED
-    )
+    was_interrupted = Q(HAS_STARTED, state=RollbackState.CANCELLED)
+    has_ended = Q(state__in=[RollbackState.SUCCEEDED, RollbackState.FAILED]) | was_interrupted
     return _get_ungrouped_runs().filter(has_ended, finished_at__gt=Now() - MAX_AGE)
 
 
@@ -83,12 +83,9 @@ def _announce(runs: Sequence[Rollback], phase: str, format_text: Callable[[Rollb
     sent_keys = set(existing_notices.values_list("reason", "connection"))
     queued_count = 0
     for run, reason in reasons.items():
-        people = _list_failure_recipients(run) if phase == "ended" else []
-        unnotified_chats = [
-            chat
-            for chat in chats[run.incident.environment_id, run.environment_id]
-            if (reason, chat.pk) not in sent_keys
-        ]
+        people = list_failure_recipients(run) if phase == "ended" else []
+        run_chats = chats[run.incident.environment_id, run.environment_id]
+        unnotified_chats = [chat for chat in run_chats if (reason, chat.pk) not in sent_keys]
         if not (unnotified_chats or people) or (phase == "ended" and _has_announced_own_end(run)):
             continue
         text = format_text(run)
@@ -103,8 +100,8 @@ def _announce(runs: Sequence[Rollback], phase: str, format_text: Callable[[Rollb
     return queued_count
 
 
-def _list_failure_recipients(run: Rollback) -> list[Person]:
-    """Return the people to notify directly of a failed run, or an empty list for any other state."""
+def list_failure_recipients(run: Rollback | RollbackGroup) -> list[Person]:
+    """Return the people to notify directly of a failed run or group, or an empty list for any other state."""
     people = [run.incident.commander, run.requester] if run.state == RollbackState.FAILED else []
     return list(dict.fromkeys(person for person in people if person and person.active))
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from django.db.models import Q
+from django.http import HttpRequest
 from django.template.loader import render_to_string
 from django.utils import timezone
 
@@ -15,6 +16,14 @@ from apps.timeline.models import Event, Visibility
 
 NEWEST_FIRST, OLDEST_FIRST = "status", "status-oldest-first"
 LINK_ADMISSION = "link"  # admission kind of streams opened by share link
+
+
+def is_oldest_first(request: HttpRequest) -> bool:
+    return request.GET.get("order") == "oldest"
+
+
+def get_topic_name(request: HttpRequest) -> str:
+    return OLDEST_FIRST if is_oldest_first(request) else NEWEST_FIRST
 
 
 def build_context(incident: Incident, *, oldest_first: bool = False, audience: str = EXTERNAL) -> dict[str, object]:

@@ -21,6 +21,7 @@ from apps.communications.permissions import may_post_update
 from apps.communications.updates.posting import AUDIENCE_LABELS
 from apps.core import signed_links
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
+from apps.incidents import scope
 from apps.incidents.duplicates import list_duplicates
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import record_event
@@ -48,7 +49,7 @@ def create_link(incident: Incident, *, by: Principal, audience: str, expires_at:
         )
     if expires_at is not None and expires_at <= timezone.now():
         raise InvalidInputError("The expiry time must be in the future.", field="expires_at")
-    Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
+    scope.lock(incident)
     if filter_active(Link.objects.filter(incident=incident)).count() >= MAX_ACTIVE_LINKS:
         raise ApplicationError(
             f"{incident.reference} has reached the limit of {MAX_ACTIVE_LINKS} active share links. Nothing "
@@ -61,14 +62,8 @@ def create_link(incident: Incident, *, by: Principal, audience: str, expires_at:
         audience=audience,
         expires_at=expires_at,
     )
-    record_event(
-        events.LINK_SHARED,
-        link,
-        by=by,
-        incident=incident,
-        whom=AUDIENCE_LABELS[Visibility(audience)],
-        expires_at=expires_at,
-    )
+    audience_label = AUDIENCE_LABELS[Visibility(audience)]
+    record_event(events.LINK_SHARED, link, by=by, incident=incident, whom=audience_label, expires_at=expires_at)
     return link
 
 

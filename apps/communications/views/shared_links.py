@@ -34,9 +34,8 @@ def shared_status(request: HttpRequest, word: str) -> HttpResponse:
     link = shared_links.resolve_token(word)
     incident = Incident.objects.with_related().get(pk=link.incident_id)
     timezone.activate(get_organisation_time_zone(link.organisation))
-    oldest_first = request.GET.get("order") == "oldest"
     context = {
-        **live.build_context(incident, oldest_first=oldest_first, audience=link.audience),
+        **live.build_context(incident, oldest_first=live.is_oldest_first(request), audience=link.audience),
         "cursor": stream.get_latest_seq(link.organisation_id),
         "link": link,
         "token": word,
@@ -52,7 +51,7 @@ def shared_status_stream(request: HttpRequest, word: str) -> StreamingHttpRespon
     """Stream the timeline as JSON items, as in the API, or as HTML fragments with `?as=page`."""
     link = shared_links.resolve_token_cached(word)
     if request.GET.get("as") == HTML_STREAM_MODE:
-        topic = stream.Topic(link.organisation_id, _get_topic_name(request), str(link.incident_id), link.audience)
+        topic = stream.Topic(link.organisation_id, live.get_topic_name(request), str(link.incident_id), link.audience)
         response = stream.build_fragment_stream(topic, allowed=_always_allow)
     else:
         incident_id = link.incident.merged_into_id or link.incident_id
@@ -69,9 +68,8 @@ def shared_status_stream(request: HttpRequest, word: str) -> StreamingHttpRespon
 def shared_status_fragment(request: HttpRequest, word: str) -> HttpResponse:
     """Return the page's current fragment without streaming."""
     link = shared_links.resolve_token(word)
-    render_fragment = stream.RENDERERS[_get_topic_name(request)].render
-    assert render_fragment is not None
-    return add_privacy_headers(HttpResponse(render_fragment(str(link.incident_id), link.audience)))
+    response = stream.build_fragment_response(live.get_topic_name(request), link.incident_id, link.audience)
+    return add_privacy_headers(response)
 
 
 @require_http_methods(["GET", "POST"])
@@ -119,10 +117,6 @@ def _get_last_seq_before_merge(incident: Incident) -> int:
 def _always_allow() -> bool:
     """Defer to the stream's admission check, which revalidates all links in one query every two seconds."""
     return True
-
-
-def _get_topic_name(request: HttpRequest) -> str:
-    return live.OLDEST_FIRST if request.GET.get("order") == "oldest" else live.NEWEST_FIRST
 
 
 def add_privacy_headers(response: HttpResponse) -> HttpResponse:

@@ -34,7 +34,7 @@ def incident_status(request: Request, pk: UUID) -> HttpResponse:
     """Render the stakeholder status page. It has no internal details, whatever the viewer's permissions."""
     incident = get_incident_or_404(request, pk)
     context = {
-        **live.build_context(incident, oldest_first=_is_oldest_first(request)),
+        **live.build_context(incident, oldest_first=live.is_oldest_first(request)),
         "cursor": stream.get_latest_seq(request.organisation.pk),
         "can_see_internal": can_see_internal(request.person, incident),
         "can_subscribe": subscriptions.get_email_connection(request.organisation) is not None,
@@ -57,7 +57,7 @@ def status_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
     """Stream the status page's fragments as server-sent events."""
     incident = get_incident_or_404(request, pk, allow_merged=True)
     topic = stream.Topic(
-        request.organisation.pk, _get_topic_name(request), str(incident.pk), get_member_audience(request.person)
+        request.organisation.pk, live.get_topic_name(request), str(incident.pk), get_member_audience(request.person)
     )
     return stream.build_fragment_stream(topic, allowed=build_access_check(request.person, EXTERNAL, incident))
 
@@ -66,9 +66,9 @@ def status_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
 def status_fragment(request: Request, pk: UUID) -> HttpResponse:
     """Return the status page's current fragment without streaming."""
     incident = get_incident_or_404(request, pk, allow_merged=True)
-    render_fragment = stream.RENDERERS[_get_topic_name(request)].render
-    assert render_fragment is not None
-    return HttpResponse(render_fragment(str(incident.pk), get_member_audience(request.person)))
+    return stream.build_fragment_response(
+        live.get_topic_name(request), incident.pk, get_member_audience(request.person)
+    )
 
 
 @require_http_methods(["GET", "POST"])
@@ -176,11 +176,3 @@ def get_template_values(template: MessageTemplate) -> dict[str, str]:
         "next_update_minutes": next_update_minutes,
         "channel": template.channel,
     }
-
-
-def _is_oldest_first(request: Request) -> bool:
-    return request.GET.get("order") == "oldest"
-
-
-def _get_topic_name(request: Request) -> str:
-    return live.OLDEST_FIRST if _is_oldest_first(request) else live.NEWEST_FIRST

@@ -83,9 +83,8 @@ def join_global_freezes(organisation_id: UUID) -> None:
     own_freezes = Freeze.objects.exclude(group_id=None).filter(organisation_id=organisation_id)  # includes lifted ones
     joined_group_ids = set(own_freezes.values_list("group_id", flat=True))
     with unrestricted():  # read other tenants' rows
-        missing_freezes = list(
-            global_freezes.exclude(group_id__in=joined_group_ids).order_by("group_id").distinct("group_id")
-        )
+        one_per_group = global_freezes.order_by("group_id").distinct("group_id")
+        missing_freezes = list(one_per_group.exclude(group_id__in=joined_group_ids))
     for global_freeze in missing_freezes:
         freeze = Freeze(
             organisation_id=organisation_id, stops=global_freeze.stops, scope="all", reason=global_freeze.reason

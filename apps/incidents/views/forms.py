@@ -93,14 +93,9 @@ class DeclareForm(forms.Form):
 
     @property
     def optional_fields(self) -> list[forms.BoundField]:
-        impact_fields = (
-            "additional_environments",
-            "impact",
-            "affected_users_percent",
-            "externally_visible",
-            "privacy_at_risk",
-        )
-        return [self[name] for name in ("summary", "started_at", "resolved_at", *impact_fields)]
+        scope_fields = ("summary", "started_at", "resolved_at", "additional_environments")
+        impact_fields = ("impact", "affected_users_percent", "externally_visible", "privacy_at_risk")
+        return [self[name] for name in (*scope_fields, *impact_fields)]
 
 
 class NoteForm(forms.Form):
@@ -117,12 +112,6 @@ class NoteForm(forms.Form):
         required=False,
         help_text="Defaults to now. Enter an earlier time to backdate the note in the timeline.",
     )
-
-
-class EditNoteForm(NoteForm):
-    """Corrects a note's text or time."""
-
-    field_order = ("text", "occurred_at")
 
 
 class TimelineFilterForm(forms.Form):
@@ -270,9 +259,8 @@ class CauseForm(forms.Form):
     def __init__(self, data: QueryDict | None = None, *, incident: Incident, person: Person) -> None:
         suspect = incident.visible_suspect
         super().__init__(data, initial={"suspect": suspect.pk if suspect else None}, auto_id="cause_%s")
-        bind_pickers(
-            self, suspect=get_picker("releases", person, ",".join(map(str, scope.get_environment_ids(incident))))
-        )
+        environment_ids = ",".join(map(str, scope.get_environment_ids(incident)))
+        bind_pickers(self, suspect=get_picker("releases", person, environment_ids))
 
 
 class ResolveForm(forms.Form):

@@ -18,7 +18,7 @@ from apps.core.forms import capture_form_errors
 from apps.core.local_times import show_dst_notes
 from apps.incidents import notes
 from apps.incidents.models import Attachment, Incident, Note
-from apps.incidents.views.forms import EditNoteForm, NoteForm
+from apps.incidents.views.forms import NoteForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 from apps.timeline.audit_log import get_events_about
 
@@ -48,7 +48,7 @@ def note_detail(request: Request, pk: UUID, note_id: UUID) -> HttpResponse:
     """Show a note's version history, and a correction form for its author."""
     incident = get_internal_incident(request, pk, allow_merged=True)
     note = get_or_404(Note.objects.select_related("author").filter(incident=incident), request, pk=note_id)
-    form = EditNoteForm(request.POST or None, initial={"text": note.text, "occurred_at": note.occurred_at})
+    form = NoteForm(request.POST or None, initial={"text": note.text, "occurred_at": note.occurred_at})
     if form.is_valid():
         occurred_at = form.cleaned_data["occurred_at"] if "occurred_at" in form.changed_data else None
         notes.correct(note, by=request.person, text=form.cleaned_data["text"], occurred_at=occurred_at)

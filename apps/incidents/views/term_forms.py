@@ -14,6 +14,8 @@ from apps.deployments.views.forms import NamesField
 from apps.incidents import terms
 from apps.incidents.models import Severity
 
+DEFINITION_FIELDS = ("name", "meaning", "respond_minutes")
+
 
 class SeveritiesForm(forms.Form):
     """The name, meaning and response time of each severity."""
@@ -22,7 +24,7 @@ class SeveritiesForm(forms.Form):
         self.organisation = organisation
         initial = {}
         for definition in terms.list_severity_definitions(organisation.pk):
-            for name in ("name", "meaning", "respond_minutes"):
+            for name in DEFINITION_FIELDS:
                 initial[f"{definition.severity}_{name}"] = getattr(definition, name)
         super().__init__(data, initial=initial)
         for severity in Severity.values:
@@ -35,15 +37,13 @@ class SeveritiesForm(forms.Form):
     @property
     def rows(self) -> list[tuple[str, list[forms.BoundField]]]:
         """Each severity with its three fields."""
-        field_names = ("name", "meaning", "respond_minutes")
-        return [(severity, [self[f"{severity}_{name}"] for name in field_names]) for severity in Severity.values]
+        return [(severity, [self[f"{severity}_{name}"] for name in DEFINITION_FIELDS]) for severity in Severity.values]
 
     @transaction.atomic
     def save(self, by: Person) -> None:
         """Save all four definitions atomically. Raises `ForbiddenError` or `InvalidInputError`."""
         for severity in Severity.values:
-            field_names = ("name", "meaning", "respond_minutes")
-            values = {name: self.cleaned_data[f"{severity}_{name}"] for name in field_names}
+            values = {name: self.cleaned_data[f"{severity}_{name}"] for name in DEFINITION_FIELDS}
             terms.define_severity(self.organisation, by=by, severity=severity, **values)
 
 

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from functools import partial
 
 from django.db import connections
-from django.http import HttpRequest, StreamingHttpResponse
+from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
 from apps.timeline.live.hub import (
@@ -173,3 +173,10 @@ def build_unbuffered_response(chunks: AsyncIterator[str], content_type: str) -> 
     response["X-Accel-Buffering"] = "no"
     response["Content-Encoding"] = "identity"
     return response
+
+
+def build_fragment_response(topic_name: str, key: object, audience: str) -> HttpResponse:
+    """Return the fragment that the topic's stream would send now, for polling clients."""
+    render = RENDERERS[topic_name].render
+    assert render is not None
+    return HttpResponse(render(str(key), audience))

@@ -56,12 +56,8 @@ def register_topic(
 
 def get_latest_seq(organisation_id: UUID) -> int:
     """Return the sequence number of an organisation's latest event, or 0 if it has none."""
-    sequence_numbers = (
-        Event.objects.filter(organisation_id=organisation_id, seq__isnull=False)
-        .order_by("-seq")
-        .values_list("seq", flat=True)
-    )
-    return sequence_numbers.first() or 0
+    events = Event.objects.filter(organisation_id=organisation_id, seq__isnull=False)
+    return events.order_by("-seq").values_list("seq", flat=True).first() or 0
 
 
 def list_events_after(organisation_id: UUID, seq: int) -> list[Event]:
