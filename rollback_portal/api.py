@@ -13,6 +13,7 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.utils.datastructures import MultiValueDict
 from ninja import NinjaAPI
 from ninja.errors import HttpError, ValidationError
+from ninja.openapi.schema import OpenAPISchema
 from ninja.operation import Operation
 from ninja.parser import Parser
 from pydantic import BaseModel
@@ -101,17 +102,21 @@ def _get_field_names(request: HttpRequest) -> FieldNameTranslator:
 class PortalAPI(NinjaAPI):
     """NinjaAPI whose OpenAPI document also describes error responses and idempotency keys."""
 
-    _document: Any = None
+    _document: OpenAPISchema | None = None
 
     def get_openapi_operation_id(self, operation: Operation) -> str:
         """Return the view's name. A test ensures that these are unique."""
         return operation.view_func.__name__
 
-    def get_openapi_schema(self, *args: Any, **kwargs: Any) -> Any:
+    def get_openapi_schema(
+        self, *, path_prefix: str | None = None, path_params: dict[str, object] | None = None
+    ) -> OpenAPISchema:
         """Return the OpenAPI document with the shared definitions added. Built once per process."""
         if self._document is None:
-            document = add_shared_definitions(super().get_openapi_schema(*args, **kwargs), self)
-            self._document = add_deprecated_operations(document)
+            document = super().get_openapi_schema(path_prefix=path_prefix, path_params=path_params)
+            add_shared_definitions(document, self)
+            add_deprecated_operations(document)
+            self._document = document
         return self._document
 
 

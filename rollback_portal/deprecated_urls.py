@@ -295,7 +295,7 @@ class DeprecatedUrlMiddleware(MiddlewareMixin):
         return response
 
 
-def add_deprecated_operations(document: dict[str, Any]) -> dict[str, Any]:
+def add_deprecated_operations(document: dict[str, Any]) -> None:
     """Add each deprecated API path to the OpenAPI document, as a copy of its successor with the released IDs."""
     api_root = with_base_path(API_ROOT)
     for path in API_PATHS:
@@ -309,4 +309,3 @@ def add_deprecated_operations(document: dict[str, Any]) -> dict[str, Any]:
             for method, operation in document["paths"][api_root + path.new].items()
             if operation["operationId"] in path.operation_ids
         }
-    return document

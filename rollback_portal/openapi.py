@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from ninja import NinjaAPI
+
 PROBLEM_SCHEMA = {
     "type": "object",
     "required": ["title", "status", "detail", "code"],
@@ -35,7 +37,7 @@ ERROR_RESPONSES = {
 }
 
 
-def add_shared_definitions(document: dict[str, Any], api: Any) -> dict[str, Any]:
+def add_shared_definitions(document: dict[str, Any], api: NinjaAPI) -> None:
     """Add the error responses to every operation, and the Idempotency-Key header to those that accept it."""
     document.setdefault("components", {}).setdefault("schemas", {})["Problem"] = PROBLEM_SCHEMA
     idempotent_ids = set(_list_idempotent_operation_ids(api))
@@ -44,7 +46,6 @@ def add_shared_definitions(document: dict[str, Any], api: Any) -> dict[str, Any]
             _add_error_responses(operation)
             if operation.get("operationId") in idempotent_ids:
                 operation.setdefault("parameters", []).append(IDEMPOTENCY_KEY_PARAMETER)
-    return document
 
 
 def _add_error_responses(operation: dict[str, Any]) -> None:
@@ -53,7 +54,7 @@ def _add_error_responses(operation: dict[str, Any]) -> None:
         operation["responses"].setdefault(status, {"description": description, "content": content})
 
 
-def _list_idempotent_operation_ids(api: Any) -> list[str]:
+def _list_idempotent_operation_ids(api: NinjaAPI) -> list[str]:
     operation_ids = []
     for _, router in api._routers:
         for view in router.path_operations.values():

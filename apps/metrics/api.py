@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from datetime import date
-from typing import Annotated, Any, Literal
+from typing import Annotated, Literal
 
 from ninja import Field, Query, Router
-from pydantic import create_model
 
 from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
@@ -62,12 +61,17 @@ class MetricSampleListing(MetricFilters):
     )
 
 
-TARGET_FIELDS: dict[str, Any] = {metric.name: (float | None, None) for metric in METRICS}
-TargetFields: Any = create_model("TargetFields", __base__=rest_api.Body, **TARGET_FIELDS)
-
-
-class MetricTargetsUpdate(TargetFields):
+class MetricTargetsUpdate(rest_api.Body):
     """Targets in minutes or percent. Null restores the default; omitted fields are unchanged."""
+
+    notice: float | None = None
+    decide: float | None = None
+    recover: float | None = None
+    close: float | None = None
+    success: float | None = None
+    false: float | None = None
+    loss: float | None = None
+    affected: float | None = None
 
 
 @router.get("/metrics", response=MetricsResponse, summary="Get incident and rollback metrics")

@@ -10,10 +10,11 @@ import time
 import urllib.error
 import urllib.request
 import uuid
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 from urllib.parse import quote, urlencode, urlsplit
 
+from rollback_portal.client.resources import Event
 from rollback_portal.distribution import VERSION, format_command
 
 REQUEST_TIMEOUT_SECONDS = 60.0  # a proposal queries the providers first
@@ -50,7 +51,7 @@ class RejectedError(ClientError):
 class _NoRedirectHandler(urllib.request.HTTPRedirectHandler):
     """Never follows redirects, so the token is sent only to the configured URL."""
 
-    def redirect_request(self, *_: Any) -> None:
+    def redirect_request(self, *_: object) -> None:
         """Return None, which makes urllib raise HTTPError."""
 
 
@@ -62,7 +63,7 @@ class PortalClient:
         self.timeout_seconds = REQUEST_TIMEOUT_SECONDS
         self._opener = urllib.request.build_opener(_NoRedirectHandler)
 
-    def get(self, path: str, **query: Any) -> Any:
+    def get(self, path: str, **query: object) -> Any:
         """Return the JSON at `path`, following a merge. Raises RejectedError or UnavailableError."""
         params = {name: value for name, value in query.items() if value is not None}
         target = f"{path}?{urlencode(params)}" if params else path
@@ -74,11 +75,11 @@ class PortalClient:
             # The portal names a path of its own API, so the token still goes only to the configured URL.
             return self._request_json("GET", str(rejection.problem["location"]).removeprefix("/api/v1"))
 
-    def patch(self, path: str, body: dict[str, Any]) -> Any:
+    def patch(self, path: str, body: Mapping[str, object]) -> Any:
         """PATCH a resource and return it. Raises RejectedError or UnavailableError."""
         return self._request_json("PATCH", path, body)
 
-    def paginate(self, path: str, **query: Any) -> Iterator[Any]:
+    def paginate(self, path: str, **query: object) -> Iterator[Any]:
         """Yield every item of a list endpoint, page by page."""
         cursor = None
         while True:
@@ -88,7 +89,7 @@ class PortalClient:
             if not cursor:
                 return
 
-    def post(self, path: str, body: dict[str, Any], *, keep_empty: Collection[str] = ()) -> Any:
+    def post(self, path: str, body: Mapping[str, object], *, keep_empty: Collection[str] = ()) -> Any:
         """POST a request and return the response. Retries with the same idempotency key if none arrives.
 
         Empty fields are omitted, except those named in `keep_empty`. None is always omitted.
@@ -119,7 +120,7 @@ class PortalClient:
         """Send a DELETE request once. It is idempotent, so the user can safely repeat the command."""
         return self._request_json("DELETE", path)
 
-    def stream(self, path: str, after: int) -> Iterator[dict[str, Any] | None]:
+    def stream(self, path: str, after: int) -> Iterator[Event | None]:
         """Yield each event as it arrives, and None for a heartbeat. Raises UnavailableError when the stream ends."""
         request = self._build_request("GET", path, headers={"Last-Event-ID": str(after), "Accept": "text/event-stream"})
         with self._open(request, STREAM_TIMEOUT_SECONDS) as response:
@@ -133,7 +134,7 @@ class PortalClient:
                 raise UnavailableError(f"Lost the event stream from {self.url} ({error}).") from None
         raise UnavailableError(f"{self.url} closed the event stream.")
 
-    def _request_json(self, method: str, path: str, body: Any = None, idempotency_key: str = "") -> Any:
+    def _request_json(self, method: str, path: str, body: object = None, idempotency_key: str = "") -> Any:
         headers = {} if body is None else {"Content-Type": "application/json"}
         headers |= {"Idempotency-Key": idempotency_key} if idempotency_key else {}
         encoded_body = None if body is None else json.dumps(body).encode()
@@ -154,9 +155,9 @@ class PortalClient:
             f"{self.url}/api/v1{quote(path, safe='/?&=%+')}", data, {**base_headers, **headers}, method=method
         )
 
-    def _open(self, request: urllib.request.Request, timeout: float) -> Any:
+    def _open(self, request: urllib.request.Request, timeout: float) -> http.client.HTTPResponse:
         try:
-            return self._opener.open(request, timeout=timeout)
+            response: http.client.HTTPResponse = self._opener.open(request, timeout=timeout)
         except urllib.error.HTTPError as error:
             with error:
                 raise self._convert_http_error(error) from None
@@ -167,6 +168,7 @@ class PortalClient:
                 f"`{format_command('portal doctor')}` on the server.",
                 may_have_arrived=not isinstance(reason, ConnectionRefusedError | socket.gaierror),
             ) from None
+        return response
 
     def _convert_http_error(self, error: urllib.error.HTTPError) -> ClientError:
         """Map an HTTP error status to UsageError (3xx), RejectedError (4xx) or UnavailableError (anything else)."""

@@ -7,7 +7,7 @@ import sys
 from argparse import ArgumentParser, Namespace, RawDescriptionHelpFormatter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 from rollback_portal.client import incidents, migration_options, readiness, releases, rollbacks, verification, watching
 from rollback_portal.client.api_client import (
@@ -29,6 +29,8 @@ from rollback_portal.client.playbooks import command as playbook_command
 from rollback_portal.client.terminal import parse_time, print_message
 from rollback_portal.distribution import format_command
 
+ResultT = TypeVar("ResultT")
+
 EXIT_CODES_HELP = """exit codes:
   0  success, the deploy gate is open, the release is verified, the environment is ready, or the rollback succeeded
   1  the deploy gate is closed, the environment is not ready, or the rollback did not succeed
@@ -42,16 +44,16 @@ EXIT_CODES_HELP = """exit codes:
 
 
 @dataclass(frozen=True)
-class Command:
+class Command(Generic[ResultT]):
     """A subcommand's handler and formatter. Without a formatter, the handler prints its own output."""
 
     description: str
-    run: Callable[[PortalClient, Namespace], Any]
-    format_result: Callable[[Any], str] | None = None
-    get_exit_code: Callable[[Any], int] = lambda _: EXIT_OK
+    run: Callable[[PortalClient, Namespace], ResultT]
+    format_result: Callable[[ResultT], str] | None = None
+    get_exit_code: Callable[[ResultT], int] = lambda _: EXIT_OK
 
 
-COMMANDS = {
+COMMANDS: dict[str, Command[Any]] = {
     "incidents": Command("List open incidents.", incidents.list_incidents, incidents.format_incidents),
     "declare": Command("Declare an incident.", incidents.declare, incidents.format_declaration),
     "resolve": Command("Resolve an incident.", incidents.resolve, incidents.format_period),
@@ -146,7 +148,7 @@ def _build_parser() -> ArgumentParser:
     _add_affect_arguments(parsers["affect"])
     _add_rollback_arguments(parsers["propose"], parsers["approve"])
     parsers["watch"].add_argument(
-        "what",
+        "reference",
         nargs="?",
         metavar="INC-12, RB-7 or CR-3",
         help="incident or rollback to follow (default: the only open incident)",

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
+from rollback_portal.client.resources import CodeChanges, DependentService, Rollback
 from rollback_portal.client.terminal import sanitise
 
 MAX_LISTED_CHANGES = 10  # per direction
-DIRECTION_SIGNS = {"removed": "-", "added": "+"}
 
 
-def iter_impact_lines(rollback: dict[str, Any]) -> Iterator[str]:
+def iter_impact_lines(rollback: Rollback) -> Iterator[str]:
     """Yield the lines for a rollback's code changes and dependent services. Older portals report neither."""
     if code_changes := rollback.get("code_changes"):
         yield from map(sanitise, _iter_code_change_lines(code_changes))
@@ -19,11 +18,16 @@ def iter_impact_lines(rollback: dict[str, Any]) -> Iterator[str]:
         yield sanitise(f"Dependent services: {', '.join(_format_dependent(dependent) for dependent in dependents)}")
 
 
-def _iter_code_change_lines(code_changes: dict[str, Any]) -> Iterator[str]:
+def iter_plan_lines(rollback: Rollback) -> Iterator[str]:
+    """Yield a rollback's steps, then its warnings."""
+    yield from (f"{step['position']:2}  {step['name']}" for step in rollback["steps"])
+    yield from (f"!   {finding['text']}" for finding in rollback.get("findings", ()) if finding["level"] != "ok")
+
+
+def _iter_code_change_lines(code_changes: CodeChanges) -> Iterator[str]:
     """Yield the summary, then the pull requests or, if there are none, the commits."""
     yield f"Code changes: {code_changes['summary']}"
-    for direction, sign in DIRECTION_SIGNS.items():
-        commit_range = code_changes[direction]
+    for sign, commit_range in (("-", code_changes["removed"]), ("+", code_changes["added"])):
         if not commit_range or not commit_range["total"]:
             continue
         entries = commit_range["pull_requests"] or commit_range["commits"]
@@ -36,8 +40,8 @@ def _iter_code_change_lines(code_changes: dict[str, Any]) -> Iterator[str]:
             yield f"  {commit_range['url']}"
 
 
-def _format_dependent(dependent: dict[str, Any]) -> str:
+def _format_dependent(dependent: DependentService) -> str:
     if dependent["direct"]:
-        return str(dependent["service"])
+        return dependent["service"]
     path = f"through {dependent['via']}" if dependent["via"] else "indirectly"
     return f"{dependent['service']} ({path})"

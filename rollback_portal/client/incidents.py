@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from typing import Any
+from typing import TypedDict, final
 
 from rollback_portal.client import lookup
 from rollback_portal.client.api_client import PortalClient, RejectedError, UsageError
+from rollback_portal.client.resources import AffectedEnvironment, Incident
 from rollback_portal.client.terminal import (
     choose,
     format_age,
@@ -22,12 +23,20 @@ from rollback_portal.distribution import format_command
 IMPACTS = ("degraded", "partial_outage", "major_outage")
 
 
-def list_incidents(portal: PortalClient, args: Namespace) -> list[dict[str, Any]]:
+@final
+class MergePreview(TypedDict):
+    survivor: Incident
+    survivor_effects: list[str]
+    duplicate: Incident
+    duplicate_effects: list[str]
+
+
+def list_incidents(portal: PortalClient, args: Namespace) -> list[Incident]:
     """Return the open incidents, newest first, or all incidents with --all."""
     return list(portal.paginate("/incidents", state=None if args.all else lookup.ACTIVE, service=args.service))
 
 
-def format_incidents(incidents: list[dict[str, Any]]) -> str:
+def format_incidents(incidents: list[Incident]) -> str:
     if not incidents:
         return "No open incidents."
     rows = [
@@ -44,12 +53,12 @@ def format_incidents(incidents: list[dict[str, Any]]) -> str:
     return format_table(("", "", "STATE", "ENVIRONMENT", "AGE", "TITLE"), rows)
 
 
-def _format_location(incident: dict[str, Any]) -> str:
+def _format_location(incident: Incident) -> str:
     additional_count = len(incident.get("environments", [])[1:])  # older servers omit the field
     return f"{incident['service']} {incident['environment']}" + (f" +{additional_count}" if additional_count else "")
 
 
-def declare(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+def declare(portal: PortalClient, args: Namespace) -> Incident:
     """Declare an incident, prompting for missing details. Raises UsageError if there is no terminal."""
     title = args.title or (prompt("Incident title:") if is_interactive() else "")
     if not title:
@@ -64,11 +73,11 @@ def declare(portal: PortalClient, args: Namespace) -> dict[str, Any]:
     body = {"title": title, "severity": severity, "service": service, "environment": environment}
     body |= {"impact": args.impact, "environments": [_parse_environment(text) for text in args.also]}
     times = {"started_at": args.started_at, "resolved_at": args.ended_at}
-    incident: dict[str, Any] = portal.post("/incidents", {**body, "summary": args.summary, **times})
+    incident: Incident = portal.post("/incidents", {**body, "summary": args.summary, **times})
     return incident
 
 
-def format_declaration(incident: dict[str, Any]) -> str:
+def format_declaration(incident: Incident) -> str:
     """Return a summary of the new incident and the suggested next commands."""
     if incident["resolved_at"]:
         return format_period(incident)
@@ -79,39 +88,43 @@ def format_declaration(incident: dict[str, Any]) -> str:
     )
 
 
-def resolve(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+def resolve(portal: PortalClient, args: Namespace) -> Incident:
     """Resolve an incident, now or as of --ended-at."""
     incident = _get_for_write(portal, args.incident)
     body = {"note": args.note, "anyway": args.anyway, "resolved_at": args.ended_at}
     try:
-        return dict(portal.post(f"/incidents/{incident['id']}/resolution", body))
+        incident = portal.post(f"/incidents/{incident['id']}/resolution", body)
     except RejectedError as error:
         if error.problem.get("confirm") != "anyway":
             raise
         raise RejectedError(error.problem, "Add --anyway to confirm.") from None
+    return incident
 
 
-def edit(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+def edit(portal: PortalClient, args: Namespace) -> Incident:
     """Correct the given details of an incident. Raises UsageError if there are none."""
     fields = {"title": args.title, "started_at": args.started_at, "resolved_at": args.ended_at}
     changes = {name: value for name, value in fields.items() if value is not None}
     if not changes:
         raise UsageError("Specify --title, --started-at or --ended-at.")
-    return dict(portal.patch(f"/incidents/{_get_for_write(portal, args.incident)['id']}", changes))
+    incident = _get_for_write(portal, args.incident)
+    corrected: Incident = portal.patch(f"/incidents/{incident['id']}", changes)
+    return corrected
 
 
-def format_period(incident: dict[str, Any]) -> str:
+def format_period(incident: Incident) -> str:
     """Return the incident with its start and end in local time."""
     end = f", ended {format_time(incident['resolved_at'])}" if incident["resolved_at"] else ""
     period = f"Started {format_time(incident['started_at'])}{end}."
     return f"{sanitise(lookup.format_incident(incident))}\n{period}\n{incident['html_url']}"
 
 
-def merge(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+def merge(portal: PortalClient, args: Namespace) -> Incident | MergePreview:
     """Merge a duplicate after confirmation and return the survivor. With --dry-run, return the preview."""
-    path = f"/incidents/{_get_for_write(portal, args.duplicate)['id']}/merge"
+    duplicate = _get_for_write(portal, args.duplicate)
+    path = f"/incidents/{duplicate['id']}/merge"
     if args.dry_run or not args.yes:
-        preview = dict(portal.get(path, into=args.into))
+        preview: MergePreview = portal.get(path, into=args.into)
         if args.dry_run:
             return preview
         print_message(_format_preview(preview))
@@ -119,25 +132,28 @@ def merge(portal: PortalClient, args: Namespace) -> dict[str, Any]:
             raise UsageError("A merge cannot be undone. Nothing was changed. Add --yes to confirm.")
         if prompt("Merge? This cannot be undone. [y/N]").lower() not in ("y", "yes"):
             raise UsageError("Cancelled. Nothing was changed.")
-    return dict(portal.post(path, {"into": args.into, "reason": args.reason}))
+    survivor: Incident = portal.post(path, {"into": args.into, "reason": args.reason})
+    return survivor
 
 
-def format_merge(result: dict[str, Any]) -> str:
+def format_merge(result: Incident | MergePreview) -> str:
     """Format the surviving incident, or the preview of a dry run."""
     if "survivor" in result:
         return f"{_format_preview(result)}\nNothing was changed."
     return f"Merged into {sanitise(lookup.format_incident(result))}\n{result['html_url']}"
 
 
-def _format_preview(preview: dict[str, Any]) -> str:
-    lines = []
-    for role, label in (("survivor", "Continues"), ("duplicate", "Closes as a duplicate")):
-        lines.append(f"{label}: {lookup.format_incident(preview[role])}")
-        lines += [f"  {effect}" for effect in preview[f"{role}_effects"]]
+def _format_preview(preview: MergePreview) -> str:
+    lines = [
+        f"Continues: {lookup.format_incident(preview['survivor'])}",
+        *(f"  {effect}" for effect in preview["survivor_effects"]),
+        f"Closes as a duplicate: {lookup.format_incident(preview['duplicate'])}",
+        *(f"  {effect}" for effect in preview["duplicate_effects"]),
+    ]
     return sanitise("\n".join(lines))
 
 
-def _get_for_write(portal: PortalClient, reference: str | None) -> dict[str, Any]:
+def _get_for_write(portal: PortalClient, reference: str | None) -> Incident:
     """Return the named incident. A merged one is rejected, so that a command never changes its survivor by mistake."""
     incident = lookup.resolve_incident(portal, reference)
     if reference and reference.casefold() not in (incident["reference"].casefold(), incident["id"]):
@@ -146,7 +162,7 @@ def _get_for_write(portal: PortalClient, reference: str | None) -> dict[str, Any
     return incident
 
 
-def affect(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+def affect(portal: PortalClient, args: Namespace) -> Incident:
     """Apply the requested change to the incident's environments, if any, and return the incident."""
     incident = lookup.resolve_incident(portal, args.incident)
     path = f"/incidents/{incident['id']}"
@@ -163,7 +179,7 @@ def affect(portal: PortalClient, args: Namespace) -> dict[str, Any]:
     return incident
 
 
-def format_environments(incident: dict[str, Any]) -> str:
+def format_environments(incident: Incident) -> str:
     rows = [
         (
             f"{entry['service']}/{entry['environment']}",
@@ -186,8 +202,8 @@ def _parse_environment(text: str) -> dict[str, str]:
     return {"service": service, "environment": environment, **({"impact": impact} if impact else {})}
 
 
-def _find_affected(incident: dict[str, Any], location: str) -> dict[str, Any]:
+def _find_affected(incident: Incident, location: str) -> AffectedEnvironment:
     for entry in incident["environments"]:
         if f"{entry['service']}/{entry['environment']}" == location:
-            return dict(entry)
+            return entry
     raise UsageError(f"{incident['reference']} does not affect {sanitise(location)}. Nothing was changed.")

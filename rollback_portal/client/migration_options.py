@@ -3,23 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypedDict
 
 from rollback_portal.client.api_client import UsageError
+from rollback_portal.client.resources import Migration
 from rollback_portal.client.terminal import print_message
 
 NO_MIGRATIONS = "none"
 SYNTAX = "ID:KIND[:reversible]"
 ADDITIVE, DESTRUCTIVE = "additive", "destructive"
 REVERSIBLE, IRREVERSIBLE = "reversible", "irreversible"
-
-
-class Migration(TypedDict):
-    """A migration as the API takes it."""
-
-    id: str
-    kind: str
-    reversible: bool
 
 
 def parse_migrations(options: Sequence[str]) -> list[Migration] | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
-from typing import Any
+from typing import TypedDict, final
 from urllib.parse import quote
 
 from rollback_portal.client import lookup
@@ -20,6 +20,41 @@ EXIT_CODE_BY_STATE = {  # worst first
 }
 
 
+class Fix(TypedDict):
+    instruction: str
+    url: str
+
+
+class Check(TypedDict):
+    name: str
+    state: str
+    message: str
+    fix: Fix | None
+
+
+class UnknownReason(TypedDict):
+    message: str
+
+
+@final
+class Readiness(TypedDict):
+    """The API's response, with the names of the service and environment added."""
+
+    service: str
+    environment: str
+    state: str
+    checked_at: str | None
+    checks: list[Check]
+    unknown_reason: UnknownReason | None
+    recheck_pending: bool
+
+
+@final
+class CombinedReadiness(TypedDict):
+    state: str  # the worst
+    environments: list[Readiness]
+
+
 def add_arguments(parser: ArgumentParser) -> None:
     parser.add_argument("--check", action="store_true", help="check now instead of showing the stored result")
     parser.add_argument(
@@ -27,7 +62,7 @@ def add_arguments(parser: ArgumentParser) -> None:
     )
 
 
-def get_readiness(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+def get_readiness(portal: PortalClient, args: Namespace) -> Readiness | CombinedReadiness:
     """Return one environment's readiness or, with `--all`, the worst `state` and a list of `environments`."""
     if not args.all:
         service, environment = lookup.resolve_environment(portal, args.service, args.environment)
@@ -46,26 +81,28 @@ def get_readiness(portal: PortalClient, args: Namespace) -> dict[str, Any]:
     return {"state": worst_state, "environments": reports}
 
 
-def get_exit_code(result: dict[str, Any]) -> int:
+def get_exit_code(result: Readiness | CombinedReadiness) -> int:
     return EXIT_CODE_BY_STATE[_get_state(result)]
 
 
-def format_result(result: dict[str, Any]) -> str:
-    return sanitise("\n\n".join(_format_report(report) for report in result.get("environments", [result])))
+def format_result(result: Readiness | CombinedReadiness) -> str:
+    if "environments" not in result:
+        return sanitise(_format_report(result))
+    return sanitise("\n\n".join(_format_report(report) for report in result["environments"]))
 
 
-def _fetch(portal: PortalClient, service: str, environment: str, *, should_check: bool) -> dict[str, Any]:
+def _fetch(portal: PortalClient, service: str, environment: str, *, should_check: bool) -> Readiness:
     path = f"/services/{quote(service, safe='')}/environments/{quote(environment, safe='')}/readiness"
-    readiness = portal.post(path, {}) if should_check else portal.get(path)
+    readiness: Readiness = portal.post(path, {}) if should_check else portal.get(path)
     return {"service": service, "environment": environment, **readiness}
 
 
-def _get_state(report: dict[str, Any]) -> str:
+def _get_state(report: Readiness | CombinedReadiness) -> str:
     """A state that this client does not know is never a pass."""
-    return str(report["state"]) if report["state"] in EXIT_CODE_BY_STATE else UNKNOWN
+    return report["state"] if report["state"] in EXIT_CODE_BY_STATE else UNKNOWN
 
 
-def _format_report(report: dict[str, Any]) -> str:
+def _format_report(report: Readiness) -> str:
     lines = [f"Rollback readiness of {report['service']} in {report['environment']}: {_format_state(report)}."]
     if report["checked_at"]:
         lines.append(f"Checked at {report['checked_at']}.")
@@ -80,5 +117,5 @@ def _format_report(report: dict[str, Any]) -> str:
     return "\n".join(lines)
 
 
-def _format_state(entry: dict[str, Any]) -> str:
-    return str(entry["state"]).replace("_", " ")
+def _format_state(entry: Readiness | Check) -> str:
+    return entry["state"].replace("_", " ")

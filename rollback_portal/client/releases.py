@@ -5,21 +5,42 @@ from __future__ import annotations
 import os
 import sys
 from argparse import Namespace
-from typing import Any
+from typing import NotRequired, TypedDict
 
 from rollback_portal.client import lookup
 from rollback_portal.client.api_client import PortalClient, RejectedError
-from rollback_portal.client.migration_options import Migration, parse_migrations
+from rollback_portal.client.migration_options import parse_migrations
+from rollback_portal.client.resources import Deployment, Migration, Versioned
 from rollback_portal.client.terminal import sanitise
 
 CI_VARIABLES = (("GITHUB_REF_NAME", "GITHUB_SHA"), ("CI_COMMIT_REF_NAME", "CI_COMMIT_SHA"))  # ref name, commit
 
 
-def check_gate(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+class Release(Versioned):
+    commit: str
+    image_digest: str
+
+
+# The API's response, with the service, environment and version added. `pass` is a keyword, so this is not a class.
+GateVerdict = TypedDict(
+    "GateVerdict",
+    {
+        "pass": bool,
+        "reasons": list[str],
+        "warnings": NotRequired[list[str]],
+        "release": NotRequired[Release | None],
+        "service": str,
+        "environment": str,
+        "version": str,
+    },
+)
+
+
+def check_gate(portal: PortalClient, args: Namespace) -> GateVerdict:
     """Ask whether a version may be deployed. Prints to stderr which release was checked, and any warnings."""
     service, environment = lookup.resolve_environment(portal, args.service, args.environment)
     commit = args.commit or _get_ci_commit(args.version)
-    verdict: dict[str, Any] = portal.get(
+    verdict: GateVerdict = portal.get(
         "/gate",
         service=service,
         environment=environment,
@@ -42,7 +63,7 @@ def _annotate_workflow_run(warnings: list[str]) -> None:
         print(f"::warning title=Deploy gate::{message}", file=sys.stderr)
 
 
-def _list_notes(verdict: dict[str, Any]) -> list[str]:
+def _list_notes(verdict: GateVerdict) -> list[str]:
     """Older portals return neither the release nor warnings."""
     warnings = [f"Warning: {warning}" for warning in verdict.get("warnings", [])]
     release = verdict.get("release")
@@ -61,7 +82,7 @@ def _get_ci_commit(version: str) -> str | None:
     return next((os.environ.get(sha) for ref, sha in CI_VARIABLES if os.environ.get(ref) == version), None)
 
 
-def format_verdict(verdict: dict[str, Any]) -> str:
+def format_verdict(verdict: GateVerdict) -> str:
     """Format the gate's verdict with all its reasons."""
     headline = (
         f"{verdict['version']} of {verdict['service']} {'can' if verdict['pass'] else 'cannot'} be deployed "
@@ -70,13 +91,13 @@ def format_verdict(verdict: dict[str, Any]) -> str:
     return sanitise("\n".join([headline, *(f"- {reason}" for reason in verdict["reasons"])]))
 
 
-def register(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+def register(portal: PortalClient, args: Namespace) -> Deployment:
     """Register a deployment. If an earlier attempt of the same job registered it, return that one unchanged."""
     migrations = parse_migrations(args.migration)
-    service, environment = lookup.resolve_environment(portal, args.service, args.environment)
+    location = lookup.resolve_environment(portal, args.service, args.environment)
     body = {
-        "service": service,
-        "environment": environment,
+        "service": location.service,
+        "environment": location.environment,
         "version": args.version,
         "reference": args.reference,
         "commit": args.commit,
@@ -89,9 +110,9 @@ def register(portal: PortalClient, args: Namespace) -> dict[str, Any]:
         "playbook": args.playbook,
     }
     try:
-        deployment: dict[str, Any] = portal.post("/deployments", body, keep_empty=["migrations"])
+        deployment: Deployment = portal.post("/deployments", body, keep_empty=["migrations"])
     except RejectedError as error:
-        existing = _find_existing_deployment(portal, body) if error.code == "already_there" else None
+        existing = _find_existing_deployment(portal, location, args) if error.code == "already_there" else None
         if existing is None:
             raise
         deployment = existing
@@ -103,26 +124,28 @@ def register(portal: PortalClient, args: Namespace) -> dict[str, Any]:
     return deployment
 
 
-def _build_conflict(deployment: dict[str, Any], predicate: str) -> RejectedError:
+def _build_conflict(deployment: Deployment, predicate: str) -> RejectedError:
     detail = f"{deployment['version']} is registered, but {predicate}"
     return RejectedError({"title": "Conflict", "status": 409, "code": "already_there", "detail": detail})
 
 
-def _find_existing_deployment(portal: PortalClient, body: dict[str, Any]) -> dict[str, Any] | None:
+def _find_existing_deployment(
+    portal: PortalClient, location: lookup.EnvironmentName, args: Namespace
+) -> Deployment | None:
     """Return the newest deployment with the registration's version and, if it has one, its reference."""
-    page = portal.get("/deployments", service=body["service"], environment=body["environment"], limit=200)
-    matches = [deployment for deployment in page["items"] if deployment["version"] == body["version"]]
-    if body["reference"]:
-        matches = [deployment for deployment in matches if body["reference"] in _list_references(deployment)]
+    page = portal.get("/deployments", service=location.service, environment=location.environment, limit=200)
+    matches: list[Deployment] = [deployment for deployment in page["items"] if deployment["version"] == args.version]
+    if args.reference:
+        matches = [deployment for deployment in matches if args.reference in _list_references(deployment)]
     return matches[0] if matches else None
 
 
-def _list_references(deployment: dict[str, Any]) -> list[str]:
+def _list_references(deployment: Deployment) -> list[str]:
     """The portal stores the provider's reference, and keeps a different registered one as an alias."""
     return [deployment["reference"], *deployment.get("aliases", [])]
 
 
-def _has_migrations(deployment: dict[str, Any], migrations: list[Migration]) -> bool:
+def _has_migrations(deployment: Deployment, migrations: list[Migration]) -> bool:
     stored_migrations = [
         Migration(id=stored["id"], kind=stored["kind"], reversible=stored["reversible"])
         for stored in deployment["migrations"]
@@ -130,7 +153,7 @@ def _has_migrations(deployment: dict[str, Any], migrations: list[Migration]) -> 
     return stored_migrations == migrations
 
 
-def format_registration(deployment: dict[str, Any]) -> str:
+def format_registration(deployment: Deployment) -> str:
     """Format the registration, and whether the hosting provider lists the deployment."""
     lines = [f"Registered {deployment['version']} as {deployment['reference']}."]
     is_confirmed = deployment.get("confirmed")  # None if there is no hosting provider, or it was not checked

@@ -4,12 +4,22 @@ from __future__ import annotations
 
 import shlex
 from argparse import Namespace
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, TypedDict
 
 from rollback_portal.client import groups, lookup
 from rollback_portal.client.api_client import PortalClient, RejectedError, UsageError
-from rollback_portal.client.impact import iter_impact_lines
+from rollback_portal.client.impact import iter_impact_lines, iter_plan_lines
+from rollback_portal.client.resources import (
+    ApprovalRequest,
+    Approvals,
+    Finding,
+    Incident,
+    RequiredRole,
+    Rollback,
+    RollbackGroup,
+)
 from rollback_portal.client.terminal import choose, format_time, is_interactive, print_message, prompt, sanitise
 from rollback_portal.distribution import format_command
 
@@ -20,13 +30,36 @@ STATE_LABELS = {
 }
 
 
-def propose(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+VoteSubject = ApprovalRequest | Rollback | RollbackGroup
+
+
+class RecoveryOption(TypedDict):
+    strategy: str
+    playbook: str
+    approval_minutes: int
+    run_minutes: int | None
+    approvers: str
+    data_loss_description: str
+
+
+@dataclass(frozen=True)
+class Review:
+    """What an approver reads before voting, and the API path for the vote."""
+
+    subject: VoteSubject
+    title: str
+    details: list[str]
+    vote_path: str
+
+
+def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
     """Propose a rollback. If no other approval is needed this starts it, so accept its losses and risks first."""
     incident = lookup.resolve_incident(portal, args.incident)
-    inputs = dict(_parse_input(assignment) for assignment in args.input)
+    inputs = _parse_inputs(args.input)
     if args.stage:
         stages = groups.build_stages(args, inputs)
-        return dict(portal.post(f"/incidents/{incident['id']}/rollback-groups", {"stages": stages}))
+        group: RollbackGroup = portal.post(f"/incidents/{incident['id']}/rollback-groups", {"stages": stages})
+        return group
     location = {"service": args.service, "environment": args.environment}
     body = {
         **location,
@@ -34,23 +67,22 @@ def propose(portal: PortalClient, args: Namespace) -> dict[str, Any]:
         "target": args.target,
         "reason": args.reason,
         "inputs": inputs,
-        "accepts": args.accept,
-        "confirm": args.confirm,
     }
-    return _post_with_acceptance(portal, f"/incidents/{incident['id']}/rollbacks", body)
+    rollback: Rollback = _post_with_acceptance(portal, f"/incidents/{incident['id']}/rollbacks", body, args)
+    return rollback
 
 
-def _choose_playbook(portal: PortalClient, incident: dict[str, Any], location: dict[str, Any]) -> str:
+def _choose_playbook(portal: PortalClient, incident: Incident, location: dict[str, str | None]) -> str:
     """Let the user choose among the recommended playbooks, listed best first, and return its slug."""
     advice = portal.get(f"/incidents/{incident['id']}/advice", **location)
-    options = [option for option in advice["options"] if option["strategy"] == "rollback"]
+    options: list[RecoveryOption] = [option for option in advice["options"] if option["strategy"] == "rollback"]
     if options and is_interactive():
         print_message(f"{lookup.format_incident(incident)}\n{advice['reason']}")
     choice = choose("playbook", options, _format_option, "Specify a playbook with --playbook SLUG.")
-    return str(choice["playbook"])
+    return choice["playbook"]
 
 
-def _format_option(option: dict[str, Any]) -> str:
+def _format_option(option: RecoveryOption) -> str:
     duration = "no time estimate"
     if option["run_minutes"] is not None:
         duration = f"{option['approval_minutes'] + option['run_minutes']}m including approval"
@@ -58,14 +90,17 @@ def _format_option(option: dict[str, Any]) -> str:
     return f"{option['playbook']}  ({duration}; {option['approvers']}; data loss: {data_loss})"
 
 
-def _parse_input(assignment: str) -> tuple[str, str]:
-    name, separator, value = assignment.partition("=")
-    if not separator:
-        raise UsageError(f"Invalid --input {assignment}: expected NAME=VALUE.")
-    return name, value
+def _parse_inputs(assignments: list[str]) -> dict[str, str]:
+    inputs = {}
+    for assignment in assignments:
+        name, separator, value = assignment.partition("=")
+        if not separator:
+            raise UsageError(f"Invalid --input {assignment}: expected NAME=VALUE.")
+        inputs[name] = value
+    return inputs
 
 
-def format_proposal(rollback: dict[str, Any]) -> str:
+def format_proposal(rollback: Rollback | RollbackGroup) -> str:
     """Return the rollback's status and the suggested next commands."""
     if groups.is_group(rollback):
         return groups.format_proposal(rollback)
@@ -80,17 +115,17 @@ def format_proposal(rollback: dict[str, Any]) -> str:
     )
 
 
-def _is_about_target(finding: dict[str, str]) -> bool:
+def _is_about_target(finding: Finding) -> bool:
     return finding.get("code", "").startswith("target_")
 
 
-def format_title(rollback: dict[str, Any]) -> str:
+def format_title(rollback: Rollback) -> str:
     verb = "Roll forward" if rollback["kind"] == "forward" else "Roll back"
     location = f"{rollback['service']} {rollback['environment']}"
     return sanitise(f"{rollback['reference']}  {verb} {location} to {rollback['target']['version']}")
 
 
-def format_status(approvals: dict[str, Any], state: str) -> str:
+def format_status(approvals: Approvals, state: str) -> str:
     """Return the approval count and the missing roles, or the state once approval is over."""
     if state not in {"awaiting_approval", "open"}:
         return STATE_LABELS.get(state, state)
@@ -107,124 +142,125 @@ def format_status(approvals: dict[str, Any], state: str) -> str:
     )
 
 
-def _is_unfilled(slot: dict[str, Any], approving_roles: list[str]) -> bool:
+def _is_unfilled(slot: RequiredRole, approving_roles: list[str]) -> bool:
     """Whether an approver slot needs more approvals. Its `role` may list alternatives separated by "|"."""
     return sum(role in slot["role"].split("|") for role in approving_roles) < slot["needed"]
 
 
-def approve(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+def approve(portal: PortalClient, args: Namespace) -> VoteSubject:
     """Approve or reject a pending request, or a rollback given by reference. Prints the details first."""
-    subject, path = _resolve_vote_subject(portal, args.rollback)
+    review = _load_review(portal, args.rollback)
+    subject = review.subject
     if args.plan and args.plan != subject["plan_hash"]:
         raise UsageError(
             f"The plan has changed (new hash: {subject['plan_hash']}). Nothing was approved. Review the new plan."
         )
-    print_message("\n".join(_iter_review_lines(subject)))
+    heading = f"{review.title}, requested by {subject['requester']}"
+    print_message("\n".join([heading, *review.details, subject["html_url"]]))
     decision = "reject" if args.reject else "approve"
     needs_acceptance = decision == "approve" and (subject["losses"] or subject.get("risks") or subject["confirm"])
-    if (
-        is_interactive()
-        and not args.yes
-        and not needs_acceptance
-        and prompt(f"{decision.capitalize()} this request? Type yes to confirm:") != "yes"
-    ):
-        raise UsageError("Cancelled. No decision was recorded.")
+    if is_interactive() and not args.yes and not needs_acceptance:
+        reply = prompt(f"{decision.capitalize()} this request? Type yes to confirm:")
+        if reply != "yes":
+            raise UsageError("Cancelled. No decision was recorded.")
     vote = {"decision": decision, "plan_hash": subject["plan_hash"], "note": args.note}
-    return _post_with_acceptance(portal, path, {**vote, "accepts": args.accept, "confirm": args.confirm})
+    result: VoteSubject = _post_with_acceptance(portal, review.vote_path, vote, args)
+    return result
 
 
-def _resolve_vote_subject(portal: PortalClient, reference: str | None) -> tuple[dict[str, Any], str]:
-    """Return the request or rollback to vote on and the API path for the vote.
-
-    Raises UsageError if nothing is pending.
-    """
+def _load_review(portal: PortalClient, reference: str | None) -> Review:
+    """Load the named rollback, or else a pending request that the user chooses."""
     if reference is None:
-        pending_requests = list(portal.paginate("/approvals"))
-        if not pending_requests:
-            raise UsageError(
-                "You have no pending approval requests. To check a specific rollback, pass its reference: approve RB-7."
-            )
-        approval_request = choose(
-            "request", pending_requests, _format_request, "Specify a rollback, such as: approve RB-7."
-        )
-        open_runs = (
-            portal.paginate("/rollbacks", state="awaiting_approval")
-            if approval_request["kind"] == "rollback.start"
-            else ()
-        )
-        reference = next(
-            (run["id"] for run in open_runs if (run.get("group") or run)["plan_hash"] == approval_request["plan_hash"]),
-            None,
-        )
+        approval_request = _choose_request(portal)
+        reference = _find_rollback_id(portal, approval_request)
         if reference is None:
-            return approval_request, f"/approvals/{approval_request['id']}/votes"
+            facts = [f"  {fact['label']}: {fact['text']}" for fact in approval_request.get("facts", ())]
+            path = f"/approvals/{approval_request['id']}/votes"
+            return Review(approval_request, approval_request["title"], facts, path)
     rollback = lookup.resolve_rollback(portal, reference)
-    if rollback.get("group"):  # a member is only approved with its group
-        rollback = portal.get(f"/rollback-groups/{rollback['group']['id']}")
     if groups.is_group(rollback):
-        situation = list(groups.iter_review_lines(portal, rollback))
-        subject = {**rollback, "title": groups.format_title(rollback), "situation": situation}
-        return subject, f"/rollback-groups/{rollback['id']}/approvals"
-    subject = {**rollback, "title": format_title(rollback), "situation": _describe_situation(portal, rollback)}
-    return subject, f"/rollbacks/{rollback['id']}/approvals"
+        return _load_group_review(portal, rollback)
+    if membership := rollback.get("group"):  # a member is only approved with its group
+        return _load_group_review(portal, portal.get(f"/rollback-groups/{membership['id']}"))
+    plan_lines = [f"  {line}" for line in iter_plan_lines(rollback)]
+    details = [*_describe_situation(portal, rollback), *iter_impact_lines(rollback), *plan_lines]
+    return Review(rollback, format_title(rollback), details, f"/rollbacks/{rollback['id']}/approvals")
 
 
-def _describe_situation(portal: PortalClient, rollback: dict[str, Any]) -> list[str]:
+def _load_group_review(portal: PortalClient, group: RollbackGroup) -> Review:
+    details = list(groups.iter_review_lines(portal, group))
+    return Review(group, groups.format_title(group), details, f"/rollback-groups/{group['id']}/approvals")
+
+
+def _choose_request(portal: PortalClient) -> ApprovalRequest:
+    """Let the user choose a pending approval request. Raises UsageError if there is none."""
+    pending_requests: list[ApprovalRequest] = list(portal.paginate("/approvals"))
+    if not pending_requests:
+        raise UsageError(
+            "You have no pending approval requests. To check a specific rollback, pass its reference: approve RB-7."
+        )
+    return choose("request", pending_requests, _format_request, "Specify a rollback, such as: approve RB-7.")
+
+
+def _find_rollback_id(portal: PortalClient, approval_request: ApprovalRequest) -> str | None:
+    """Return the ID of the rollback that the request would start, if any."""
+    if approval_request["kind"] != "rollback.start":
+        return None
+    for run in portal.paginate("/rollbacks", state="awaiting_approval"):
+        plan_owner = run.get("group") or run
+        if plan_owner["plan_hash"] == approval_request["plan_hash"]:
+            return str(run["id"])
+    return None
+
+
+def _describe_situation(portal: PortalClient, rollback: Rollback) -> list[str]:
     """Return the incident that a rollback is for, the version that is live now and the error rate."""
     incident = portal.get(f"/incidents/{rollback['incident']}")
     environments = portal.get(f"/services/{rollback['service']}")["environments"]
     live = next((entry["live"] for entry in environments if entry["name"] == rollback["environment"]), None)
-    live_text = f"{live['version']}{'' if live['is_current'] else ' (not recently confirmed)'}" if live else "unknown"
     error_percent = incident.get("error_percent")
+    error_rate = "unknown (no recent data)" if error_percent is None else f"{error_percent:.3g}%"
     return [
         f"Incident: {lookup.format_incident(incident)}",
-        f"Live version: {live_text}",
-        f"Error rate: {'unknown (no recent data)' if error_percent is None else f'{error_percent:.3g}%'}",
+        f"Live version: {groups.format_live_release(live) if live else 'unknown'}",
+        f"Error rate: {error_rate}",
     ]
 
 
-def _format_request(approval_request: dict[str, Any]) -> str:
+def _format_request(approval_request: ApprovalRequest) -> str:
     requested_at = format_time(approval_request["requested_at"])
     return f"{approval_request['title']}, requested by {approval_request['requester']} at {requested_at}"
 
 
-def _iter_review_lines(subject: dict[str, Any]) -> Iterator[str]:
-    """Yield what an approver should read: a rollback's steps and warnings, or the request's facts."""
-    yield f"{subject['title']}, requested by {subject['requester']}"
-    yield from subject.get("situation", ())
-    yield from iter_impact_lines(subject)
-    yield from (f"  {step['position']:2}  {step['name']}" for step in subject.get("steps", ()))
-    yield from (f"  !   {finding['text']}" for finding in subject.get("findings", ()) if finding["level"] != "ok")
-    yield from (f"  {fact['label']}: {fact['text']}" for fact in subject.get("facts", ()))
-    yield subject["html_url"]
-
-
-def format_vote_result(response: dict[str, Any]) -> str:
-    if groups.is_group(response):
-        status = groups.format_status(response)
+def format_vote_result(subject: VoteSubject) -> str:
+    if groups.is_group(subject):
+        status = groups.format_status(subject)
+    elif "approvals" in subject:
+        status = format_status(subject["approvals"], subject["state"])
     else:
-        status = format_status(response.get("approvals", response), response["state"])
-    return f"Decision recorded: {status}.\n{response['html_url']}"
+        status = format_status(subject, subject["state"])
+    return f"Decision recorded: {status}.\n{subject['html_url']}"
 
 
-def _post_with_acceptance(portal: PortalClient, path: str, body: dict[str, Any]) -> dict[str, Any]:
-    """POST a request; if the portal requires losses or risks to be accepted, prompt and send it again.
+def _post_with_acceptance(portal: PortalClient, path: str, body: Mapping[str, object], args: Namespace) -> Any:
+    """POST with `--accept` and `--confirm`. If the portal requires more, prompt and send the request again.
 
     Prompting only after the rejection means that the user accepts only what is required of them.
     """
     try:
-        response: dict[str, Any] = portal.post(path, body)
+        return portal.post(path, {**body, "accepts": args.accept, "confirm": args.confirm})
     except RejectedError as error:
         if error.problem.get("field") not in {"accepts", "confirm"}:
             raise
-        response = portal.post(path, {**body, **_prompt_for_acceptance(error.problem, body)})
-    return response
+        acceptance = _prompt_for_acceptance(error, args)
+    return portal.post(path, {**body, **acceptance})
 
 
-def _prompt_for_acceptance(problem: dict[str, Any], body: dict[str, Any]) -> dict[str, Any]:
+def _prompt_for_acceptance(rejection: RejectedError, args: Namespace) -> dict[str, object]:
     """Prompt for the `accepts` and `confirm` fields. Raises UsageError if there is no terminal."""
+    problem = rejection.problem
     statements, confirm = problem.get("required", []), problem.get("confirm", "")
-    needs_service_name = bool(confirm) and body["confirm"].casefold() != confirm.casefold()
+    needs_service_name = bool(confirm) and args.confirm.casefold() != confirm.casefold()
     if not is_interactive():
         options = [f"--accept {shlex.quote(statement)}" for statement in statements]
         if needs_service_name:
@@ -237,5 +273,5 @@ def _prompt_for_acceptance(problem: dict[str, Any], body: dict[str, Any]) -> dic
         label = "Risk" if statement in problem.get("risks", ()) else "Data loss"
         if prompt(f"{label}: {statement}\nType yes to accept:") != "yes":
             raise UsageError("Cancelled. Nothing was changed.")
-    confirmation = prompt(f"Type the service name ({confirm}) to confirm:") if needs_service_name else body["confirm"]
-    return {"accepts": [*body["accepts"], *statements], "confirm": confirmation}
+    confirmation = prompt(f"Type the service name ({confirm}) to confirm:") if needs_service_name else args.confirm
+    return {"accepts": [*args.accept, *statements], "confirm": confirmation}

@@ -7,7 +7,7 @@ import shutil
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime, time, timedelta
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from rollback_portal.client.api_client import UsageError
 
@@ -20,7 +20,7 @@ def print_message(text: str = "") -> None:
     print(sanitise(text), file=sys.stderr, flush=True)
 
 
-def sanitise(text: Any) -> str:
+def sanitise(text: object) -> str:
     """Replace control characters with spaces, because titles are untrusted input."""
     return "".join(char if char.isprintable() or char == "\n" else " " for char in str(text))
 
@@ -31,12 +31,17 @@ def fit_to_width(text: str) -> str:
     return text if len(text) <= width else f"{text[: width - 1]}…"
 
 
-def format_table(headers: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:
+def format_table(headers: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Format rows as columns, each as wide as its widest cell."""
-    cells = [list(headers), *([sanitise("" if cell is None else cell) for cell in row] for row in rows)]
-    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
-    lines = ("  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)) for row in cells)
-    return "\n".join(fit_to_width(line.rstrip()) for line in lines)
+    table = [headers]
+    for row in rows:
+        table.append([sanitise(cell) for cell in row])
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    lines = []
+    for row in table:
+        padded_cells = [cell.ljust(width) for cell, width in zip(row, widths, strict=True)]
+        lines.append(fit_to_width("  ".join(padded_cells).rstrip()))
+    return "\n".join(lines)
 
 
 def format_time(timestamp: str | None, *, seconds: bool = False) -> str:
@@ -58,8 +63,9 @@ def parse_time(text: str) -> str:
     text = text.strip()
     try:
         if TIME_OF_DAY_RE.fullmatch(text):
-            now, time_of_day = datetime.now(), time(*map(int, text.split(":")))  # type: ignore[arg-type]
-            day = now.date() - timedelta(days=time_of_day > now.time())
+            now = datetime.now()
+            time_of_day = time.fromisoformat(text if text[2] == ":" else f"0{text}")
+            day = now.date() if time_of_day <= now.time() else now.date() - timedelta(days=1)
             return datetime.combine(day, time_of_day).astimezone().isoformat()
         return datetime.fromisoformat(text).astimezone().isoformat()
     except (ValueError, OverflowError):

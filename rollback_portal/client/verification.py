@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import time
 from argparse import ArgumentTypeError, Namespace
-from typing import Any
+from typing import NotRequired, TypedDict
 
 from rollback_portal.client import lookup
 from rollback_portal.client.api_client import PortalClient, RejectedError, UnavailableError
@@ -28,6 +28,22 @@ EXIT_CODE_BY_STATE = {
 }
 
 
+class Assessment(TypedDict):
+    state: str
+    reason: str
+
+
+class VerificationResult(TypedDict):
+    """A deployment. One that the portal has not seen yet has no `id` or `target_status`."""
+
+    id: str | None
+    service: str
+    environment: str
+    version: str
+    verification: Assessment
+    target_status: NotRequired[Assessment]
+
+
 def parse_duration(text: str) -> int:
     """Return the number of seconds in `90`, `90s`, `45m` or `2h`."""
     match = DURATION_RE.fullmatch(text)
@@ -36,7 +52,7 @@ def parse_duration(text: str) -> int:
     return int(match[1]) * SECONDS_BY_UNIT[match[2]]
 
 
-def verify(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+def verify(portal: PortalClient, args: Namespace) -> VerificationResult:
     """Return the newest deployment of the version, once it has a verdict if the user asked to wait."""
     if args.timeout is not None:
         return _wait_for_verdict(portal, args, args.timeout)
@@ -45,14 +61,14 @@ def verify(portal: PortalClient, args: Namespace) -> dict[str, Any]:
     return _fetch_deployment(portal, args)
 
 
-def get_exit_code(deployment: dict[str, Any]) -> int:
+def get_exit_code(deployment: VerificationResult) -> int:
     """Return the exit code for the verification state. A state that this client does not know is never a pass."""
     if _find_override(deployment):
         return EXIT_VERIFICATION_FAILED
     return EXIT_CODE_BY_STATE.get(deployment["verification"]["state"], EXIT_INCONCLUSIVE)
 
 
-def format_result(deployment: dict[str, Any]) -> str:
+def format_result(deployment: VerificationResult) -> str:
     verification = deployment["verification"]
     subject = f"{deployment['version']} of {deployment['service']} in {deployment['environment']}"
     lines = [f"Verification of {subject}: {verification['state']}.", verification["reason"]]
@@ -61,24 +77,24 @@ def format_result(deployment: dict[str, Any]) -> str:
     return sanitise("\n".join(filter(None, lines)))
 
 
-def _find_override(deployment: dict[str, Any]) -> str:
+def _find_override(deployment: VerificationResult) -> str:
     """Return why a verified release is bad after all: an incident, a rollback or a user's mark. Otherwise ""."""
     if deployment["verification"]["state"] != VERIFIED:
         return ""
     target_status = deployment["target_status"]
-    return str(target_status["reason"]) if target_status["state"] in OVERRIDING_TARGET_STATES else ""
+    return target_status["reason"] if target_status["state"] in OVERRIDING_TARGET_STATES else ""
 
 
-def _fetch_deployment(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+def _fetch_deployment(portal: PortalClient, args: Namespace) -> VerificationResult:
     # The names are stored, so that a service or environment is chosen only once while waiting.
     args.service, args.environment = lookup.resolve_environment(portal, args.service, args.environment)
-    deployment: dict[str, Any] = portal.get(
+    deployment: VerificationResult = portal.get(
         "/verification", service=args.service, environment=args.environment, version=args.version, commit=args.commit
     )
     return deployment
 
 
-def _wait_for_verdict(portal: PortalClient, args: Namespace, timeout_seconds: int) -> dict[str, Any]:
+def _wait_for_verdict(portal: PortalClient, args: Namespace, timeout_seconds: int) -> VerificationResult:
     """Poll until there is a verdict or the timeout passes. Raises UnavailableError if the last poll failed."""
     portal.timeout_seconds = POLL_TIMEOUT_SECONDS
     deadline = time.monotonic() + timeout_seconds
@@ -105,7 +121,7 @@ def _wait_for_verdict(portal: PortalClient, args: Namespace, timeout_seconds: in
         time.sleep(min(POLL_INTERVAL_SECONDS, remaining_seconds))
 
 
-def _poll(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+def _poll(portal: PortalClient, args: Namespace) -> VerificationResult:
     """Fetch the deployment. One that the portal has not seen yet is pending, and a rate limit counts as an outage."""
     try:
         return _fetch_deployment(portal, args)

@@ -9,10 +9,10 @@ import time
 from argparse import Namespace
 from collections import deque
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 from rollback_portal.client import groups, lookup
 from rollback_portal.client.api_client import MOVED_STATUS, PortalClient, RejectedError, UnavailableError
+from rollback_portal.client.resources import Event, FailureSummary, Incident, Rollback, RollbackGroup
 from rollback_portal.client.rollbacks import format_status, format_title
 from rollback_portal.client.terminal import fit_to_width, format_time, sanitise
 
@@ -25,9 +25,9 @@ STEP_SYMBOLS = {"succeeded": "✓", "failed": "✗", "skipped": "–", "running"
 
 def watch(portal: PortalClient, args: Namespace) -> bool:
     """Follow the rollback or incident until it ends. Return True if it ended successfully."""
-    target = WatchTarget(portal, args.what)
+    target = WatchTarget(portal, args.reference)
     screen = Screen(as_json=args.json)
-    backlog: deque[dict[str, Any]] = deque(maxlen=BACKLOG_EVENT_COUNT)
+    backlog: deque[Event] = deque(maxlen=BACKLOG_EVENT_COUNT)
     last_seq = 0
     for event in portal.paginate(f"/incidents/{target.incident['id']}/timeline"):
         backlog.append(event)
@@ -52,8 +52,8 @@ class WatchTarget:
     def __init__(self, portal: PortalClient, reference: str | None) -> None:
         self._portal = portal
         self._rollback_path: str | None = None  # set if the user named a rollback
-        self.rollback: dict[str, Any] | None = None
-        self.incident: dict[str, Any] = {}
+        self.rollback: Rollback | RollbackGroup | None = None
+        self.incident: Incident
         if reference and reference.upper().startswith(("RB-", "CR-")):
             self.rollback = lookup.resolve_rollback(portal, reference)
             collection = "rollback-groups" if groups.is_group(self.rollback) else "rollbacks"
@@ -102,10 +102,12 @@ class WatchTarget:
         lines = [f"{lookup.format_incident(self.incident)} ({self.incident['state'].replace('_', ' ')})"]
         if self.rollback is None:
             return lines
-        return lines + (groups.list_status_lines if groups.is_group(self.rollback) else run_lines)(self.rollback)
+        if groups.is_group(self.rollback):
+            return lines + groups.list_status_lines(self.rollback)
+        return lines + run_lines(self.rollback)
 
 
-def run_lines(run: dict[str, Any]) -> list[str]:
+def run_lines(run: Rollback) -> list[str]:
     """Return a run's state and steps, followed by a summary if it is stuck, failed or was cancelled."""
     lines = [f"{format_title(run)}: {format_status(run['approvals'], run['state'])}"]
     for step in run["steps"]:
@@ -121,7 +123,7 @@ def run_lines(run: dict[str, Any]) -> list[str]:
     return lines
 
 
-def _format_failure(failure: dict[str, Any]) -> list[str]:
+def _format_failure(failure: FailureSummary) -> list[str]:
     lines = list(failure["lines"])
     if failure["connection_url"]:
         lines.append(f"Connection: {failure['connection_url']}")
@@ -138,7 +140,7 @@ class Screen:
         self._status_height = 0
         self._last_status: Sequence[str] = ()
 
-    def show(self, events: Sequence[dict[str, Any]], status_lines: Sequence[str]) -> None:
+    def show(self, events: Sequence[Event], status_lines: Sequence[str]) -> None:
         """Print new events and the current status."""
         if self._as_json:
             lines = [json.dumps(event, ensure_ascii=False) for event in events]
@@ -167,7 +169,7 @@ class Screen:
 
 def _stream_with_reconnect(
     portal: PortalClient, target: WatchTarget, after: int
-) -> Iterator[dict[str, Any] | UnavailableError | None]:
+) -> Iterator[Event | UnavailableError | None]:
     """Yield events, None for heartbeats, and the error while reconnecting with exponential backoff.
 
     If the incident is merged, the stream continues with its survivor.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import NamedTuple, get_args
 from uuid import uuid4
 
 import pytest
@@ -55,6 +55,14 @@ def iter_subclasses(schema: type[ResponseSchema]) -> Iterator[type[ResponseSchem
 RESPONSE_SCHEMAS = {schema.__name__: schema for schema in iter_subclasses(ResponseSchema)}
 
 
+def build_placeholder(annotation: object) -> object:
+    """Return a value that the field's serializer accepts: an empty nested schema, or else a timestamp."""
+    for candidate in (annotation, *get_args(annotation)):
+        if candidate in RESPONSE_SCHEMAS.values():
+            return candidate.model_construct()
+    return timezone.now()
+
+
 def send(client: Client, renamed: RenamedInput, fields: dict[str, object]) -> dict[str, object]:
     url = re.sub(r"\{\w+\}", str(uuid4()), renamed.path)
     if renamed.is_query:
@@ -80,7 +88,8 @@ def test_every_response_schema_returns_both_names() -> None:
     assert len(fields) > 150
     for field in fields:
         schema = RESPONSE_SCHEMAS[field.schema]
-        body = schema.model_construct(**{field.name: timezone.now()}).model_dump()
+        value = build_placeholder(schema.model_fields[field.name].annotation)
+        body = schema.model_construct(**{field.name: value}).model_dump()
         assert body[field.name] == body[field.deprecated_name] is not None, field
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Literal
 
+from django.db.models import Model
 from ninja import Query, Router, Status
 from pydantic import Field
 
@@ -165,7 +166,7 @@ def _build_serializer(request: Request) -> RuleSerializer:
     return RuleSerializer(request.organisation.pk, active_rules)
 
 
-def _resolve_environment(request: Request, service_slug: str, environment_name: str) -> Any:
+def _resolve_environment(request: Request, service_slug: str, environment_name: str) -> Model | None:
     if not service_slug and not environment_name:
         return None
     environments = EnvironmentModel.objects.select_related("service")

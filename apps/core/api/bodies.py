@@ -6,10 +6,21 @@ import json
 import math
 from collections.abc import Iterable, Iterator
 from datetime import datetime
-from typing import Annotated, Any
+from typing import Annotated, NamedTuple, NoReturn
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, WrapValidator
-from pydantic_core import PydanticCustomError, core_schema
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    GetCoreSchemaHandler,
+    GetJsonSchemaHandler,
+    ValidatorFunctionWrapHandler,
+    WrapValidator,
+)
+from pydantic.json_schema import JsonSchemaValue
+from pydantic_core import CoreSchema, PydanticCustomError, core_schema
 
 from apps.core.exceptions import InvalidInputError
 from apps.core.parsing import ParseError, datetimes, durations
@@ -43,7 +54,7 @@ def _validate_timestamp(value: datetime) -> datetime:
     return timestamp
 
 
-def _parse_timestamp(value: Any, handler: Any) -> Any:
+def _parse_timestamp(value: object, handler: ValidatorFunctionWrapHandler) -> object:
     """Parse with Pydantic first, then fall back to the lenient parser for human-written text."""
     try:
         return handler(value)
@@ -56,7 +67,7 @@ def _parse_timestamp(value: Any, handler: Any) -> Any:
         raise PydanticCustomError("no_moment", "{why}", {"why": str(error)}) from None
 
 
-def _parse_minutes(value: Any) -> Any:
+def _parse_minutes(value: object) -> object:
     if not isinstance(value, str):
         return value
     try:
@@ -88,11 +99,11 @@ class OneOf:
         self.choices = tuple(str(choice) for choice in choices)
         self._any_case, self._allow_unknown = any_case, filter or custom_names
 
-    def __get_pydantic_core_schema__(self, source: Any, handler: Any) -> Any:
+    def __get_pydantic_core_schema__(self, source: type[str], handler: GetCoreSchemaHandler) -> CoreSchema:
         """Validate after the string has been trimmed."""
         return core_schema.no_info_after_validator_function(self._validate, handler(source))
 
-    def __get_pydantic_json_schema__(self, schema: Any, handler: Any) -> dict[str, Any]:
+    def __get_pydantic_json_schema__(self, schema: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
         """List the choices as an enum, or as examples if other values are accepted too."""
         return {**handler(schema), "examples" if self._allow_unknown else "enum": list(self.choices)}
 
@@ -106,7 +117,7 @@ class OneOf:
         return choice
 
 
-def parse_json(raw: bytes) -> Any:
+def parse_json(raw: bytes) -> object:
     """Parse a JSON body. Raises InvalidInputError if it is malformed, too large or cannot be stored."""
     try:
         payload = json.loads(
@@ -116,17 +127,17 @@ def parse_json(raw: bytes) -> Any:
         raise InvalidInputError(
             f"Invalid JSON in the request body: {_describe_parse_error(error)}.", code="malformed"
         ) from error
-    for count, (path, depth, node) in enumerate(_walk_json(payload)):
-        if depth > MAX_DEPTH or count > MAX_NODES:
+    for count, node in enumerate(_walk_json(payload)):
+        if node.depth > MAX_DEPTH or count > MAX_NODES:
             raise InvalidInputError("The request body is nested too deeply or has too many elements.", code="malformed")
-        _reject_unstorable(path, node)
+        _reject_unstorable(node.path, node.value)
     return payload
 
 
-def exceeds_json_limits(payload: Any, max_nodes: int | None = None) -> bool:
+def exceeds_json_limits(payload: object, max_nodes: int | None = None) -> bool:
     """Return whether the payload exceeds MAX_DEPTH or MAX_NODES."""
     limit = max_nodes or MAX_NODES
-    return any(depth > MAX_DEPTH or count > limit for count, (_, depth, _) in enumerate(_walk_json(payload)))
+    return any(node.depth > MAX_DEPTH or count > limit for count, node in enumerate(_walk_json(payload)))
 
 
 def _describe_parse_error(error: Exception) -> str:
@@ -135,11 +146,11 @@ def _describe_parse_error(error: Exception) -> str:
     return "expected UTF-8 encoding" if isinstance(error, UnicodeDecodeError) else str(error).rstrip(".")
 
 
-def _reject_constant(constant: str) -> Any:
+def _reject_constant(constant: str) -> NoReturn:
     raise ValueError(f"{constant} is not a valid JSON number")
 
 
-def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _reject_duplicate_keys(pairs: list[tuple[str, object]]) -> dict[str, object]:
     fields = dict(pairs)
     if len(fields) < len(pairs):
         names = [name for name, _ in pairs]
@@ -148,23 +159,32 @@ def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return fields
 
 
-def _walk_json(payload: Any) -> Iterator[tuple[str, int, Any]]:
-    """Yield (dotted path, depth, node) for every value and every object key."""
-    stack: list[tuple[str, int, Any]] = [("", 0, payload)]
+class JsonNode(NamedTuple):
+    """A value or an object key, with its dotted path."""
+
+    path: str
+    depth: int
+    value: object
+
+
+def _walk_json(payload: object) -> Iterator[JsonNode]:
+    stack = [JsonNode("", 0, payload)]
     while stack:
-        path, depth, node = stack.pop()
-        yield path, depth, node
-        if isinstance(node, dict):
-            stack.extend((name, depth + 1, name) for name in node)
-            stack.extend((f"{path}.{name}".lstrip("."), depth + 1, child) for name, child in node.items())
-        elif isinstance(node, list):
-            stack.extend((f"{path}.{index}".lstrip("."), depth + 1, child) for index, child in enumerate(node))
+        node = stack.pop()
+        yield node
+        children: Iterable[tuple[object, object]] = ()
+        if isinstance(node.value, dict):
+            stack.extend(JsonNode(name, node.depth + 1, name) for name in node.value)
+            children = node.value.items()
+        elif isinstance(node.value, list):
+            children = enumerate(node.value)
+        stack.extend(JsonNode(f"{node.path}.{key}".lstrip("."), node.depth + 1, child) for key, child in children)
 
 
-def _reject_unstorable(path: str, node: Any) -> None:
-    if isinstance(node, float) and not math.isfinite(node):
+def _reject_unstorable(path: str, value: object) -> None:
+    if isinstance(value, float) and not math.isfinite(value):
         raise InvalidInputError(f"{path}: the number is too large.", field=path)
-    if isinstance(node, str) and not _is_storable(node):
+    if isinstance(value, str) and not _is_storable(value):
         safe_path = path.replace("\x00", "␀").encode("utf-8", "replace").decode()
         raise InvalidInputError(f"{safe_path}: contains null characters or invalid Unicode.", field=safe_path)
 

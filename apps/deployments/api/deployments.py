@@ -140,7 +140,7 @@ class NewDeployment(rest_api.Body):
     migrations: list[NewMigration] | None = Field(
         None, description="The migrations that the release adds. Send `[]` if it has none; omit it if they are unknown."
     )
-    env_changes: list[str | dict[str, Any]] = Field(default_factory=list)
+    env_changes: list[str | dict[str, object]] = Field(default_factory=list)
     losses: list[str] = Field(default_factory=list, max_length=50)
     playbook: str | None = None
 

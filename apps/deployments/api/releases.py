@@ -103,7 +103,8 @@ class ReleaseResponse(rest_api.ResponseSchema):
 @router.get("/services/{slug}/releases", response=rest_api.Page[ReleaseResponse], summary="List a service's releases")
 def list_releases(request: Request, slug: str, listing: Query[rest_api.Listing]) -> rest_api.Page[ReleaseResponse]:
     """Newest first. Requires internal visibility or permission to register deployments."""
-    service, deployments = _get_service_and_deployments(request, slug)
+    service = rest_api.get_or_404(Service, request, slug__or_former=slug)
+    deployments = _get_visible_deployments(request, service)
     releases = service.releases.filter(pk__in=deployments.values("release"))
     page, cursor = rest_api.get_keyset_page(request, releases, order="-first_deployed_at")
     return rest_api.Page(items=_build_responses(request, page, service, deployments), next=cursor)
@@ -115,7 +116,8 @@ def get_release(request: Request, slug: str, release: str) -> ReleaseResponse:
 
     Returns 422 with `candidates` if it matches several releases.
     """
-    service, deployments = _get_service_and_deployments(request, slug)
+    service = rest_api.get_or_404(Service, request, slug__or_former=slug)
+    deployments = _get_visible_deployments(request, service)
     releases = resolving.list_releases(resolving.find_deployments(deployments, release))
     if not releases:
         raise NotFoundError("Release not found.")
@@ -124,13 +126,12 @@ def get_release(request: Request, slug: str, release: str) -> ReleaseResponse:
     return _build_responses(request, releases, service, deployments)[0]
 
 
-def _get_service_and_deployments(request: Request, slug: str) -> tuple[Service, QuerySet[Deployment]]:
-    """Return the service and those of its deployments that the caller may see."""
-    service = rest_api.get_or_404(Service, request, slug__or_former=slug)
+def _get_visible_deployments(request: Request, service: Service) -> QuerySet[Deployment]:
+    """Raise ForbiddenError if the caller may not see the service's releases."""
     visibility = permissions.get_release_visibility(request.actor)
     if service.pk not in visibility.parent_services:
         permissions.may_see_releases(request.actor, service).raise_if_denied()
-    return service, filter_by_visibility(service.deployments.all(), visibility)
+    return filter_by_visibility(service.deployments.all(), visibility)
 
 
 def _build_responses(

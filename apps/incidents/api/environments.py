@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated
+from typing import Annotated, NamedTuple
 from uuid import UUID
 
 from ninja import Field, Router
@@ -91,10 +91,17 @@ def resolve_impacts(request: Request, entries: Sequence[NewAffectedEnvironment])
     return changes
 
 
+class ComponentSelection(NamedTuple):
+    """The affected components, and the impacts that the request gives, by component ID."""
+
+    components: list[ServiceComponent]
+    impacts: dict[UUID, str]
+
+
 def resolve_components(
     request: Request, primary: Service, names: Sequence[str], entries: Sequence[ComponentImpact]
-) -> tuple[list[ServiceComponent], dict[UUID, str]]:
-    """Look up `names` in the primary service and `entries` in theirs. Also return the impacts of `entries` by ID.
+) -> ComponentSelection:
+    """Look up `names` in the primary service and `entries` in theirs.
 
     Raises `InvalidInputError` (`unknown_reference`).
     """
@@ -106,8 +113,8 @@ def resolve_components(
     for entry in entries:
         service = lookup.resolve_service(request, entry.service) if entry.service else primary
         impacts[resolve(service, "components", entry.name)] = entry.impact or ""
-    components = dict.fromkeys([*(resolve(primary, "parts", name) for name in names), *impacts])
-    return list(components), {component.pk: impact for component, impact in impacts.items()}
+    components = dict.fromkeys([*(resolve(primary, "component_names", name) for name in names), *impacts])
+    return ComponentSelection(list(components), {component.pk: impact for component, impact in impacts.items()})
 
 
 def resolve_selected_environment(

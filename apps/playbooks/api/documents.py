@@ -208,7 +208,8 @@ class DocumentCorrection(rest_api.Body):
 @rest_api.idempotent
 def create_document_correction(request: Request, id: str, body: DocumentCorrection) -> DocumentResponse:
     """Reassigns a block of lines and rebuilds the drafts. A draft that was edited since is never overwritten."""
-    document, person = _get_editable_document(request, id)
+    person = _require_editor(request)
+    document = rest_api.get_or_404(Document, request, pk=id)
     corrected = document_import.correct(document, by=person, line=body.line, correction=body.treat_as)
     return DocumentResponse.from_model(corrected, person)
 
@@ -233,13 +234,14 @@ class DocumentChoices(rest_api.Body):
 @rest_api.idempotent
 def create_document_choices(request: Request, id: str, body: DocumentChoices) -> DocumentResponse:
     """Stores the choices and rebuilds the drafts. A draft that was edited or published since is never overwritten."""
-    document, person = _get_editable_document(request, id)
+    person = _require_editor(request)
+    document = rest_api.get_or_404(Document, request, pk=id)
     changes = document_import.ChoiceChanges(body.roles, body.answers, discard=body.discard, restore=body.restore)
     return DocumentResponse.from_model(document_import.choose(document, by=person, changes=changes), person)
 
 
-def _get_editable_document(request: Request, id: str) -> tuple[Document, Person]:
+def _require_editor(request: Request) -> Person:
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     person = rest_api.require_person(request)
     permissions.may_edit(person, request.organisation).raise_if_denied()
-    return rest_api.get_or_404(Document, request, pk=id), person
+    return person

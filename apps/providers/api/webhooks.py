@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from datetime import datetime
-from typing import Annotated, Any, Self
+from typing import Annotated, Self
 from uuid import UUID
 
 from ninja import Query, Router
@@ -57,8 +57,8 @@ class RejectedDeliveryResponse(rest_api.ResponseSchema):
 class MappingPreviewRequest(rest_api.Body):
     """A field mapping and the body to apply it to."""
 
-    settings: dict[str, Any] | None = Field(None, description="Defaults to the connection's saved settings.")
-    sample: dict[str, Any] | list[Any] | None = Field(None, description="Defaults to the last delivery.")
+    settings: dict[str, object] | None = Field(None, description="Defaults to the connection's saved settings.")
+    sample: dict[str, object] | list[object] | None = Field(None, description="Defaults to the last delivery.")
 
 
 class MappedAlert(rest_api.ResponseSchema):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Annotated, Any
+from typing import Annotated
 
 from ninja import Field, Query, Router, Status
 
@@ -34,7 +34,7 @@ class NewGroupMember(rest_api.Body):
     environment: str = Field(description="Environment name")
     playbook: str | None = Field(None, description="Slug of a published playbook. Defaults to the environment's own.")
     target: str | None = Field(None, description="Deployment id, reference, version or commit")
-    inputs: dict[str, Any] = {}
+    inputs: dict[str, object] = {}
     reason: str = Field("", max_length=500, description="Justification for a target that was rolled back or is unfit.")
 
 
@@ -193,7 +193,7 @@ def _find_group_for_write(request: Request, id: str) -> RollbackGroup:
 
 
 def _apply_control_action(
-    request: Request, id: str, action: Callable[..., RollbackGroup], **arguments: Any
+    request: Request, id: str, action: Callable[..., RollbackGroup], **arguments: object
 ) -> Status[RollbackGroupResponse]:
     group = _find_group_for_write(request, id)
     return _respond(request, action(group, by=rest_api.require_person(request), **arguments))

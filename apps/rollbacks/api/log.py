@@ -71,21 +71,19 @@ def serialize_log_row(rollback: Any) -> RollbackLogRow:
     row = _serialize_run_row(rollback)
     if (group := rollback.group) is None:
         return row
-    members = [(member, _serialize_run_row(member)) for member in group.log_members]
-    environments = [
-        member_row.environment
-        + (f" ({member.get_state_display().lower()})" if member.finished_at and member.state != group.state else "")
-        for member, member_row in members
-    ]
-    losses = [
-        f"{member_row.environment}: {member_row.data_loss}"
-        for member, member_row in members
-        if member.approval_request.losses
-    ]
+    environments, losses = [], []
+    for member in group.log_members:
+        member_row = _serialize_run_row(member)
+        if member.finished_at and member.state != group.state:
+            environments.append(f"{member_row.environment} ({member.get_state_display().lower()})")
+        else:
+            environments.append(member_row.environment)
+        if member.approval_request.losses:
+            losses.append(f"{member_row.environment}: {member_row.data_loss}")
     row.environment = ", ".join(environments)
     row.method = f"{group.reference} {group.title} ({group.get_state_display().lower()})"
     row.data_loss = "; ".join(losses) or row.data_loss
-    row.approved_by = ", ".join(dict.fromkeys(name for member, _ in members for name in member.approvers))
+    row.approved_by = ", ".join(dict.fromkeys(name for member in group.log_members for name in member.approvers))
     return row
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Annotated, Any
+from typing import Annotated
 from uuid import UUID
 
 from django.http import HttpResponse
@@ -49,7 +49,7 @@ class NewRollback(SelectedEnvironment):
 
     playbook: str = Field(description="Slug of a published playbook")
     target: str | None = Field(None, description="Deployment id, reference or version")
-    inputs: dict[str, Any] = {}
+    inputs: dict[str, object] = {}
     reason: str = Field(
         "", max_length=500, description="Justification for a target that was rolled back or has a missing image."
     )

@@ -129,7 +129,9 @@ def create_schema_exemption(request: Request, slug: str, name: str, body: NewSch
     exemption_request = exemptions.ExemptionRequest(ExemptionKind(body.kind), body.reason, body.object, target)
     result = exemptions.record_exemption(environment, exemption_request, by=person)
     if isinstance(result, PendingChange):
-        pending_change = rest_api.PendingChangeSummary(title=result.title, who=result.approvers, html_url=result.url)
+        pending_change = rest_api.PendingChangeSummary(
+            title=result.title, approvers=result.approvers, html_url=result.url
+        )
         return Status(202, rest_api.PendingChangesResponse(waits_for=[pending_change]))
     return Status(201, SchemaExemptionResponse.from_model(result))
 

@@ -44,7 +44,8 @@ class StepAction(rest_api.Body):
 )
 def get_step(request: Request, id: str, position: str) -> StepDiagnosisResponse:
     """`choices` lists the token owner's options, including unavailable ones. Makes no provider calls."""
-    rollback, step = _find_rollback_and_step(request, id, position)
+    rollback = find_internal_rollback(request, id)
+    step = _get_step(rollback, position)
     choices = [] if request.person is None else list_options(rollback, step, request.person)
     jobs = load_step_jobs(load_plan(rollback), [step]).get(step.position)
     return StepDiagnosisResponse(
@@ -67,7 +68,8 @@ def get_step(request: Request, id: str, position: str) -> StepDiagnosisResponse:
 def create_state_check(request: Request, id: str, position: str) -> Callable[[], Status[StepReadingsResponse]]:
     """Reads the provider or the checked URL once. Changes nothing and is safe to repeat."""
     rest_api.require_scope(request, rest_api.WRITE)
-    rollback, step = _find_rollback_and_step(request, id, position)
+    rollback = find_internal_rollback(request, id)
+    step = _get_step(rollback, position)
     readings = [StepReading.model_validate(reading) for reading in diagnosis.fetch_readings(rollback, step)]
     return lambda: Status(201, StepReadingsResponse(items=readings))
 
@@ -149,11 +151,6 @@ def _build_accepted_response(
 ) -> Status[RollbackResponse]:
     approval = outcome.pk if isinstance(outcome, ApprovalRequest) else None
     return Status(202, build_response(request, rollback, approval=approval))
-
-
-def _find_rollback_and_step(request: Request, id: str, position: str) -> tuple[Rollback, Step]:
-    rollback = find_internal_rollback(request, id)
-    return rollback, _get_step(rollback, position)
 
 
 def _get_step(rollback: Rollback, position: str) -> Step:

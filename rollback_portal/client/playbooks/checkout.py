@@ -5,15 +5,15 @@ from __future__ import annotations
 import os
 import re
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
-from typing import Any
 from urllib.parse import urlsplit
 
 from rollback_portal.client.api_client import UsageError
 from rollback_portal.client.playbooks.files import LocalFile, decode, hash_text, is_same_text
+from rollback_portal.client.playbooks.resources import Source
 
 GIT_TIMEOUT_SECONDS = 30
 MAX_SEARCHED_COMMITS = 50
@@ -35,7 +35,7 @@ class Checkout:
         """Return the path relative to the root, with forward slashes."""
         return _locate(path).relative_to(self.root).as_posix()
 
-    def is_repository_of(self, source: Mapping[str, Any]) -> bool:
+    def is_repository_of(self, source: Source) -> bool:
         """Compare repositories without their hosts, as the portal does."""
         return urlsplit(self.repository).path.casefold() == urlsplit(source["repository"] or "").path.casefold()
 
@@ -48,7 +48,7 @@ class Checkout:
         )
         return committed_text is None or not is_same_text(committed_text, file.text)
 
-    def contains_push(self, source: Mapping[str, Any]) -> bool | None:
+    def contains_push(self, source: Source) -> bool | None:
         """Return whether the history includes a playbook's last push, or None if that is unknown."""
         commit = source["commit"] or ""
         if not (self.has_git and self.commit and COMMIT_RE.fullmatch(commit)):
@@ -69,7 +69,7 @@ class Checkout:
 
     def _read_committed(self, commit: str, path: str) -> str | None:
         data = _run_git(self.root, "cat-file", "blob", f"{commit}:{path}")
-        return None if data is None else decode(data)[0]
+        return None if data is None else decode(data).text
 
 
 def detect_checkout(paths: Sequence[Path]) -> Checkout:
@@ -81,11 +81,11 @@ def detect_checkout(paths: Sequence[Path]) -> Checkout:
     existing_folder = next(candidate for candidate in (folder, *folder.parents) if candidate.is_dir())
     ci_checkout = _detect_ci_checkout(folder)
     top_level = _query_git(existing_folder, "rev-parse", "--show-toplevel")
-    if not top_level or not folder.is_relative_to(root := Path(top_level).resolve()):
+    root = Path(top_level).resolve()
+    if not top_level or not folder.is_relative_to(root):
         return ci_checkout or Checkout(folder)
-    commit, _, committed_at = _query_git(root, "log", "-1", "--no-show-signature", "--format=%H %cI", "HEAD").partition(
-        " "
-    )
+    head = _query_git(root, "log", "-1", "--no-show-signature", "--format=%H %cI", "HEAD")
+    commit, _, committed_at = head.partition(" ")
     repository = ci_checkout.repository if ci_checkout and root.is_relative_to(ci_checkout.root) else ""
     if ci_checkout and root != ci_checkout.root:  # a job can check out another repository into a subfolder
         repository = _read_remote_url(root) or repository

@@ -6,17 +6,16 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from rollback_portal.client.api_client import PortalClient, UsageError
 from rollback_portal.client.playbooks import files, state
 from rollback_portal.client.playbooks.checkout import Checkout, detect_checkout
 from rollback_portal.client.playbooks.files import LocalFile, is_same_text
 from rollback_portal.client.playbooks.merge import merge
+from rollback_portal.client.playbooks.resources import FileEntry, Finding, RemoteFile, Source
 
 MAX_FILES = 200
 MAX_REQUEST_BYTES = 1_000_000  # leaves room for the options within the portal's 1 MB limit
-Entry = dict[str, Any]  # one file in a response
 
 
 @dataclass(frozen=True)
@@ -27,9 +26,9 @@ class FileSet:
     checkout: Checkout
     files: Mapping[str, LocalFile]
     skipped: Sequence[Path]
-    remotes: Mapping[str, Mapping[str, Any]]
+    remotes: Mapping[str, RemoteFile]
 
-    def build_request(self) -> dict[str, Any]:
+    def build_request(self) -> dict[str, object]:
         """Return the request body, without the files that cannot be read. Raises UsageError if it is too large."""
         checkout = self.checkout
         entries = [self._build_file(path, file) for path, file in self.files.items() if not file.error]
@@ -41,40 +40,48 @@ class FileSet:
         origin = {"repository": checkout.repository, "commit": checkout.commit, "committed_at": checkout.committed_at}
         return {"files": entries, **origin}
 
-    def complete(self, response_entries: Sequence[Entry]) -> list[Entry]:
+    def complete(self, response_entries: Sequence[FileEntry]) -> list[FileEntry]:
         """Return the portal's entries and one for each unreadable file, in order, each with its local `file`."""
         entries = {entry["path"]: entry for entry in response_entries}
         for path, file in self.files.items():
             if file.error:
-                finding = {"level": "error", **vars(file.error), "advice": "", "path": "", "justified": False}
-                entries[path] = {
-                    "path": path,
-                    "slug": file.slug,
-                    "status": "invalid",
-                    "findings": [finding],
-                    "conflict": None,
-                }
+                error = file.error
+                finding = Finding(
+                    level="error",
+                    code=error.code,
+                    message=error.message,
+                    line=error.line,
+                    advice="",
+                    path="",
+                    justified=False,
+                )
+                entries[path] = FileEntry(
+                    path=path, slug=file.slug, status="invalid", findings=[finding], conflict=None
+                )
         return [{"file": str(file.path), **entries[path]} for path, file in self.files.items() if path in entries]
 
-    def list_missing(self) -> list[Entry]:
+    def list_missing(self) -> list[dict[str, str]]:
         """Return the playbooks that were pushed from these folders and no longer have a file."""
         if not (self.checkout.repository or self.checkout.commit):
             return []
         local_slugs = {file.slug for file in self.files.values()}
         unidentified_paths = {path for path, file in self.files.items() if not file.slug}
-        return [
-            {"slug": slug, "path": source["path"]}
-            for slug, remote in self.remotes.items()
-            if (source := remote["source"])
-            and slug not in local_slugs
-            and source["path"] not in unidentified_paths
-            and not remote["retired_at"]
-            and self.checkout.is_repository_of(source)
-            and any((self.checkout.root / source["path"]).is_relative_to(folder.resolve()) for folder in self.folders)
-        ]
+        missing = []
+        for slug, remote in self.remotes.items():
+            source = remote["source"]
+            if source is None or remote["retired_at"] or slug in local_slugs:
+                continue
+            if source["path"] not in unidentified_paths and self._is_in_folders(source):
+                missing.append({"slug": slug, "path": source["path"]})
+        return missing
 
-    def _build_file(self, path: str, file: LocalFile) -> dict[str, Any]:
-        entry = {
+    def _is_in_folders(self, source: Source) -> bool:
+        path = self.checkout.root / source["path"]
+        is_inside = any(path.is_relative_to(folder.resolve()) for folder in self.folders)
+        return is_inside and self.checkout.is_repository_of(source)
+
+    def _build_file(self, path: str, file: LocalFile) -> dict[str, object]:
+        entry: dict[str, object] = {
             "path": path,
             "content": file.text,
             "has_uncommitted_changes": self.checkout.has_uncommitted_changes(file),
@@ -108,24 +115,24 @@ def load_file_set(portal: PortalClient, paths: Sequence[Path]) -> FileSet:
     return FileSet([path for path in paths if path.is_dir()], checkout, files_by_path, skipped, remotes)
 
 
-def fetch_remotes(portal: PortalClient) -> dict[str, Mapping[str, Any]]:
+def fetch_remotes(portal: PortalClient) -> dict[str, RemoteFile]:
     """Return the portal's playbooks by slug."""
     return {remote["slug"]: remote for remote in portal.paginate("/playbook-files")}
 
 
-def get_organisation(remotes: Mapping[str, Mapping[str, Any]]) -> str:
+def get_organisation(remotes: Mapping[str, RemoteFile]) -> str:
     """Return the slug of the token's organisation, or "" if it has no playbooks."""
     return next((remote["organisation"] for remote in remotes.values()), "")
 
 
-def _find_base_version(file: LocalFile, remote: Mapping[str, Any]) -> str | None:
+def _find_base_version(file: LocalFile, remote: RemoteFile) -> str | None:
     """Return the portal's version whose changes the file includes, as far as that is known."""
     source = remote["source"]
     if source and source["edited_in_portal"]:
         if is_same_text(file.text, source["content"]):
             return None  # the pulled changes were discarded, whatever the state file says
-        merged_text, has_conflicts = merge(source["content"], file.text, remote["content"])
-        if not has_conflicts and is_same_text(merged_text, file.text):
-            return str(remote["version"])
+        merged = merge(source["content"], file.text, remote["content"])
+        if not merged.has_conflicts and is_same_text(merged.text, file.text):
+            return remote["version"]
     pulled = state.read_state(file.path)
     return pulled.version if pulled else None

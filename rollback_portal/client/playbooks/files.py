@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from rollback_portal.client.api_client import UsageError
 from rollback_portal.client.playbooks.merge import OURS_MARKER
@@ -47,6 +48,16 @@ class LocalFile:
         return match[1] if match else None
 
 
+class DecodedText(NamedTuple):
+    text: str
+    error: FileError | None = None
+
+
+class FoundFiles(NamedTuple):
+    playbooks: list[LocalFile]
+    skipped: list[Path]  # the folders' other YAML files
+
+
 def hash_text(text: str) -> str:
     """Return the SHA-256 of normalised text, ignoring final newlines, as the portal does."""
     return hashlib.sha256(text.rstrip("\n").encode()).hexdigest()
@@ -56,8 +67,8 @@ def is_same_text(first: str, second: str) -> bool:
     return first.rstrip("\n") == second.rstrip("\n")
 
 
-def read_paths(paths: Sequence[Path]) -> tuple[list[LocalFile], list[Path]]:
-    """Return the playbook files, and the folders' other YAML files. A file named directly is always a playbook."""
+def read_paths(paths: Sequence[Path]) -> FoundFiles:
+    """Find and read the playbook files. A file named directly is always a playbook."""
     playbook_files: dict[Path, LocalFile] = {}
     other_paths: dict[Path, Path] = {}
     for path in paths:
@@ -69,10 +80,11 @@ def read_paths(paths: Sequence[Path]) -> tuple[list[LocalFile], list[Path]]:
                 playbook_files.setdefault(real_path, file)
             else:
                 other_paths.setdefault(real_path, file_path)
-    return list(playbook_files.values()), [path for key, path in other_paths.items() if key not in playbook_files]
+    skipped = [path for real_path, path in other_paths.items() if real_path not in playbook_files]
+    return FoundFiles(list(playbook_files.values()), skipped)
 
 
-def decode(data: bytes) -> tuple[str, FileError | None]:
+def decode(data: bytes) -> DecodedText:
     """Return normalised text. After an encoding error, the text has replacement characters."""
     encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8"
     text = _normalise(data.decode(encoding, "replace"))
@@ -80,12 +92,13 @@ def decode(data: bytes) -> tuple[str, FileError | None]:
         data.decode(encoding)
     except UnicodeDecodeError as error:
         line = _normalise(data[: error.start].decode(encoding, "replace")).count("\n") + 1
-        return text, FileError("encoding", "The file is not valid UTF-8. Save it with UTF-8 encoding.", line)
+        message = "The file is not valid UTF-8. Save it with UTF-8 encoding."
+        return DecodedText(text, FileError("encoding", message, line))
     if "\0" in text:
         line = text.count("\n", 0, text.index("\0")) + 1
         message = "The file contains null characters. Save it with UTF-8 encoding."
-        return text.replace("\0", ""), FileError("encoding", message, line)
-    return text, None
+        return DecodedText(text.replace("\0", ""), FileError("encoding", message, line))
+    return DecodedText(text)
 
 
 def _normalise(text: str) -> str:

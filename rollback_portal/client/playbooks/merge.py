@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from difflib import SequenceMatcher
+from typing import NamedTuple
 
 OURS_MARKER, SEPARATOR, THEIRS_MARKER = "<<<<<<< local file", "=======", ">>>>>>> portal"
 
@@ -19,7 +20,12 @@ class Hunk:
     is_ours: bool
 
 
-def merge(base: str, our_text: str, their_text: str) -> tuple[str, bool]:
+class MergeResult(NamedTuple):
+    text: str
+    has_conflicts: bool
+
+
+def merge(base: str, our_text: str, their_text: str) -> MergeResult:
     """Return the text with both sides' changes, and whether it has conflict markers."""
     base_lines = _split(base)
     hunks = [*_iter_hunks(base_lines, our_text, is_ours=True), *_iter_hunks(base_lines, their_text, is_ours=False)]
@@ -38,7 +44,8 @@ def merge(base: str, our_text: str, their_text: str) -> tuple[str, bool]:
             merged += [OURS_MARKER, *our_lines, SEPARATOR, *their_lines, THEIRS_MARKER]
             has_conflicts = True
         position = end
-    return "".join(f"{line}\n" for line in [*merged, *base_lines[position:]]), has_conflicts
+    merged += base_lines[position:]
+    return MergeResult("".join(f"{line}\n" for line in merged), has_conflicts)
 
 
 def _split(text: str) -> list[str]:

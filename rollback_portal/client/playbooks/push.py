@@ -6,15 +6,15 @@ import difflib
 import re
 from argparse import Namespace
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from typing import Any
+from collections.abc import Iterator, Mapping, Sequence
 
 from rollback_portal.client.api_client import PortalClient, RejectedError, UsageError
 from rollback_portal.client.exit_codes import EXIT_CONFLICT, EXIT_NEGATIVE, EXIT_OK, EXIT_REJECTED
 from rollback_portal.client.playbooks import state
-from rollback_portal.client.playbooks.file_set import Entry, FileSet, get_organisation, load_file_set
+from rollback_portal.client.playbooks.file_set import FileSet, get_organisation, load_file_set
 from rollback_portal.client.playbooks.files import hash_text
 from rollback_portal.client.playbooks.report import Diagnostic, Report, format_count, summarise
+from rollback_portal.client.playbooks.resources import FileEntry
 
 MAX_PUSH_ATTEMPTS = 3
 REASON_RE = re.compile(r"([a-z0-9_]{1,60})=(.+)", re.DOTALL)
@@ -84,13 +84,17 @@ def push(portal: PortalClient, args: Namespace) -> Report:
             if "files" not in rejection.problem:
                 raise
             entries = file_set.complete(rejection.problem["files"])
-            if attempts_left and any((entry["conflict"] or {}).get("code") == "concurrent_push" for entry in entries):
+            if attempts_left and any(map(_lost_race, entries)):
                 continue
             return _report_rejection(file_set, rejection.problem, entries)
         return _report_push(file_set, file_set.complete(response["files"]), publish=args.publish)
 
 
-def _read_options(args: Namespace) -> dict[str, Any]:
+def _lost_race(entry: FileEntry) -> bool:
+    return entry["conflict"] is not None and entry["conflict"]["code"] == "concurrent_push"
+
+
+def _read_options(args: Namespace) -> dict[str, object]:
     if not args.publish and (args.message or args.reason or args.publish_draft):
         raise UsageError("--message, --reason and --publish-draft apply only with --publish. Nothing was changed.")
     matches = {reason: REASON_RE.fullmatch(reason) for reason in args.reason}
@@ -106,12 +110,12 @@ def _read_options(args: Namespace) -> dict[str, Any]:
     return options
 
 
-def _compare(portal: PortalClient, file_set: FileSet) -> list[Entry]:
+def _compare(portal: PortalClient, file_set: FileSet) -> list[FileEntry]:
     request = file_set.build_request()
     return file_set.complete(portal.post("/playbook-files/comparison", request)["files"] if request["files"] else [])
 
 
-def _report_push(file_set: FileSet, entries: Sequence[Entry], *, publish: bool) -> Report:
+def _report_push(file_set: FileSet, entries: Sequence[FileEntry], *, publish: bool) -> Report:
     lines: list[Line] = []
     organisation = get_organisation(file_set.remotes)
     for entry in entries:
@@ -122,45 +126,46 @@ def _report_push(file_set: FileSet, entries: Sequence[Entry], *, publish: bool) 
             state.write_state(file.path, pushed)
         if entry["status"] != "unchanged" or entry["review"] or (publish and entry["state"] == "draft"):
             lines.append(f"{entry['file']}: {entry['status']}: {_describe_revision(file_set, entry)}")
-        if publish and entry.get("external_draft") and not entry["review"]:
-            lines.append(f"  {_describe_external_draft(entry)}")
+        if publish and not entry["review"]:
+            lines += _describe_external_draft(entry)
         if conflict := entry["conflict"]:
             lines.append(f"  Forced: {conflict['message']} That revision stays in the history.")
     return _build_report(file_set, {"files": entries}, lines, summarise(entry["status"] for entry in entries), EXIT_OK)
 
 
-def _iter_publication_changes(entry: Entry) -> Iterator[str]:
+def _iter_publication_changes(entry: FileEntry) -> Iterator[str]:
     """Yield what publishing would change, if the portal has a draft and the push itself shows only a part of it."""
     if entry.get("state") != "draft" or entry["conflict"]:
         return
     if changes := entry.get("publication_changes"):
         yield f"{entry['file']}: publishing {entry['slug']} would include draft revision {entry['revision']}:"
         yield from (f"  {change}" for change in changes)
-    if changes and entry["external_draft"]:
-        yield f"  {_describe_external_draft(entry)}"
+        yield from _describe_external_draft(entry)
 
 
-def _describe_external_draft(entry: Entry) -> str:
-    return (
-        f"--publish skips this draft, which {entry['external_draft']['saved_by']} saved outside this file. Publish it "
-        f"in the portal, or add --publish-draft {entry['slug']}."
-    )
+def _describe_external_draft(entry: FileEntry) -> Iterator[str]:
+    if draft := entry.get("external_draft"):
+        yield (
+            f"  --publish skips this draft, which {draft['saved_by']} saved outside this file. Publish it "
+            f"in the portal, or add --publish-draft {entry['slug']}."
+        )
 
 
-def _describe_revision(file_set: FileSet, entry: Entry) -> str:
-    review, revision, url = entry["review"] or {}, f"revision {entry['revision']}", entry["html_url"]
-    if review.get("state") == "awaiting_review":
+def _describe_revision(file_set: FileSet, entry: FileEntry) -> str:
+    review, revision, url = entry["review"], f"revision {entry['revision']}", entry["html_url"]
+    if review and review["state"] == "awaiting_review":
         return f"{revision} is awaiting review: {review['html_url']}"
-    if file_set.remotes.get(entry["slug"], {}).get("retired_at"):
+    remote = file_set.remotes.get(entry["slug"] or "")
+    if remote and remote["retired_at"]:
         return f"the playbook is retired: {url}"
     if review:
         return f"{revision} is not published, because a reviewer requested changes: {url}"
     return f"{revision} is {'a draft' if entry['state'] == 'draft' else 'published'}: {url}"
 
 
-def _report_rejection(file_set: FileSet, problem: dict[str, Any], entries: Sequence[Entry]) -> Report:
+def _report_rejection(file_set: FileSet, problem: Mapping[str, object], entries: Sequence[FileEntry]) -> Report:
     lines: list[Line]
-    summary = problem["detail"]
+    summary = str(problem["detail"])
     if problem["code"] == "reasons_missing":
         lines = [diagnostic for entry in entries for diagnostic in _iter_findings(entry)]
         summary += " Fix the warnings, or add --reason CODE=TEXT for one kind of warning or --reason TEXT for all."
@@ -171,7 +176,7 @@ def _report_rejection(file_set: FileSet, problem: dict[str, Any], entries: Seque
 
 
 def _build_report(
-    file_set: FileSet, document: dict[str, Any], lines: Sequence[Line], summary: str, exit_code: int
+    file_set: FileSet, document: dict[str, object], lines: Sequence[Line], summary: str, exit_code: int
 ) -> Report:
     missing = file_set.list_missing()
     notes = [
@@ -185,13 +190,13 @@ def _build_report(
     return Report(document, [*notes, *lines, summary], exit_code)
 
 
-def _is_invalid(entry: Entry) -> bool:
+def _is_invalid(entry: FileEntry) -> bool:
     """Return True if the file's errors stop a push. Errors in text that the portal already has do not."""
     has_errors = any(finding["level"] == "error" for finding in entry["findings"])
     return has_errors and entry["status"] not in ("unchanged", "linked")
 
 
-def _iter_findings(entry: Entry) -> Iterator[Diagnostic]:
+def _iter_findings(entry: FileEntry) -> Iterator[Diagnostic]:
     for finding in entry["findings"]:
         field = f"{finding['path']}: " if finding["code"] == "invalid_playbook" and finding["path"] else ""
         advice = "An earlier revision has a reason for this." if finding["justified"] else finding["advice"]
@@ -200,7 +205,7 @@ def _iter_findings(entry: Entry) -> Iterator[Diagnostic]:
         yield Diagnostic(entry["file"], entry["path"], finding["line"] or 1, severity, message)
 
 
-def _iter_blockers(entry: Entry) -> Iterator[Line]:
+def _iter_blockers(entry: FileEntry) -> Iterator[Line]:
     """Yield the file's errors, and its conflict with how to resolve it."""
     yield from (diagnostic for diagnostic in _iter_findings(entry) if diagnostic.severity == "error")
     if conflict := entry["conflict"]:
@@ -211,11 +216,11 @@ def _iter_blockers(entry: Entry) -> Iterator[Line]:
         yield f"  {CONFLICT_ADVICE.get(conflict['code'], FORCE_ADVICE)}"
 
 
-def _build_diff(file_set: FileSet, entry: Entry) -> str:
+def _build_diff(file_set: FileSet, entry: FileEntry) -> str:
     """Return the unified diff from the portal's text to the file's."""
     if entry["status"] not in ("created", "updated", "conflict"):
         return ""
-    remote = file_set.remotes.get(entry["slug"])
+    remote = file_set.remotes.get(entry["slug"] or "")
     old_lines = remote["content"].rstrip("\n").split("\n") if remote else []
     new_lines = file_set.files[entry["path"]].text.rstrip("\n").split("\n")
     old_name = f"portal/{entry['slug']} (revision {remote['revision']})" if remote else "/dev/null"

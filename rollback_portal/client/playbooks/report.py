@@ -8,7 +8,6 @@ import secrets
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from rollback_portal.client.terminal import sanitise
 
@@ -39,7 +38,7 @@ class Diagnostic:
 class Report:
     """A subcommand's result. `document` is printed with `--json`, and `lines` otherwise."""
 
-    document: Mapping[str, Any]
+    document: Mapping[str, object]
     lines: Sequence[str | Diagnostic]
     exit_code: int
 

@@ -1,0 +1,212 @@
+"""The fields of the API's responses that the client reads. `NotRequired` marks those that older portals omit."""
+
+from __future__ import annotations
+
+from typing import NotRequired, TypedDict, final
+
+
+class Versioned(TypedDict):
+    """A deployment or release, where only its version is read."""
+
+    version: str
+
+
+class LiveRelease(Versioned):
+    is_current: bool
+
+
+class AffectedEnvironment(TypedDict):
+    id: str
+    service: str
+    environment: str
+    primary: bool
+    impact: str
+    recovered_at: str | None
+
+
+@final
+class Incident(TypedDict):
+    id: str
+    reference: str
+    title: str
+    severity: str
+    state: str
+    service: str
+    environment: str
+    environments: NotRequired[list[AffectedEnvironment]]
+    started_at: str | None
+    declared_at: str
+    resolved_at: str | None
+    html_url: str
+
+
+class Event(TypedDict):
+    seq: int
+    occurred_at: str
+    text: str
+
+
+class RequiredRole(TypedDict):
+    role: str  # alternatives are separated by "|"
+    needed: int
+
+
+class Vote(TypedDict):
+    role: str
+    decision: str
+
+
+class Approvals(TypedDict):
+    required: list[RequiredRole]
+    given: list[Vote]
+    due_at: str | None
+    expires_at: str
+
+
+class Approvable(TypedDict):
+    """The fields that an approval request, a rollback and a coordinated rollback share."""
+
+    id: str
+    state: str
+    plan_hash: str
+    requester: str
+    losses: list[str]
+    risks: NotRequired[list[str]]
+    confirm: str
+    html_url: str
+
+
+class Fact(TypedDict):
+    label: str
+    text: str
+
+
+@final
+class ApprovalRequest(Approvable, Approvals):
+    kind: str
+    title: str
+    requested_at: str
+    facts: NotRequired[list[Fact]]
+
+
+class CodeChange(TypedDict):
+    """A commit, which has a `sha`, or a pull request, which has a `reference`."""
+
+    sha: NotRequired[str]
+    reference: NotRequired[str]
+    title: str
+    author: str
+
+
+class CommitRange(TypedDict):
+    total: int
+    url: str
+    commits: list[CodeChange]
+    pull_requests: list[CodeChange]
+
+
+class CodeChanges(TypedDict):
+    summary: str
+    removed: CommitRange | None
+    added: CommitRange | None
+
+
+class DependentService(TypedDict):
+    service: str
+    direct: bool
+    via: str | None
+
+
+class Finding(TypedDict):
+    level: str
+    text: str
+    code: NotRequired[str]
+
+
+class Step(TypedDict):
+    position: int
+    name: str
+    state: str
+    message: str
+
+
+class FailureOption(TypedDict):
+    label: str
+    unavailable_reason: str
+
+
+class FailureSummary(TypedDict):
+    lines: list[str]
+    options: list[FailureOption]
+    connection_url: str | None
+    html_url: str
+
+
+class Membership(TypedDict):
+    id: str
+
+
+@final
+class Rollback(Approvable):
+    reference: str
+    kind: str
+    reason: str
+    incident: str
+    service: str
+    environment: str
+    target: Versioned
+    approvals: Approvals
+    steps: list[Step]
+    findings: NotRequired[list[Finding]]
+    group: NotRequired[Membership | None]
+    code_changes: NotRequired[CodeChanges | None]
+    dependent_services: NotRequired[list[DependentService]]
+    failure_summary: NotRequired[FailureSummary | None]
+
+
+class GroupMember(TypedDict):
+    id: str
+    reference: str
+    state: str
+    service: str
+    environment: str
+    target: Versioned
+    serving: LiveRelease | None
+
+
+class GroupStage(TypedDict):
+    number: int
+    members: list[GroupMember]
+
+
+class GroupApprovals(TypedDict):
+    missing: list[str]
+    needs_confirmation: bool
+    expires_at: str
+
+
+@final
+class RollbackGroup(Approvable):
+    reference: str
+    title: str
+    reason: str
+    incident: str
+    current_stage: int
+    finished_at: str | None
+    approvals: GroupApprovals
+    stages: list[GroupStage]
+    hidden_members: int
+
+
+class Migration(TypedDict):
+    id: str
+    kind: str
+    reversible: bool
+
+
+class Deployment(Versioned):
+    reference: str
+    aliases: NotRequired[list[str]]
+    confirmed: NotRequired[bool | None]
+    good: bool | None
+    migrations: list[Migration]
