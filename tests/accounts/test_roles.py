@@ -302,8 +302,9 @@ def test_roles_are_managed_through_api(ada: Person, sam: Person, team: Organisat
     assert response.status_code == 201, response.content
     changed = client.patch("/api/v1/roles/shop-crew", {"duties": "Acts."}, content_type=content_type).json()
     assert (changed["name"], changed["duties"], changed["rights"]) == ("Shop Crew", "Acts.", ["see"])
-    grant = {"service": "shop", "environment": "production", "rights": ["operate"]}
-    assert client.put("/api/v1/roles/shop-crew/grants", grant, content_type=content_type).json()["grants"] == [grant]
+    grant = {"service": "shop", "environment": "production", "permissions": ["operate"]}
+    role = client.put("/api/v1/roles/shop-crew/grants", grant, content_type=content_type).json()
+    assert role["grants"] == [{**grant, "rights": ["operate"]}]
     substitutes_response = client.put(
         "/api/v1/roles/shop-crew/backup-approvers", {"people": [str(sam.pk)]}, content_type=content_type
     )

@@ -45,12 +45,12 @@ FORM_TO_API_FIELD = {
     "OutcomeForm.outcome": "create_drill_outcome outcome",
     "LinkForm.audience": "create_link audience",
     "RouteForm.audience": "create_notification_rule audience",
-    "RouteForm.moment": "create_notification_rule timing",
+    "RouteForm.timing": "create_notification_rule timing",
     "UpdateForm.audience": "create_update audience",
     "UpdateForm.phase": "create_update phase",
     "ComposerForm.phase": "create_update phase",
-    "ChannelMentionForm.everybody": "set_mention_policy channel_severities",
-    "ChannelMentionForm.present": "set_mention_policy here_severities",
+    "ChannelMentionForm.channel_severities": "set_mention_policy channel_severities",
+    "ChannelMentionForm.here_severities": "set_mention_policy here_severities",
 }
 EXEMPT_FIELDS = {
     f"{FaultForm.__name__}.fault": "demo only; imported here because the portal's URLs do not always load it",
