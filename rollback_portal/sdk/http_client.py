@@ -141,6 +141,13 @@ class Response:
             content_type = self.headers.get("content-type", "").split(";")[0] or "no content type"
             raise InvalidResponseError(f"{self.name} returned {self.status} with a non-JSON body ({content_type}).")
 
+    def json_or_none(self) -> object:
+        """Return the parsed body, or None if it is not JSON, such as a proxy's error page."""
+        try:
+            return self.json()
+        except InvalidResponseError:
+            return None
+
 
 @contextmanager
 def log_exchanges_to(listener: Callable[[str], None]) -> Iterator[None]:

@@ -4,22 +4,20 @@ A build is defined by the set of changes in its commit. Reverting a change remov
 failure that it caused.
 """
 
-from typing import Any
-
+from .git import Repository
+from .vercel_records import Project
 from .world import World
 
-Record = dict[str, Any]
 
-
-def find_branch_head(world: World, project: Record, branch: str) -> tuple[Record, str] | None:
-    """Return a Vercel project's repository and the branch's head SHA, or None if either is missing."""
+def describe_branch_build(world: World, project: Project, branch: str) -> dict[str, object] | None:
+    """Describe a build of a branch's head, or return None if the project's repository or the branch is missing."""
     repositories = world.state("github")["repositories"].values()
     repository = next((candidate for candidate in repositories if candidate["name"] == project["name"]), None)
     sha = repository["refs"].get(f"heads/{branch}") if repository else None
-    return (repository, sha) if repository and sha else None
+    return describe_build(world, project, repository, sha) if repository and sha else None
 
 
-def describe_build(world: World, project: Record, repository: Record, sha: str) -> Record:
+def describe_build(world: World, project: Project, repository: Repository, sha: str) -> dict[str, object]:
     """Return a build's version, commit, author, message and `broken` flag.
 
     The version is that of the latest release in the commit. The build is broken if it includes a broken release and no
@@ -48,7 +46,7 @@ def describe_build(world: World, project: Record, repository: Record, sha: str) 
     }
 
 
-def trigger_production_build(world: World, repository: Record, sha: str) -> None:
+def trigger_production_build(world: World, repository: Repository, sha: str) -> None:
     """Start a Vercel build of a production branch commit. It goes live unless production was rolled back."""
     projects = world.state("vercel")["projects"].values()
     project = next((candidate for candidate in projects if candidate["name"] == repository["name"]), None)
@@ -64,7 +62,7 @@ def trigger_production_build(world: World, repository: Record, sha: str) -> None
     world.save("vercel")
 
 
-def revert_migration(world: World, repository: Record, migration: str) -> None:
+def revert_migration(world: World, repository: Repository, migration: str) -> None:
     """Simulate the team's script reverting a migration in the matching Supabase project."""
     projects = world.state("supabase")["projects"].values()
     for project in (candidate for candidate in projects if candidate["name"] == repository["name"]):

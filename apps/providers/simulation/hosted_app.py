@@ -91,8 +91,7 @@ class HostedApp:
 
     def get_release(self, number: int) -> Record:
         """Return the release with this number."""
-        release: Record = self.state["releases"][number - 1]
-        return release
+        return self.state["releases"][number - 1]
 
     def get_status(self, rollout: Record) -> RolloutStatus:
         """Return a rollout's status now."""

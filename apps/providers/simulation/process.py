@@ -91,13 +91,11 @@ class Simulators:
 
     def describe(self) -> dict[str, Any]:
         """Return `{slug: {base_url, settings, credentials, objects}}` in the format of `POST /connections`."""
-        descriptions: dict[str, Any] = self.control("describe")
-        return descriptions
+        return self.control("describe")
 
     def account(self, slug: str) -> dict[str, Any]:
         """Return one provider's `{base_url, settings, credentials, objects}`."""
-        account: dict[str, Any] = self.control(f"describe?slug={slug}")[slug]
-        return account
+        return self.control(f"describe?slug={slug}")[slug]
 
     def control(self, path: str, body: dict[str, Any] | None = None, *, method: str = "") -> Any:
         """Call the control API: GET without a body, POST with one. Raises SimulatorProcessError on failure."""
@@ -130,8 +128,7 @@ class Simulators:
 
     def update_settings(self, slug: str, **overrides: Any) -> dict[str, Any]:
         """Update a provider's settings and return all of them."""
-        settings: dict[str, Any] = self.control(f"settings/{slug}", overrides)
-        return settings
+        return self.control(f"settings/{slug}", overrides)
 
     def run_action(self, slug: str, action_name: str, **params: Any) -> Any:
         """Run a control action, which simulates a third-party change at the provider."""
@@ -139,13 +136,11 @@ class Simulators:
 
     def state(self, slug: str) -> dict[str, Any]:
         """Return a provider's stored state."""
-        state: dict[str, Any] = self.control(f"state/{slug}")
-        return state
+        return self.control(f"state/{slug}")
 
     def journal(self, slug: str = "") -> list[dict[str, Any]]:
         """Return every mutating request since the last reset, oldest first."""
-        entries: list[dict[str, Any]] = self.control(f"journal?slug={slug}")
-        return entries
+        return self.control(f"journal?slug={slug}")
 
     def read_stderr(self) -> str:
         """Return the first 64 KiB of the process's stderr."""

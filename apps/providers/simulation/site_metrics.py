@@ -13,7 +13,8 @@ from typing import Any
 from . import traffic
 from .organisations import ORGANISATIONS, Organisation
 from .timestamps import format_iso_seconds
-from .world import World
+from .vercel_records import Alias
+from .world import State, World
 
 MINUTE, HOUR = 60, 3600
 BASE_REQUESTS_PER_MINUTE = 240  # plus up to 40, varying by the hour
@@ -117,7 +118,7 @@ def get_broken_fraction(world: World, organisation: Organisation, timestamp: flo
     return sum(_serves_broken_release(state, alias, timestamp * 1000) for alias in aliases) / max(len(aliases), 1)
 
 
-def _serves_broken_release(state: dict[str, Any], alias: dict[str, Any], at_ms: float) -> bool:
+def _serves_broken_release(state: State, alias: Alias, at_ms: float) -> bool:
     has_propagated = at_ms >= alias["moved_at"] + state["simulation"]["edge_delay_seconds"] * 1000
     deployment = state["deployments"].get(alias["deployment"] if has_propagated else alias["before"])
     return bool(deployment and deployment["broken"] and at_ms >= (deployment["promoted_at"] or 0))

@@ -6,12 +6,12 @@ then finishes. Progress is derived from the clock, so a restart during a job has
 
 import re
 from collections.abc import Iterable
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from .world import World
+from .vercel_records import AliasJob, AliasMove, Deployment, Project
+from .world import State, World
 
 PENDING_FRACTION = 0.1  # of the propagation time, before any alias moves
-Project = dict[str, Any]
 
 
 class Redirect(NamedTuple):
@@ -35,22 +35,22 @@ def apply_due_moves(project: Project, now_ms: int) -> None:
             move["status"] = "completed"
 
 
-def finish_builds(state: dict[str, Any], now_ms: int) -> None:
+def finish_builds(state: State, now_ms: int) -> None:
     """Mark finished builds as READY. Production builds go live unless the project is pinned."""
     for deployment in state["deployments"].values():
         ready_at = deployment.get("ready_at")
         if deployment["state"] in ("QUEUED", "BUILDING") and ready_at is not None and ready_at <= now_ms:
-            deployment.update(state="READY", ready=ready_at)
+            deployment.update({"state": "READY", "ready": ready_at})
             if deployment["target"] == "production":
                 go_live(state["projects"][deployment["project"]], deployment, ready_at)
 
 
-def go_live(project: Project, deployment: dict[str, Any], at_ms: int) -> None:
+def go_live(project: Project, deployment: Deployment, at_ms: int) -> None:
     """Point the production aliases at a new deployment. On a pinned project it stays STAGED."""
     if project["pinned"] or not project["autoAssignCustomDomains"] or deployment.get("stays_staged"):
         deployment["substate"] = "STAGED"
         return
-    deployment.update(substate="PROMOTED", promoted_at=at_ms)
+    deployment.update({"substate": "PROMOTED", "promoted_at": at_ms})
     for alias in project["aliases"]:
         assign_alias(project, alias, deployment["id"], at_ms)
 
@@ -64,10 +64,10 @@ def start_job(
     seconds: float,
     failing_aliases: Iterable[str] = (),
     completes: bool,
-) -> None:
+) -> AliasJob:
     """Start moving all aliases to the deployment over `seconds`. Unless `completes`, the last never moves."""
     aliases = list(project["aliases"])
-    moves = []
+    moves: list[AliasMove] = []
     for number, alias in enumerate(aliases, start=1):
         is_last = number == len(aliases)
         due_ms = now_ms + int(seconds * 1000 * number / len(aliases))
@@ -75,7 +75,7 @@ def start_job(
         moves.append(
             {"alias": alias, "at": None if is_last and not completes else due_ms, "fails": fails, "status": "pending"}
         )
-    project["job"] = {
+    job: AliasJob = {
         "type": kind,
         "fromDeploymentId": get_current_deployment_id(project),
         "toDeploymentId": deployment_id,
@@ -84,18 +84,20 @@ def start_job(
         "moves": moves,
         "skipped": False,
     }
+    project["job"] = job
     apply_due_moves(project, now_ms)
+    return job
 
 
 def complete_job(project: Project, now_ms: int) -> None:
     """Apply all pending moves of the project's job immediately."""
-    for move in project["job"]["moves"]:
+    for move in project["job"]["moves"] if project["job"] else ():
         if move["status"] == "pending":
             move["at"] = now_ms
     apply_due_moves(project, now_ms)
 
 
-def get_job_status(job: dict[str, Any], now_ms: int) -> str:
+def get_job_status(job: AliasJob, now_ms: int) -> str:
     """Return pending, in-progress, succeeded, failed or skipped."""
     if job["skipped"]:
         return "skipped"
@@ -114,17 +116,16 @@ def has_running_job(project: Project, now_ms: int) -> bool:
 def assign_alias(project: Project, alias: str, deployment_id: str, at_ms: int) -> str | None:
     """Point an alias at a deployment and return the previous deployment id."""
     record = project["aliases"].setdefault(alias, {"deployment": None, "before": None, "moved_at": 0, "uid": alias})
-    previous_id: str | None = record["deployment"]
+    previous_id = record["deployment"]
     if previous_id != deployment_id:
-        record.update(deployment=deployment_id, before=previous_id, moved_at=at_ms)
+        record.update({"deployment": deployment_id, "before": previous_id, "moved_at": at_ms})
     return previous_id
 
 
 def get_current_deployment_id(project: Project) -> str | None:
     """Return the id of the deployment behind the project's first production alias."""
     for record in project["aliases"].values():
-        deployment_id: str | None = record["deployment"]
-        return deployment_id
+        return record["deployment"]
     return None
 
 
@@ -144,7 +145,7 @@ def find_redirect(project: Project, path: str) -> Redirect | None:
     return None
 
 
-def get_served_deployment(world: World, project_id: str, alias_index: int) -> dict[str, Any]:
+def get_served_deployment(world: World, project_id: str, alias_index: int) -> Deployment:
     """Return the deployment that visitors to this alias currently get.
 
     The edge lags behind the API by `edge_delay_seconds`.
@@ -157,8 +158,6 @@ def get_served_deployment(world: World, project_id: str, alias_index: int) -> di
     aliases = list(project["aliases"].values())
     alias = aliases[min(alias_index, len(aliases) - 1)]
     has_propagated = alias["moved_at"] + state["simulation"]["edge_delay_seconds"] * 1000 <= now_ms
-    deployment_id = (
-        alias["deployment"] if has_propagated or not alias["before"] else alias["before"]
-    )  # clock may go back
-    deployment: dict[str, Any] = state["deployments"][deployment_id]
-    return deployment
+    # An alias that never moved can seem unpropagated if the clock went back.
+    deployment_id = alias["deployment"] if has_propagated or not alias["before"] else alias["before"]
+    return state["deployments"][deployment_id]

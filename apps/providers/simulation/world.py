@@ -111,13 +111,11 @@ class World:
 
     def settings(self, slug: str) -> State:
         """Return a provider's settings (delays, plan, quirks), which the control API can change."""
-        settings: State = self._states[slug]["simulation"]
-        return settings
+        return self._states[slug]["simulation"]
 
     def copy_state(self, slug: str) -> State:
         """Return a deep copy of a provider's state."""
-        state_copy: State = json.loads(json.dumps(self._states[slug]))
-        return state_copy
+        return json.loads(json.dumps(self._states[slug]))
 
     def set_state(self, slug: str, state: State) -> None:
         """Replace a provider's state in memory, without saving it."""

@@ -16,10 +16,7 @@ class ClerkClient(ApiClient):
 
     def extract_error_text(self, access: ConnectionConfig, response: Response) -> str:
         """Return Clerk's error message, redacted and truncated, or an empty string."""
-        try:
-            first_error = dig(response.json(), "errors", 0)
-        except ProviderError:
-            return ""
+        first_error = dig(response.json_or_none(), "errors", 0)
         message = dig(first_error, "long_message") or dig(first_error, "message") or ""
         return sanitise_text(redact(str(message), extract_secrets(access.credentials)))
 

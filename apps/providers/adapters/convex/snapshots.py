@@ -18,7 +18,6 @@ from rollback_portal.sdk.contract import (
     Verification,
     VerificationStatus,
 )
-from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import ambiguous_outcome, classify_error_response, dig, sanitise_text
 
 MAX_BACKUP_AGE_MINUTES = 60.0  # for the backup that an import requires
@@ -69,7 +68,7 @@ def request_export(access: ConnectionConfig, attempt: AttemptContext, *, include
         access, attempt, "POST", "/api/export/request/zip", query, base_url=client.get_deployment_url(access)
     )
     if not response.ok:
-        if dig(_parse_json_or_none(response), "code") == "ExportInProgress":
+        if dig(response.json_or_none(), "code") == "ExportInProgress":
             message = "Another export is in progress. Nothing was changed. The request will be retried."
             return Outcome(
                 OutcomeKind.RETRY_LATER, message, status=response.status, retry_after_seconds=10, retryable=True
@@ -132,13 +131,6 @@ def verify_latest_import(access: ConnectionConfig) -> Verification:
         return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
     message = sanitise_text(state.get("progress_message") or f"Import status: {state['state']}.")
     return Verification(VerificationStatus.NOT_YET, message, (("running", message),))
-
-
-def _parse_json_or_none(response: Response) -> object:
-    try:
-        return response.json()
-    except ProviderError:
-        return None
 
 
 def _parse_import_state(payload: object) -> dict[str, object]:

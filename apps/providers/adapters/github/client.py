@@ -80,10 +80,7 @@ def get_rate_limit_delay(response: Response) -> float | None:
 
 def extract_error_text(access: ConnectionConfig, response: Response) -> str:
     """Return GitHub's error message and listed reasons, redacted and truncated."""
-    try:
-        body = response.json()
-    except ProviderError:
-        return ""
+    body = response.json_or_none()
     error = dig(body, "error")
     parts = [error if isinstance(error, str) else dig(error, "message"), dig(body, "message")]
     for reason in dig(body, "errors") or []:

@@ -73,10 +73,7 @@ def validate_ref_name(name: object) -> str:
 
 def extract_error_text(access: ConnectionConfig, response: Response) -> str:
     """Return GitLab's error message, redacted and truncated. It may be a string, a list, or lists by field."""
-    try:
-        body = response.json()
-    except ProviderError:
-        return ""
+    body = response.json_or_none()
     parts = [dig(body, "message"), dig(body, "error_description") or dig(body, "error")]
     error_text = "; ".join(dict.fromkeys(message for part in parts for message in _flatten_messages(part)))
     return sanitise_text(redact(error_text, extract_secrets(access.credentials)))

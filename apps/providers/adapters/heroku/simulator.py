@@ -149,8 +149,7 @@ def _get_release_id(rollout: Record) -> str:
 
 
 def _get_variables(app: HostedApp, rollout: Record) -> Record:
-    variables: Record = (rollout if "variables" in rollout else app.get_release(rollout["release"]))["variables"]
-    return variables
+    return (rollout if "variables" in rollout else app.get_release(rollout["release"]))["variables"]
 
 
 def _is_eligible(app: HostedApp, rollout: Record) -> bool:

@@ -4,8 +4,6 @@
 /health` needs no token and reports the version. `/echo` returns the request. Setting: `create_unknown` (false).
 """
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation, organisation_from_params
 from apps.providers.simulation.routing import Routes
@@ -101,8 +99,7 @@ def echo(world: World, request: Request) -> Response:
 
 def _get_organisation_flags(world: World, request: Request) -> dict[str, object]:
     state = world.state("http")
-    flags: dict[str, Any] = state["flags"][state["tokens"][request.bearer_token()]]
-    return flags
+    return state["flags"][state["tokens"][request.bearer_token()]]
 
 
 SIMULATOR = Simulator(

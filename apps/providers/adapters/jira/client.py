@@ -100,10 +100,7 @@ def validate_issue_key(reference: object) -> str:
 
 def extract_error_text(access: ConnectionConfig, response: Response) -> str:
     """Return Jira's error messages, including field errors, redacted and truncated."""
-    try:
-        body = response.json()
-    except ProviderError:
-        return ""
+    body = response.json_or_none()
     messages = [message for message in dig(body, "errorMessages") or [] if isinstance(message, str)]
     field_errors = dig(body, "errors")
     messages += [f"{name}: {text}" for name, text in field_errors.items()] if isinstance(field_errors, dict) else []

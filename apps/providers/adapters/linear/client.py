@@ -70,10 +70,7 @@ class GraphQLErrorInfo:
 
 def parse_error(access: ConnectionConfig, response: Response) -> GraphQLErrorInfo | None:
     """Return the first GraphQL error in a response, or None, regardless of the HTTP status."""
-    try:
-        errors = dig(response.json(), "errors")
-    except ProviderError:
-        return None
+    errors = dig(response.json_or_none(), "errors")
     error = dig(errors, 0)
     if not isinstance(error, dict):
         return None

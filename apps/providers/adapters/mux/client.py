@@ -38,10 +38,7 @@ class MuxApiClient(ApiClient):
 
     def extract_error_text(self, access: ConnectionConfig, response: Response) -> str:
         """Return Mux's error message, redacted and truncated, or ""."""
-        try:
-            error = dig(response.json(), "error")
-        except ProviderError:
-            return ""
+        error = dig(response.json_or_none(), "error")
         messages = dig(error, "messages")
         error_text = "; ".join(map(str, messages)) if isinstance(messages, list) else dig(error, "type") or ""
         return sanitise_text(redact(str(error_text), extract_secrets(access.credentials)))

@@ -7,7 +7,7 @@ exists” and 422 BRANCHES_LIMIT_EXCEEDED.
 
 from __future__ import annotations
 
-from rollback_portal.sdk.contract import ErrorCategory, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.contract import ErrorCategory, Outcome, OutcomeKind
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import (
     UNKNOWN_EFFECT_MESSAGE,
@@ -88,7 +88,4 @@ def _confirm_success(
 
 
 def _get_error_code(response: Response) -> str:
-    try:
-        return str(dig(response.json(), "code") or "")
-    except ProviderError:
-        return ""
+    return str(dig(response.json_or_none(), "code") or "")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from rollback_portal.sdk.contract import Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.contract import Outcome, OutcomeKind
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import (
     UNKNOWN_EFFECT_MESSAGE,
@@ -50,7 +50,7 @@ def classify_event(response: Response, error_text: str, action: str, dedup_key: 
 
 def classify_status_change(response: Response, error_text: str, status: str) -> Outcome:
     """Return the outcome of a status change. An incident that already has the status counts as success."""
-    code = dig(_parse_json_or_none(response), "error", "code") if not response.ok else None
+    code = dig(response.json_or_none(), "error", "code") if not response.ok else None
     already_set_code = {"resolved": ALREADY_RESOLVED, "acknowledged": ALREADY_ACKNOWLEDGED}[status]
     if response.status in (400, 409) and code == already_set_code:
         return Outcome(OutcomeKind.SUCCEEDED, f"The incident was already {status}.", status=response.status)
@@ -124,21 +124,10 @@ def _classify_error(response: Response, error_text: str, operation: str) -> Outc
             "Nothing was changed. Complete this step manually, or contact PagerDuty to enable the feature."
         )
         return rejected_outcome(message, response=response, error_text=error_text)
-    if (
-        response.status == 400
-        and response.body
-        and dig(_parse_json_or_none(response), "error", "code") == REQUESTER_UNKNOWN
-    ):
+    if response.status == 400 and response.body and dig(response.json_or_none(), "error", "code") == REQUESTER_UNKNOWN:
         message = (
             f"PagerDuty rejected the request to {operation}: “{error_text}”. Nothing was changed. The "
             "connection's “From” must be the email address of a PagerDuty user."
         )
         return rejected_outcome(message, response=response)
     return classify_error_response(response, operation, error_text)
-
-
-def _parse_json_or_none(response: Response) -> object:
-    try:
-        return response.json()
-    except ProviderError:
-        return None

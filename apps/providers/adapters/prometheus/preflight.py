@@ -26,10 +26,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 def _fetch_version_suffix(access: ConnectionConfig) -> str:
     """Return the version with a leading space, or "". A proxy may block the build info endpoint."""
     response = API.read(access, "/api/v1/status/buildinfo")
-    try:
-        version = dig(response.json(), "data", "version") if response.ok else ""
-    except ProviderError:
-        return ""
+    version = dig(response.json_or_none(), "data", "version") if response.ok else ""
     return f" {sanitise_text(version)}" if version else ""
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from rollback_portal.sdk.api_client import ApiClient, require_credential
-from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
@@ -29,10 +29,7 @@ class DomainStatuses(NamedTuple):
 
 def get_error_name(response: Response) -> str:
     """Return the name of the error in the response, or ""."""
-    try:
-        return sanitise_text(dig(response.json(), "name"))
-    except ProviderError:
-        return ""
+    return sanitise_text(dig(response.json_or_none(), "name"))
 
 
 def fetch_domain_statuses(access: ConnectionConfig) -> DomainStatuses:

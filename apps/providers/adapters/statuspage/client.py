@@ -53,10 +53,7 @@ def get_json(
 
 def get_error_text(access: ConnectionConfig, response: Response) -> str:
     """Return Statuspage's error text, redacted, from `message` or from a list under `error`."""
-    try:
-        body = response.json()
-    except ProviderError:
-        return ""
+    body = response.json_or_none()
     error = dig(body, "message") or dig(body, "error")
     text = "; ".join(map(str, error)) if isinstance(error, list) else error
     return sanitise_text(redact(str(text or ""), extract_secrets(access.credentials)))

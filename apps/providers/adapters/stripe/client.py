@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from rollback_portal.sdk.api_client import ApiClient, Query, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 API = ApiClient(
@@ -31,7 +30,7 @@ def fetch_balance(access: ConnectionConfig) -> dict[str, object]:
         if dig(body, "object") != "balance" or not isinstance(dig(body, "livemode"), bool):
             raise ProviderError(f"Stripe returned {response.status}, but the response is not a valid balance.")
         return dict(body)
-    if dig(_parse_json_or_none(response), "error", "code") == "more_permissions_required":
+    if dig(response.json_or_none(), "error", "code") == "more_permissions_required":
         raise ProviderError(
             "The key does not have permission to read the balance. Grant it “Balance: Read” in the Stripe Dashboard."
         )
@@ -55,16 +54,9 @@ def fetch_list_page(access: ConnectionConfig, path: str, query: Query, subject: 
         if not isinstance(rows := dig(body, "data"), list):
             raise ProviderError(f"Stripe returned {response.status}, but the response is not a valid list.")
         return ListPage(rows, has_more=bool(dig(body, "has_more")))
-    if dig(_parse_json_or_none(response), "error", "code") == "more_permissions_required":
+    if dig(response.json_or_none(), "error", "code") == "more_permissions_required":
         raise ProviderError(
             f"{subject} could not be read: the key is missing a permission. Grant it “{permission}” in the "
             "Stripe Dashboard."
         )
     raise API.build_read_error(access, response, subject)
-
-
-def _parse_json_or_none(response: Response) -> object:
-    try:
-        return response.json()
-    except ProviderError:
-        return None

@@ -92,7 +92,4 @@ def _get_advice(response: Response) -> str:
 
 
 def _get_error_code(response: Response) -> object:
-    try:
-        return dig(response.json(), "error", "code")
-    except ProviderError:
-        return None
+    return dig(response.json_or_none(), "error", "code")

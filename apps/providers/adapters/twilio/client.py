@@ -9,7 +9,7 @@ import base64
 import re
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
-from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
 
@@ -76,8 +76,5 @@ def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | N
 
 def get_error_code(response: Response) -> int | None:
     """Return Twilio's numeric error code, or None."""
-    try:
-        code = dig(response.json(), "code")
-    except ProviderError:
-        return None
+    code = dig(response.json_or_none(), "code")
     return code if isinstance(code, int) else None

@@ -4,8 +4,6 @@ The token selects the page; anonymous visitors see the first organisation's. Set
 `subscribers` (true: whether that endpoint exists). Control action: `look` {organisation}.
 """
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import Simulator, World
@@ -19,8 +17,7 @@ RATE_LIMIT = 300  # requests per minute
 
 def inspect_page(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action: return a page's contents and the number of emails sent to subscribers."""
-    page: dict[str, Any] = world.state("cachet")["pages"][params["organisation"]]
-    return page
+    return world.state("cachet")["pages"][params["organisation"]]
 
 
 def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:

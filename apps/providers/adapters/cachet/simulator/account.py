@@ -34,8 +34,7 @@ def is_authenticated(world: World, request: Request) -> bool:
 def get_page(world: World, request: Request) -> dict[str, Any]:
     """Return the token's status page, or the first one for an anonymous visitor."""
     state = world.state("cachet")
-    page: dict[str, Any] = state["pages"][state["tokens"].get(request.bearer_token(), ORGANISATIONS[0].slug)]
-    return page
+    return state["pages"][state["tokens"].get(request.bearer_token(), ORGANISATIONS[0].slug)]
 
 
 def require_ability(world: World, request: Request, ability: str) -> dict[str, Any]:

@@ -145,8 +145,7 @@ def _validate_message(payload: dict[str, object]) -> str:
 def _get_incident_or_404(page: dict[str, Any], incident_id: str) -> dict[str, Any]:
     if incident_id not in page["incidents"]:
         raise not_found_error()
-    incident: dict[str, Any] = page["incidents"][incident_id]
-    return incident
+    return page["incidents"][incident_id]
 
 
 def _list_visible_incidents(world: World, request: Request) -> list[dict[str, Any]]:

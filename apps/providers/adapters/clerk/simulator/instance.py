@@ -1,7 +1,5 @@
 """Clerk simulator endpoints for users and signing keys, with authentication and error responses."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import ErrorDetails, World
@@ -71,5 +69,4 @@ def get_jwks(world: World, request: Request) -> Response:
 
 def _get_instance_users(world: World, request: Request) -> list[dict[str, object]]:
     state = world.state("clerk")
-    users: list[dict[str, Any]] = state["instances"][state["keys"][request.bearer_token()]]
-    return users
+    return state["instances"][state["keys"][request.bearer_token()]]

@@ -1,10 +1,10 @@
 """Authentication, deployment lookup and time-based state changes of the Convex simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.organisations import DERRIMUT
 from apps.providers.simulation.world import World
+
+from .seed import Deployment
 
 
 def api_error(status: int, code: str, message: str) -> HttpError:
@@ -12,9 +12,8 @@ def api_error(status: int, code: str, message: str) -> HttpError:
     return HttpError(json_response(status, {"code": code, "message": message}))
 
 
-def get_deployment(world: World, organisation: str) -> dict[str, Any]:
-    deployment: dict[str, Any] = world.state("convex")["deployments"][organisation]
-    return deployment
+def get_deployment(world: World, organisation: str) -> Deployment:
+    return world.state("convex")["deployments"][organisation]
 
 
 def get_deploy_key(request: Request) -> str:
@@ -35,7 +34,7 @@ def authenticate(world: World, request: Request) -> Response | None:
     return None
 
 
-def require_deployment(world: World, request: Request, *, public: bool = False) -> dict[str, Any]:
+def require_deployment(world: World, request: Request, *, public: bool = False) -> Deployment:
     """Return the deploy key's deployment. Responds with 403 if a key is required and missing."""
     key = get_deploy_key(request)
     if not key and not public:
@@ -46,7 +45,7 @@ def require_deployment(world: World, request: Request, *, public: bool = False) 
     return deployment
 
 
-def apply_due_changes(world: World, deployment: dict[str, Any]) -> None:
+def apply_due_changes(world: World, deployment: Deployment) -> None:
     """Complete the exports, imports and deploys that are due."""
     now = world.now()
     for export in deployment["exports"]:

@@ -8,6 +8,7 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from .account import get_deploy_key, require_deployment
+from .seed import Deployment
 
 ROUTES = Routes()
 VERSION = "precompiled-2026-08-22-simulated"
@@ -114,16 +115,14 @@ def _run_function(world: World, request: Request, name: str, args: dict[str, obj
     return SYSTEM_FUNCTIONS[name](deployment, args)
 
 
-def _get_user_by_clerk_id(
-    world: World, request: Request, deployment: dict[str, Any], args: dict[str, object]
-) -> object:
+def _get_user_by_clerk_id(world: World, request: Request, deployment: Deployment, args: dict[str, object]) -> object:
     clerk_id = args.get("clerkId")
     if not isinstance(clerk_id, str):
         raise FunctionError("ArgumentValidationError: Object is missing the required field `clerkId`.")
     return next((user for user in deployment["tables"].get("users", []) if user["name"] == clerk_id), None)
 
 
-def _add_user(world: World, request: Request, deployment: dict[str, Any], args: dict[str, object]) -> object:
+def _add_user(world: World, request: Request, deployment: Deployment, args: dict[str, object]) -> object:
     row = {"_id": f"k17{args.get('name')}", "_creationTime": float(world.now_ms()), "name": args.get("name")}
     deployment["tables"].setdefault("users", []).append(row)
     request.record_effect("mutation", organisation=deployment["organisation"])
@@ -138,7 +137,7 @@ PUBLIC_FUNCTIONS = {
 }
 
 
-def _get_latest_export(deployment: dict[str, Any], args: dict[str, object]) -> dict[str, object] | None:
+def _get_latest_export(deployment: Deployment, args: dict[str, object]) -> dict[str, object] | None:
     if not deployment["exports"]:
         return None
     export = deployment["exports"][-1]
@@ -148,7 +147,7 @@ def _get_latest_export(deployment: dict[str, Any], args: dict[str, object]) -> d
     return {"_id": "x17", "state": "completed", "start_ts": Int64(timestamp_ns), "complete_ts": Int64(timestamp_ns + 1)}
 
 
-def _get_import(deployment: dict[str, Any], args: dict[str, object]) -> object:
+def _get_import(deployment: Deployment, args: dict[str, object]) -> object:
     matches = [import_job for import_job in deployment["imports"] if import_job["id"] == args.get("importId")]
     return _serialize_import(matches[0]) if matches else None
 
@@ -174,9 +173,9 @@ def _serialize_import(import_job: dict[str, Any]) -> dict[str, object]:
     }
 
 
-def _get_table_data(deployment: dict[str, Any], args: dict[str, Any]) -> dict[str, object]:
+def _get_table_data(deployment: Deployment, args: dict[str, Any]) -> dict[str, object]:
     """Return a page of a table's documents, newest first by default."""
-    rows = deployment["tables"].get(args.get("table"), [])
+    rows = deployment["tables"].get(args.get("table", ""), [])
     rows = rows if args.get("order") == "asc" else rows[::-1]
     pagination = args.get("paginationOpts") or {}
     start = int(pagination.get("cursor") or 0)
@@ -184,21 +183,21 @@ def _get_table_data(deployment: dict[str, Any], args: dict[str, Any]) -> dict[st
     return {"page": rows[start:end], "isDone": end >= len(rows), "continueCursor": str(end)}
 
 
-def _list_tables(deployment: dict[str, Any], args: dict[str, object]) -> dict[str, object]:
+def _list_tables(deployment: Deployment, args: dict[str, object]) -> dict[str, object]:
     return {"page": [{"name": name} for name in deployment["tables"]], "isDone": True, "continueCursor": "end"}
 
 
-def _list_variables(deployment: dict[str, Any], args: dict[str, object]) -> list[dict[str, object]]:
+def _list_variables(deployment: Deployment, args: dict[str, object]) -> list[dict[str, object]]:
     return [{"name": name, "value": value} for name, value in deployment.get("variables", {}).items()]
 
 
-def _get_variable(deployment: dict[str, Any], args: dict[str, object]) -> object:
+def _get_variable(deployment: Deployment, args: dict[str, object]) -> object:
     return next(
         (variable for variable in _list_variables(deployment, args) if variable["name"] == args.get("name")), None
     )
 
 
-def _get_api_spec(deployment: dict[str, Any], args: dict[str, object]) -> list[dict[str, object]]:
+def _get_api_spec(deployment: Deployment, args: dict[str, object]) -> list[dict[str, object]]:
     """List the public functions with `any` argument and return types, as if they had no validators."""
     signature = {"args": {"type": "any"}, "returns": {"type": "any"}, "visibility": {"kind": "public"}}
     return [

@@ -1,12 +1,11 @@
 """Simulates the team's GitHub workflow that checks out a commit and deploys it to Convex."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from .account import apply_due_changes, get_deployment
+from .seed import Deployment
 
 ROUTES = Routes()
 WORKFLOW_PATH = "/repos/{owner}/{repository}/actions/workflows/{workflow}"
@@ -52,9 +51,7 @@ def dispatch_workflow(world: World, request: Request, owner: str, repository: st
     )
 
 
-def _get_deployment_or_404(
-    world: World, request: Request, owner: str, repository: str, workflow: str
-) -> dict[str, Any]:
+def _get_deployment_or_404(world: World, request: Request, owner: str, repository: str, workflow: str) -> Deployment:
     deployment = get_deployment(world, world.state("convex")["pipeline_tokens"][request.bearer_token()])
     if deployment["repository"] != f"{owner}/{repository}" or workflow != "deploy-convex.yml":
         raise HttpError(json_response(404, {"message": "Not Found", "status": "404"}))

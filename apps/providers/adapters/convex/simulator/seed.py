@@ -1,6 +1,6 @@
 """Seed data and connection details of the Convex simulator."""
 
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import ConnectionDetails, State, default_settings
@@ -9,6 +9,21 @@ NANOSECONDS_PER_SECOND = 1_000_000_000
 OLD_SNAPSHOT_NS = 1_772_330_400 * NANOSECONDS_PER_SECOND  # 2026-03-01 02:00 UTC, before the bad release; a fixed ID
 RECENT_SNAPSHOT_AGE_SECONDS = 300  # at seed time
 USER_COUNT = 5
+
+
+class Deployment(TypedDict):
+    name: str
+    organisation: str
+    repository: str
+    commit: str
+    known: list[str]  # the commits that its pipeline can deploy
+    tables: dict[str, list[dict[str, object]]]
+    exports: list[dict[str, Any]]
+    imports: list[dict[str, Any]]
+    deploys: list[dict[str, Any]]
+    broken: list[str]  # function names
+    paused: NotRequired[bool]
+    variables: NotRequired[dict[str, str]]
 
 
 def get_deploy_key(organisation: Organisation) -> str:
@@ -73,7 +88,7 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
     }
 
 
-def _build_deployment(organisation: Organisation, epoch: float) -> dict[str, object]:
+def _build_deployment(organisation: Organisation, epoch: float) -> Deployment:
     tables = {
         "users": [build_document(f"user{index}") for index in range(USER_COUNT)],
         "memberships": [build_document(f"m{index}") for index in range(3)],

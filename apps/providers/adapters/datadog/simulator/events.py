@@ -13,8 +13,7 @@ FIRST_ID = 7_000_000_000_000_000_001
 
 def get_organisation_slug(world: World, request: Request) -> str:
     """Return the slug of the organisation that owns the API key."""
-    slug: str = world.state("datadog")["api_keys"][request.headers["dd-api-key"]]
-    return slug
+    return world.state("datadog")["api_keys"][request.headers["dd-api-key"]]
 
 
 @ROUTES.add("POST", "/api/v1/events")

@@ -96,8 +96,7 @@ def require_repository(world: World, request: Request, owner: str, repo: str, pe
 def get_app_id(world: World, request: Request) -> int | None:
     """Return the ID of the GitHub App that the request's token belongs to, if any."""
     token = request.headers.get("authorization", "").partition(" ")[2]
-    app_id: int | None = world.state("github")["tokens"][token].get("app_id")
-    return app_id
+    return world.state("github")["tokens"][token].get("app_id")
 
 
 def paginated_response(request: Request, entries: Sequence[object], key: str = "") -> Response:

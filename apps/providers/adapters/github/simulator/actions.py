@@ -229,16 +229,14 @@ def _validate_inputs(workflow: dict[str, Any], inputs: dict[str, object]) -> Non
 def _get_workflow_or_404(repository: Repository, name: str) -> dict[str, Any]:
     for candidate in repository["workflows"]:
         if name in (str(candidate["id"]), candidate["path"].rpartition("/")[2]):
-            workflow: dict[str, Any] = candidate
-            return workflow
+            return candidate
     raise GitHubApiError(404, "Not Found")
 
 
 def _get_run_or_404(repository: Repository, number: str) -> dict[str, Any]:
     for candidate in repository["runs"]:
         if str(candidate["id"]) == number:
-            workflow_run: dict[str, Any] = candidate
-            return workflow_run
+            return candidate
     raise GitHubApiError(404, "Not Found")
 
 

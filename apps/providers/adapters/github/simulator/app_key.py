@@ -10,8 +10,7 @@ from apps.providers.simulation.world import State
 
 def get_app_key(state: State) -> str:
     """Return the world's app key, creating it on first use so that older saved worlds get one too."""
-    key: str = state.setdefault("app_key", _generate_key())
-    return key
+    return state.setdefault("app_key", _generate_key())
 
 
 @cache

@@ -134,6 +134,5 @@ def _serialize_status(
 def _get_deployment_or_404(repository: Repository, number: str) -> dict[str, Any]:
     for candidate in repository["deployments"]:
         if str(candidate["id"]) == number:
-            deployment: dict[str, Any] = candidate
-            return deployment
+            return candidate
     raise GitHubApiError(404, "Not Found")

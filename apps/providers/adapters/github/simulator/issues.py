@@ -114,8 +114,7 @@ def validate_title_length(title: str) -> None:
 
 def get_issues(repository: Repository) -> list[Issue]:
     """Return a repository's issues. Saved worlds that predate issue support have none."""
-    issues: list[Issue] = repository.get("issues", [])
-    return issues
+    return repository.get("issues", [])
 
 
 def next_number(repository: Repository) -> int:

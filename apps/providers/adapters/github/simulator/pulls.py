@@ -162,8 +162,7 @@ def advance_merge_queue(world: World, repository: Repository, pull: Pull) -> str
 def get_pull_or_404(repository: Repository, number: str) -> Pull:
     for candidate in repository["pulls"]:
         if str(candidate["number"]) == number:
-            pull: Pull = candidate
-            return pull
+            return candidate
     raise GitHubApiError(404, "Not Found")
 
 
@@ -245,13 +244,11 @@ def _build_detail_fields(pull: Pull, base_url: str) -> dict[str, object]:
 
 
 def _get_state(pull: Pull) -> str:
-    state: str = pull["state"]
-    return state
+    return pull["state"]
 
 
 def _get_base_sha(repository: Repository, pull: Pull) -> str:
-    sha: str = repository["refs"].get(f"heads/{pull['base']}", pull["head_sha"])
-    return sha
+    return repository["refs"].get(f"heads/{pull['base']}", pull["head_sha"])
 
 
 def _validation_error(message: str) -> GitHubApiError:

@@ -185,6 +185,5 @@ def _covers_ref(repository: Repository, ruleset: dict[str, Any], ref: str) -> bo
 def _get_ruleset_or_404(repository: Repository, number: str) -> dict[str, Any]:
     for candidate in repository["rulesets"]:
         if str(candidate["id"]) == number:
-            ruleset: dict[str, Any] = candidate
-            return ruleset
+            return candidate
     raise GitHubApiError(404, "Not Found")

@@ -15,8 +15,7 @@ Run = dict[str, Any]
 def next_id(world: World) -> int:
     state = world.state("github")
     state["last_number"] += 1
-    new_id: int = state["last_number"]
-    return new_id
+    return state["last_number"]
 
 
 def handle_push(world: World, repository: Repository, ref: str) -> None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 from apps.providers.simulation import messages
 from apps.providers.simulation.messages import Request, Response, json_response
@@ -11,6 +11,21 @@ from apps.providers.simulation.world import World
 Project = dict[str, Any]
 ROLE_LEVELS = {"reporter": 20, "developer": 30, "maintainer": 40}
 STATUS_MESSAGES = {401: "401 Unauthorized", 403: "403 Forbidden", 404: "404 Not Found", 405: "405 Method Not Allowed"}
+
+
+class Pipeline(TypedDict):
+    id: int
+    iid: int
+    ref: str
+    sha: str
+    source: str
+    created: float
+    ends: float
+    waits: bool  # for a manual job
+    will: str  # its final status
+    variables: Sequence[object]
+    retried: NotRequired[bool]
+    retry_of: NotRequired[int]
 
 
 class GitLabApiError(messages.HttpError):
@@ -58,8 +73,7 @@ def require_project(world: World, request: Request, id_: str, min_role: str = ""
         raise GitLabApiError(404, "404 Project Not Found")
     if min_role and ROLE_LEVELS[world.settings("gitlab")["role"]] < ROLE_LEVELS[min_role]:
         raise GitLabApiError(403)
-    project: Project = match
-    return project
+    return match
 
 
 def paginated_response(request: Request, items: Sequence[object]) -> Response:

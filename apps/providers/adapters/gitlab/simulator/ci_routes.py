@@ -1,6 +1,7 @@
 """Simulated GitLab endpoints for pipelines, commit statuses, deployments, freezes and protected branches."""
 
-from typing import Any
+from collections.abc import Mapping
+from typing import Any, TypeVar
 
 from apps.providers.simulation import git
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
@@ -8,9 +9,18 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import pipelines, serializers
-from .access import ROLE_LEVELS, GitLabApiError, Project, format_timestamp, paginated_response, require_project
+from .access import (
+    ROLE_LEVELS,
+    GitLabApiError,
+    Pipeline,
+    Project,
+    format_timestamp,
+    paginated_response,
+    require_project,
+)
 
 ROUTES = Routes()
+RowT = TypeVar("RowT", bound=Mapping[str, object])
 PROJECT_PATH = "/api/v4/projects/{id_}"
 MIN_VARIABLE_LEVELS = {**ROLE_LEVELS, "owner": 50, "no_one_allowed": 100}
 
@@ -99,7 +109,8 @@ def retry_job(world: World, request: Request, id_: str, number: str) -> Response
         raise GitLabApiError(403, "403 Forbidden - Job is not retryable")
     pipeline["retried"] = True
     new_pipeline = pipelines.start_pipeline(world, project, ref=pipeline["ref"], sha=pipeline["sha"], source="push")
-    new_pipeline.update(retry_of=pipeline.get("retry_of", pipeline["id"]), waits=bool(settings.get("deploy_approvals")))
+    new_pipeline["retry_of"] = pipeline.get("retry_of", pipeline["id"])
+    new_pipeline["waits"] = bool(settings.get("deploy_approvals"))
     pipelines.create_deployment(world, project, new_pipeline)
     request.record_effect("retry", project=project["path"], sha=pipeline["sha"])
     return json_response(201, serializers.serialize_job(world, project, new_pipeline))
@@ -175,12 +186,12 @@ def get_protected_branch(world: World, request: Request, id_: str, name: str) ->
     return json_response(200, {**protection, "allow_force_push": project["protected"][name]["force"]})
 
 
-def _sort_by_finish_time(project: Project) -> list[dict[str, object]]:
+def _sort_by_finish_time(project: Project) -> list[dict[str, Any]]:
     end_times = {pipeline["id"]: pipeline["ends"] for pipeline in project["pipelines"]}
     return sorted(project["deployments"], key=lambda deployment: end_times.get(deployment["run"], deployment["at"]))
 
 
-def _is_outdated(world: World, project: Project, pipeline: dict[str, Any]) -> bool:
+def _is_outdated(world: World, project: Project, pipeline: Pipeline) -> bool:
     """Return True if production runs another commit, from a deployment that was created after the pipeline's."""
     *_, current = (
         deployment
@@ -191,7 +202,7 @@ def _is_outdated(world: World, project: Project, pipeline: dict[str, Any]) -> bo
     return bool(current["sha"] != pipeline["sha"] and (current["run"] or current["id"]) > pipeline["id"])
 
 
-def _require_by_id(rows: list[dict[str, Any]], row_id: str) -> Project:
+def _require_by_id(rows: list[RowT], row_id: str) -> RowT:
     for row in rows:
         if str(row["id"]) == row_id:
             return row

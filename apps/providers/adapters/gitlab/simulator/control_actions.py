@@ -64,7 +64,9 @@ def play_manual_job(world: World, params: Params) -> Params:
     """Start the manual deploy job of a commit's latest waiting pipeline: {project, sha}."""
     project = _get_project(world, params)
     *_, pipeline = (entry for entry in project["pipelines"] if entry["waits"] and entry["sha"] == params["sha"])
-    pipeline.update(waits=False, created=world.now(), ends=world.now() + world.settings("gitlab")["run_seconds"])
+    pipeline.update(
+        {"waits": False, "created": world.now(), "ends": world.now() + world.settings("gitlab")["run_seconds"]}
+    )
     pipelines.release_build(world, project, pipeline)
     return {}
 
@@ -100,8 +102,7 @@ def add_organisation(world: World, params: Params) -> ConnectionDetails:
 
 
 def _get_project(world: World, params: Params) -> Params:
-    project: Params = world.state("gitlab")["projects"][str(params["project"])]
-    return project
+    return world.state("gitlab")["projects"][str(params["project"])]
 
 
 CONTROL_ACTIONS: dict[str, Callable[[World, Params], object]] = {

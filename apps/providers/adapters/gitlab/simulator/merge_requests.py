@@ -201,6 +201,5 @@ def _perform_merge(world: World, project: Project, merge_request: dict[str, Any]
 def _require_merge_request(project: Project, number: str) -> dict[str, Any]:
     for candidate in project["requests"]:
         if str(candidate["iid"]) == number:
-            merge_request: dict[str, Any] = candidate
-            return merge_request
+            return candidate
     raise GitLabApiError(404)

@@ -1,29 +1,36 @@
 """Simulated pipelines and their deployments, started by a push or API call and driven by the clock."""
 
 from collections.abc import Sequence
-from typing import Any
 
 from apps.providers.simulation.builds import trigger_production_build
 from apps.providers.simulation.world import World
 
-from .access import Project
+from .access import Pipeline, Project
 
 
 def next_id(world: World) -> int:
     state = world.state("gitlab")
     state["last_number"] += 1
-    new_id: int = state["last_number"]
-    return new_id
+    return state["last_number"]
 
 
 def start_pipeline(
     world: World, project: Project, *, ref: str, sha: str, source: str, variables: Sequence[object] | None = None
-) -> dict[str, object]:
+) -> Pipeline:
     """Add a pipeline. Its final status is fixed now and becomes visible after `run_seconds`."""
     settings, now = world.settings("gitlab"), world.now()
-    timing = {"created": now, "ends": now + settings["run_seconds"], "waits": settings["run_waits"]}
-    attributes = {"id": next_id(world), "iid": len(project["pipelines"]) + 1, "ref": ref, "sha": sha, "source": source}
-    pipeline = {**attributes, **timing, "will": settings["run_status"], "variables": variables or []}
+    pipeline: Pipeline = {
+        "id": next_id(world),
+        "iid": len(project["pipelines"]) + 1,
+        "ref": ref,
+        "sha": sha,
+        "source": source,
+        "created": now,
+        "ends": now + settings["run_seconds"],
+        "waits": settings["run_waits"],
+        "will": settings["run_status"],
+        "variables": variables or [],
+    }
     project["pipelines"].append(pipeline)
     return pipeline
 
@@ -35,7 +42,7 @@ def on_push(world: World, project: Project, branch: str) -> None:
         create_deployment(world, project, pipeline)
 
 
-def create_deployment(world: World, project: Project, pipeline: dict[str, Any]) -> None:
+def create_deployment(world: World, project: Project, pipeline: Pipeline) -> None:
     """Add a pipeline's deployment, even if its job is manual and never starts."""
     deployment = {
         "id": next_id(world),
@@ -48,7 +55,7 @@ def create_deployment(world: World, project: Project, pipeline: dict[str, Any]) 
     release_build(world, project, pipeline)
 
 
-def release_build(world: World, project: Project, pipeline: dict[str, Any]) -> None:
+def release_build(world: World, project: Project, pipeline: Pipeline) -> None:
     """Make a pipeline's build go live when it is ready, if its job has started and will succeed."""
     if pipeline["will"] == "success" and not pipeline["waits"]:
         trigger_production_build(world, project, pipeline["sha"])

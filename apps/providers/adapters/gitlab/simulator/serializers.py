@@ -5,7 +5,7 @@ from typing import Any
 from apps.providers.simulation import git
 from apps.providers.simulation.world import World
 
-from .access import Project, format_timestamp
+from .access import Pipeline, Project, format_timestamp
 
 USER = {"id": 7, "username": "rollback-portal", "name": "Rollback Portal", "state": "active", "avatar_url": None}
 STATUS_BY_PROGRESS = ((0.1, "pending"), (1.0, "running"))
@@ -49,7 +49,7 @@ def serialize_branch(world: World, project: Project, name: str) -> dict[str, obj
     }
 
 
-def get_pipeline_status(pipeline: dict[str, Any], now: float) -> str:
+def get_pipeline_status(pipeline: Pipeline, now: float) -> str:
     """Return the pipeline's status at `now`: manual, pending, running, or its final status."""
     if pipeline["waits"]:
         return "manual"
@@ -57,7 +57,7 @@ def get_pipeline_status(pipeline: dict[str, Any], now: float) -> str:
     return next((status for threshold, status in STATUS_BY_PROGRESS if progress < threshold), pipeline["will"])
 
 
-def serialize_pipeline(world: World, project: Project, pipeline: dict[str, Any]) -> dict[str, object]:
+def serialize_pipeline(world: World, project: Project, pipeline: Pipeline) -> dict[str, object]:
     return {
         "id": pipeline["id"],
         "iid": pipeline["iid"],
@@ -154,7 +154,7 @@ def serialize_deployment(world: World, project: Project, deployment: dict[str, A
     return {**payload, "deployable": serialize_job(world, project, pipeline) if pipeline else None}
 
 
-def serialize_job(world: World, project: Project, pipeline: dict[str, Any]) -> dict[str, object]:
+def serialize_job(world: World, project: Project, pipeline: Pipeline) -> dict[str, object]:
     """Serialize the deploy job of a pipeline. A retry is stored as a pipeline, but belongs to the original one."""
     pipeline_payload = serialize_pipeline(world, project, pipeline)
     shared_fields = {name: pipeline_payload[name] for name in ("status", "ref", "created_at")}

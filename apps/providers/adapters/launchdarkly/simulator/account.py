@@ -42,8 +42,7 @@ def authenticate(world: World, request: Request) -> Response | None:
 
 def get_account_slug(world: World, request: Request) -> str | None:
     """Return the slug of the token's organisation, or None."""
-    slug: str | None = world.state("launchdarkly")["tokens"].get(request.headers.get("authorization", ""))
-    return slug
+    return world.state("launchdarkly")["tokens"].get(request.headers.get("authorization", ""))
 
 
 def require_account(world: World, request: Request, project: str) -> dict[str, Any]:

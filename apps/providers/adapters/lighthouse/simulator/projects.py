@@ -1,12 +1,12 @@
 """Simulated Lighthouse CI read endpoints: projects, builds, ancestors, runs and statistics."""
 
 import json
-from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
+from .seed import Build, Project, Run
 from .server import (
     PLAIN_TEXT_HEADERS,
     build_not_found_error,
@@ -55,7 +55,7 @@ def list_builds(world: World, request: Request, project: str) -> Response:
     matches = project_record["builds"]
     for name in ("branch", "hash", "lifecycle"):
         if filter_value := request.query_param(name):
-            matches = [build for build in matches if build[name] == filter_value]
+            matches = [build for build in matches if build.get(name) == filter_value]
     latest = sorted(matches, key=lambda build: -build["at"])[: request.int_query_param("limit", 10)]
     return json_response(200, [serialize_build(project_record, build) for build in latest])
 
@@ -126,9 +126,7 @@ def list_statistics(world: World, request: Request, project: str, build: str) ->
     )
 
 
-def _build_statistics(
-    project: dict[str, Any], build: dict[str, Any], run: dict[str, Any], use_averages: bool
-) -> list[dict[str, object]]:
+def _build_statistics(project: Project, build: Build, run: Run, use_averages: bool) -> list[dict[str, object]]:
     aggregates = ("average", "min", "max") if use_averages else ("median", "min", "max")
     common_fields = {
         "projectId": project["id"],
@@ -144,9 +142,7 @@ def _build_statistics(
     return [{"id": f"{build['id'][:-4]}{number:04d}", **statistic} for number, statistic in enumerate(statistics)]
 
 
-def _serialize_run(
-    project: dict[str, Any], build: dict[str, Any], number: int, run: dict[str, Any]
-) -> dict[str, object]:
+def _serialize_run(project: Project, build: Build, number: int, run: Run) -> dict[str, object]:
     report = {"finalUrl": run["url"], "categories": {key: {"score": value} for key, value in run["scores"].items()}}
     key = f"{build['id'][:-4]}{number:04d}"
     return {

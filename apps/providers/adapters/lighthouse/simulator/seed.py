@@ -1,5 +1,7 @@
 """Seed data and connection details for the Lighthouse CI simulator."""
 
+from typing import TypedDict
+
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
@@ -7,6 +9,35 @@ HEALTHY_SCORES = {"performance": 0.94, "accessibility": 0.97, "best-practices": 
 BROKEN_SCORES = {**HEALTHY_SCORES, "performance": 0.61, "best-practices": 0.83}
 BUILD_DELAY_SECONDS = 120  # after a release goes live
 PAGE_PATHS = ("/", "/share/1")
+
+
+class Run(TypedDict):
+    url: str
+    scores: dict[str, float]  # by category
+
+
+class Build(TypedDict):
+    id: str
+    hash: str
+    branch: str
+    lifecycle: str
+    message: str
+    author: str
+    at: float
+    ancestor: str
+    runs: list[Run]
+
+
+class Project(TypedDict):
+    id: str
+    slug: str
+    name: str
+    baseBranch: str
+    externalUrl: str
+    token: str
+    address: str
+    number: int
+    builds: list[Build]
 
 
 def build_project_id(number: int) -> str:
@@ -40,15 +71,15 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
     }
 
 
-def create_runs(host: str, scores: dict[str, float]) -> list[dict[str, object]]:
+def create_runs(host: str, scores: dict[str, float]) -> list[Run]:
     """Return one run per page, with the scores of its median run."""
     return [{"url": f"https://{host}{path}", "scores": scores} for path in PAGE_PATHS]
 
 
-def _build_project(organisation: Organisation, number: int, epoch: float) -> dict[str, object]:
+def _build_project(organisation: Organisation, number: int, epoch: float) -> Project:
     host = organisation.domains[0]
     promoted_releases = [release for release in organisation.releases if release.state == "PROMOTED"]
-    builds = [
+    builds: list[Build] = [
         {
             "id": format_build_id(number, build_number),
             "hash": (release.commit * 6)[:40],

@@ -1,11 +1,12 @@
 """Authentication, errors, lookups and serializers for the Lighthouse CI simulator."""
 
 import base64
-from typing import Any
 
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.timestamps import format_iso_millis
 from apps.providers.simulation.world import ErrorDetails, World
+
+from .seed import Build, Project
 
 PLAIN_TEXT_HEADERS = {"content-type": "text/plain; charset=utf-8"}
 
@@ -37,35 +38,33 @@ def authenticate(world: World, request: Request) -> Response | None:
     return Response(401, b"", {"www-authenticate": "Basic"})
 
 
-def require_project(world: World, key: str) -> dict[str, Any]:
+def require_project(world: World, key: str) -> Project:
     """Return the project by ID or `slug:…`. Aborts with 404 otherwise."""
     for project in world.state("lighthouse")["projects"].values():
         if key in (project["id"], f"slug:{project['slug']}"):
-            match: dict[str, Any] = project
-            return match
+            return project
     raise build_not_found_error()
 
 
-def require_build(project: dict[str, Any], build_id: str) -> dict[str, Any]:
+def require_build(project: Project, build_id: str) -> Build:
     """Return the project's build by ID. Aborts with 404 otherwise."""
     for build in project["builds"]:
         if build["id"] == build_id:
-            match: dict[str, Any] = build
-            return match
+            return build
     raise build_not_found_error()
 
 
-def serialize_project(project: dict[str, Any], *, include_token: bool = False) -> dict[str, object]:
+def serialize_project(project: Project, *, include_token: bool = False) -> dict[str, object]:
     """Serialize a project. Its build token is included only for a caller that already sent it."""
     public_fields = ("id", "slug", "name", "baseBranch", "externalUrl")
     return {
-        **{name: project[name] for name in public_fields},
+        **{name: value for name, value in project.items() if name in public_fields},
         "token": project["token"] if include_token else "",
         "adminToken": "",
     }
 
 
-def serialize_build(project: dict[str, Any], build: dict[str, Any]) -> dict[str, object]:
+def serialize_build(project: Project, build: Build) -> dict[str, object]:
     timestamp = format_iso_millis(build["at"])
     return {
         "id": build["id"],

@@ -7,7 +7,7 @@ from apps.providers.simulation.messages import MalformedRequestError, Request, R
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .seed import HEALTHY_SCORES, create_runs, format_build_id
+from .seed import HEALTHY_SCORES, Build, Project, create_runs, format_build_id
 from .server import (
     build_not_found_error,
     build_validation_error,
@@ -85,8 +85,8 @@ def add_sealed_build(world: World, params: dict[str, Any]) -> dict[str, object]:
     return serialize_build(project, build)
 
 
-def _add_build(world: World, project: dict[str, Any], commit: str, branch: str, lifecycle: str) -> dict[str, object]:
-    build: dict[str, object] = {
+def _add_build(world: World, project: Project, commit: str, branch: str, lifecycle: str) -> Build:
+    build: Build = {
         "id": format_build_id(project["number"], len(project["builds"]) + 1),
         "hash": commit,
         "branch": branch,

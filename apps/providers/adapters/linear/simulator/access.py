@@ -91,8 +91,7 @@ def get_workspace(world: World, request: Request) -> Workspace:
     """Return the token's workspace. The request must already be authenticated."""
     state = world.state("linear")
     token = request.headers["authorization"].removeprefix("Bearer ")
-    workspace: Workspace = state["workspaces"][state["tokens"][token]["organisation"]]
-    return workspace
+    return state["workspaces"][state["tokens"][token]["organisation"]]
 
 
 def require_write_permission(world: World) -> None:

@@ -164,8 +164,7 @@ def require_issue(world: World, workspace: Workspace, reference: str) -> JsonObj
     """Return the stored issue by ID or identifier. Raises a not-found field error otherwise."""
     for candidate in workspace["issues"].values():
         if reference.lower() in (candidate["id"], f"{workspace['team']['key']}-{candidate['number']}".lower()):
-            issue: JsonObject = candidate
-            return issue
+            return candidate
     raise build_not_found_error("Issue")
 
 

@@ -38,5 +38,4 @@ def require_environment(world: World, request: Request) -> dict[str, Any]:
         credentials = ""
     if credentials not in state["tokens"]:
         raise build_api_error(401, "Unauthorized request")
-    environment: dict[str, Any] = state["environments"][state["tokens"][credentials]]
-    return environment
+    return state["environments"][state["tokens"][credentials]]

@@ -46,8 +46,7 @@ def authorize_request(world: World, request: Request) -> Response | None:
 
 def get_organisation_slug(world: World, request: Request) -> str:
     """Return the slug of the organisation that owns the request's API key."""
-    slug: str = world.state("neon")["tokens"][request.bearer_token()]
-    return slug
+    return world.state("neon")["tokens"][request.bearer_token()]
 
 
 def get_project_or_404(world: World, request: Request, project_id: str) -> Project:

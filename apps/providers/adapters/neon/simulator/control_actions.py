@@ -57,8 +57,7 @@ def inspect_project(world: World, params: dict[str, object]) -> dict[str, object
 
 
 def _get_project(world: World, params: dict[str, Any]) -> Project:
-    project: Project = world.state("neon")["projects"][get_project_id(get_organisation(params["organisation"]))]
-    return project
+    return world.state("neon")["projects"][get_project_id(get_organisation(params["organisation"]))]
 
 
 CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {

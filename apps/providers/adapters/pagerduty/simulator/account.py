@@ -40,8 +40,7 @@ def authorize_request(world: World, request: Request) -> Response | None:
 def get_account(world: World, request: Request) -> Account:
     """Return the account that owns the request's API key."""
     state = world.state("pagerduty")
-    account: Account = state["accounts"][state["tokens"][_get_token(request)]]
-    return account
+    return state["accounts"][state["tokens"][_get_token(request)]]
 
 
 def get_acting_user(world: World, request: Request) -> dict[str, object]:
@@ -49,8 +48,7 @@ def get_acting_user(world: World, request: Request) -> dict[str, object]:
     from_email = request.headers.get("from", "")
     for user in get_account(world, request)["users"].values():
         if user["email"] == from_email:
-            acting_user: dict[str, Any] = user
-            return acting_user
+            return user
     raise PagerDutyApiError(
         400, 1008, "Requester User Not Found", "The From header must be a valid user's email address."
     )
@@ -59,8 +57,7 @@ def get_acting_user(world: World, request: Request) -> dict[str, object]:
 def get_incident_or_404(world: World, request: Request, id_or_number: str) -> dict[str, Any]:
     for incident in get_account(world, request)["incidents"].values():
         if id_or_number in (incident["id"], str(incident["incident_number"])):
-            matching_incident: dict[str, Any] = incident
-            return matching_incident
+            return incident
     raise PagerDutyApiError(404, 2100, "Not Found")
 
 

@@ -1,11 +1,10 @@
 """Events API v2: events are accepted immediately and processed after a delay."""
 
 import hashlib
-from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import State, World
 
 ROUTES = Routes()
 ACTIONS = ("trigger", "acknowledge", "resolve")
@@ -50,7 +49,7 @@ def enqueue_change_event(world: World, request: Request) -> Response:
     return json_response(202, {"status": "success", "message": "Change event processed"})
 
 
-def _validate_event(state: dict[str, Any], body: dict[str, object]) -> list[str]:
+def _validate_event(state: State, body: dict[str, object]) -> list[str]:
     errors = []
     if body.get("routing_key") not in state["routing"]:
         errors.append("'routing_key' is invalid")

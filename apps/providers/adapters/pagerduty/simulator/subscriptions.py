@@ -82,8 +82,7 @@ def ping_subscription(world: World, request: Request, name: str) -> Response:
 
 
 def _get_subscriptions(world: World, request: Request) -> dict[str, Any]:
-    subscriptions: dict[str, Any] = get_account(world, request).setdefault("subscriptions", {})
-    return subscriptions
+    return get_account(world, request).setdefault("subscriptions", {})
 
 
 def _get_subscription_or_404(world: World, request: Request, subscription_id: str) -> dict[str, Any]:

@@ -35,8 +35,7 @@ def require_project_access(world: World, request: Request, project_id: str, scop
     if scope not in state["simulation"]["scopes"]:
         detail = f"API key missing required scope '{scope}'"
         raise HttpError(json_response(403, build_error_body("authentication_error", "permission_denied", detail)))
-    project_record: dict[str, Any] = state["projects"][key_project_id]
-    return project_record
+    return state["projects"][key_project_id]
 
 
 def paginated_response(request: Request, items: Sequence[object], max_page_size: int) -> Response:

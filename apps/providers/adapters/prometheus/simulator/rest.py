@@ -111,8 +111,7 @@ def _execute_query(world: World, request: Request, eval_time: float) -> tuple[st
 
 def get_organisation_slug(world: World, request: Request) -> str:
     """Return the slug of the token's organisation, defaulting to the first organisation."""
-    slug: str = world.state("prometheus")["tokens"].get(request.bearer_token(), ORGANISATIONS[0].slug)
-    return slug
+    return world.state("prometheus")["tokens"].get(request.bearer_token(), ORGANISATIONS[0].slug)
 
 
 def _get_param(request: Request, name: str) -> str:

@@ -53,5 +53,4 @@ def authorize_request(world: World, request: Request) -> Response | None:
 
 def get_team_slug(world: World, request: Request) -> str:
     """Return the slug of the organisation that owns the request's API key."""
-    slug: str = world.state("resend")["keys"][request.bearer_token()][0]
-    return slug
+    return world.state("resend")["keys"][request.bearer_token()][0]

@@ -21,8 +21,6 @@ Control actions:
 - `respond` {organisation, view, response?}: apply the app's HTTP response to a submission, or close the modal.
 """
 
-from typing import Any
-
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import ErrorDetails, Simulator, World
@@ -67,7 +65,7 @@ def dispatch_method(world: World, request: Request, method: str) -> Response:
         raise api_error(
             "missing_scope", needed=",".join(sorted(accepted_scopes)), provided=",".join(sorted(granted_scopes))
         )
-    payload: dict[str, Any] = handler(world, request, state["workspaces"][state["tokens"][token]], fields)
+    payload = handler(world, request, state["workspaces"][state["tokens"][token]], fields)
     return json_response(200, {"ok": True, **payload})
 
 

@@ -8,6 +8,7 @@ from apps.providers.simulation.world import ConnectionDetails, World
 
 from . import interactions, socket_mode
 from .messages import next_ts
+from .records import Channel
 from .seed import add_organisation, describe_connection
 
 
@@ -39,11 +40,10 @@ def post_as_user(world: World, params: dict[str, object]) -> dict[str, object]:
     return message
 
 
-def _get_channel(world: World, params: dict[str, object]) -> dict[str, Any]:
+def _get_channel(world: World, params: dict[str, object]) -> Channel:
     for channel in world.state("slack")["workspaces"][params["organisation"]]["channels"].values():
         if params["channel"] in (channel["id"], channel["name"]):
-            matching_channel: dict[str, Any] = channel
-            return matching_channel
+            return channel
     raise LookupError(f"Channel {params['channel']!r} not found.")
 
 

@@ -7,9 +7,9 @@ from apps.providers.simulation.messages import Request
 from apps.providers.simulation.world import World
 
 from .messages import serialize_message
+from .records import Channel, Workspace
 from .workspace import (
     Fields,
-    Workspace,
     api_error,
     get_bool_argument,
     get_channel,
@@ -182,7 +182,7 @@ def archive_channel(world: World, request: Request, workspace: Workspace, fields
     return {}
 
 
-def serialize_channel(channel: dict[str, Any]) -> dict[str, object]:
+def serialize_channel(channel: Channel) -> dict[str, object]:
     """Serialize a channel for the API, without its messages."""
     hidden_fields = ("messages", "members", "topic")
     public_fields = {name: value for name, value in channel.items() if name not in hidden_fields}
@@ -194,9 +194,7 @@ def serialize_channel(channel: dict[str, Any]) -> dict[str, object]:
     }
 
 
-def _add_thread_summary(
-    channel: dict[str, Any], message: dict[str, Any], payload: dict[str, object]
-) -> dict[str, object]:
+def _add_thread_summary(channel: Channel, message: dict[str, Any], payload: dict[str, object]) -> dict[str, object]:
     """Add the reply count and participants to a serialized message that has replies."""
     ts = message["ts"]
     replies = [reply for reply in channel["messages"] if reply.get("thread_ts") == ts and reply["ts"] != ts]
@@ -212,7 +210,7 @@ def _add_thread_summary(
     return {**payload, **thread_fields, "latest_reply": replies[-1]["ts"], "subscribed": False}
 
 
-def _paginate_history(channel: dict[str, Any], messages: list[dict[str, Any]], fields: Fields) -> dict[str, object]:
+def _paginate_history(channel: Channel, messages: list[dict[str, Any]], fields: Fields) -> dict[str, object]:
     """Return messages between `oldest` and `latest`, newest first. The cursor is an exclusive upper `ts`."""
     inclusive = get_bool_argument(fields, "inclusive")
     oldest, latest = str(fields.get("oldest") or "0"), str(fields.get("latest") or "9" * 10)

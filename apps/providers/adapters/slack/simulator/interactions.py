@@ -11,7 +11,7 @@ from apps.providers.simulation.world import World
 
 from . import modals, socket_mode
 from .messages import next_ts
-from .workspace import Workspace
+from .records import Channel, Modal, Workspace
 
 
 def click_button(world: World, params: dict[str, Any]) -> dict[str, object]:
@@ -23,9 +23,7 @@ def click_button(world: World, params: dict[str, Any]) -> dict[str, object]:
     else:
         channel, message = _get_message(workspace, params["ts"])
     button = _require_button(message, str(params["action"]))
-    button_fields: dict[str, Any] = {
-        name: button[name] for name in ("action_id", "value", "text", "type") if name in button
-    }
+    button_fields = {name: button[name] for name in ("action_id", "value", "text", "type") if name in button}
     payload: dict[str, object] = {
         **_build_payload(world, workspace, "block_actions", params["user"]),
         "container": {"type": "message", "message_ts": message["ts"], "channel_id": channel["id"]},
@@ -89,7 +87,7 @@ def submit_modal(world: World, params: dict[str, Any]) -> dict[str, object]:
     return payload
 
 
-def respond_to_submission(world: World, params: dict[str, Any]) -> dict[str, object]:
+def respond_to_submission(world: World, params: dict[str, Any]) -> Modal:
     """Control action: apply the app's HTTP `response` to the modal `view`. Without one, close the modal."""
     workspace = _get_workspace(world, params)
     modal = _get_open_modal(workspace, params["view"])
@@ -118,18 +116,17 @@ def list_command_responses(world: World, slug: str) -> list[dict[str, object]]:
 
 
 def _get_workspace(world: World, params: dict[str, object]) -> Workspace:
-    workspace: Workspace = world.state("slack")["workspaces"][params["organisation"]]
-    return workspace
+    return world.state("slack")["workspaces"][params["organisation"]]
 
 
-def _get_channel(workspace: Workspace, id_or_name: str) -> dict[str, object]:
+def _get_channel(workspace: Workspace, id_or_name: str) -> Channel:
     for channel in workspace["channels"].values():
         if id_or_name in (channel["id"], channel["name"]):
-            return dict(channel)
+            return channel
     raise LookupError(f"Channel {id_or_name!r} not found.")
 
 
-def _get_message(workspace: Workspace, ts: str) -> tuple[dict[str, object], dict[str, object]]:
+def _get_message(workspace: Workspace, ts: str) -> tuple[Channel, dict[str, object]]:
     for channel in workspace["channels"].values():
         for message in channel["messages"]:
             if message["ts"] == ts:
@@ -137,8 +134,8 @@ def _get_message(workspace: Workspace, ts: str) -> tuple[dict[str, object], dict
     raise LookupError(f"Message {ts!r} not found.")
 
 
-def _get_open_modal(workspace: Workspace, view_id: str) -> modals.Modal:
-    modal: modals.Modal | None = workspace.get("modals", {}).get(view_id)
+def _get_open_modal(workspace: Workspace, view_id: str) -> Modal:
+    modal = workspace.get("modals", {}).get(view_id)
     if modal is None or not modal["is_open"]:
         raise LookupError(f"Modal {view_id!r} is not open.")
     return modal
@@ -146,10 +143,11 @@ def _get_open_modal(workspace: Workspace, view_id: str) -> modals.Modal:
 
 def _require_button(message: dict[str, Any], action_id: str) -> dict[str, Any]:
     for block in message["blocks"]:
-        for element in block.get("elements") or [] if block.get("type") == "actions" else []:
+        if block.get("type") != "actions":
+            continue
+        for element in block.get("elements") or []:
             if element.get("action_id") == action_id:
-                button: dict[str, Any] = element
-                return button
+                return element
     raise LookupError(f"Button {action_id!r} is no longer on the message.")
 
 

@@ -5,15 +5,8 @@ from typing import Any
 from apps.providers.simulation.messages import Request
 from apps.providers.simulation.world import World
 
-from .workspace import (
-    Fields,
-    Workspace,
-    api_error,
-    get_bool_argument,
-    get_channel,
-    open_direct_channel,
-    register_method,
-)
+from .records import Channel, Workspace
+from .workspace import Fields, api_error, get_bool_argument, get_channel, open_direct_channel, register_method
 
 MAX_TEXT_LENGTH = 40_000
 MAX_BLOCKS = 50
@@ -124,7 +117,7 @@ def serialize_message(message: dict[str, Any], *, include_metadata: bool) -> dic
     }
 
 
-def _get_writable_channel(workspace: Workspace, fields: Fields) -> dict[str, Any]:
+def _get_writable_channel(workspace: Workspace, fields: Fields) -> Channel:
     channel = get_channel(workspace, fields, by_name=True)
     if channel["is_archived"]:
         raise api_error("is_archived")
@@ -177,9 +170,8 @@ def _build_author_fields(workspace: Workspace) -> dict[str, object]:
     }
 
 
-def _require_message(channel: dict[str, Any], fields: Fields) -> dict[str, Any]:
+def _require_message(channel: Channel, fields: Fields) -> dict[str, Any]:
     for message in channel["messages"]:
         if message["ts"] == str(fields.get("ts", "")):
-            matching_message: dict[str, Any] = message
-            return matching_message
+            return message
     raise api_error("message_not_found")

@@ -1,25 +1,27 @@
 """Simulated modals: triggers, the `views.*` methods, and the app's responses to submissions."""
 
 import uuid
-from typing import Any
+from typing import Any, TypeVar
 
 from apps.providers.simulation.messages import Request
 from apps.providers.simulation.world import World
 
 from .messages import next_ts
-from .workspace import Fields, Workspace, api_error, register_method
+from .records import Modal, Trigger, Workspace
+from .workspace import Fields, api_error, register_method
 
 TRIGGER_SECONDS = 3
 MAX_STORED_ITEMS = 100  # triggers and modals per workspace
 MAX_TITLE_LENGTH, MAX_BLOCKS, MAX_METADATA_LENGTH, MAX_OPTIONS = 24, 100, 3000, 100
-Modal = dict[str, Any]
+T = TypeVar("T")
 
 
 def issue_trigger(world: World, workspace: Workspace, user_id: str) -> str:
     """Return a trigger ID that opens one modal for the user within `trigger_seconds`."""
     trigger_id = f"{next_ts(world)}.{uuid.uuid4().hex}"
     expires_at = world.now() + world.settings("slack").get("trigger_seconds", TRIGGER_SECONDS)
-    _store(workspace, "triggers", trigger_id, {"user": user_id, "expires_at": expires_at, "is_used": False})
+    trigger: Trigger = {"user": user_id, "expires_at": expires_at, "is_used": False}
+    _store(workspace.setdefault("triggers", {}), trigger_id, trigger)
     return trigger_id
 
 
@@ -48,7 +50,7 @@ def update_view(world: World, request: Request, workspace: Workspace, fields: Fi
     modal = workspace.get("modals", {}).get(str(fields.get("view_id")))
     if modal is None or not modal["is_open"]:
         raise api_error("not_found")
-    modal.update(view=_validate_view(fields.get("view")), errors={}, values={})
+    modal.update({"view": _validate_view(fields.get("view")), "errors": {}, "values": {}})
     request.record_effect("update_view", view=modal["id"])
     return {"view": {**modal["view"], "id": modal["id"]}}
 
@@ -77,7 +79,7 @@ def apply_response(workspace: Workspace, modal: Modal, response: dict[str, Any])
             raise ValueError("An error names a block that is not an input of the view.")
         modal["errors"] = response["errors"]
     elif action == "update":
-        modal.update(view=_validate_view(response["view"]), errors={}, values={})
+        modal.update({"view": _validate_view(response["view"]), "errors": {}, "values": {}})
     elif action == "push":
         _add_modal(workspace, modal["user"], _validate_view(response["view"]))
     else:
@@ -86,13 +88,13 @@ def apply_response(workspace: Workspace, modal: Modal, response: dict[str, Any])
 
 def _add_modal(workspace: Workspace, user_id: str, view: dict[str, Any]) -> Modal:
     view_id = f"V{uuid.uuid4().hex[:10].upper()}"
-    modal = {"id": view_id, "user": user_id, "view": view, "is_open": True, "errors": {}, "values": {}}
-    _store(workspace, "modals", view_id, modal)
+    modal: Modal = {"id": view_id, "user": user_id, "view": view, "is_open": True, "errors": {}, "values": {}}
+    _store(workspace.setdefault("modals", {}), view_id, modal)
     return modal
 
 
-def _store(workspace: Workspace, collection: str, key: str, item: dict[str, Any]) -> None:
-    items = workspace.setdefault(collection, {})
+def _store(items: dict[str, T], key: str, item: T) -> None:
+    """Add an item, and drop the oldest one if there are too many."""
     items[key] = item
     if len(items) > MAX_STORED_ITEMS:
         del items[next(iter(items))]

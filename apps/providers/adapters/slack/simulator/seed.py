@@ -4,6 +4,7 @@ from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 from .modals import TRIGGER_SECONDS
+from .records import Channel, User, Workspace
 from .socket_mode import get_app_token
 
 SCOPES = ["chat:write", "channels:read", "channels:history", "channels:join", "channels:manage", "users:read",
@@ -52,7 +53,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
     state["workspaces"][organisation.slug] = _build_workspace(organisation, epoch)
 
 
-def _build_workspace(organisation: Organisation, epoch: float) -> dict[str, object]:
+def _build_workspace(organisation: Organisation, epoch: float) -> Workspace:
     id_prefix = organisation.id_fragment[:6]
     channel_names = [*organisation.channels, "general", "random"]
     member_names = [*sorted({release.author for release in organisation.releases}), *organisation.members]
@@ -61,7 +62,7 @@ def _build_workspace(organisation: Organisation, epoch: float) -> dict[str, obje
         for user_number, name in enumerate(member_names, start=1)
     }
     users[f"U{id_prefix}BOT"] = {**_build_user(f"U{id_prefix}BOT", "Rollback Portal", organisation), "is_bot": True}
-    channels = {}
+    channels: dict[str, Channel] = {}
     for number, name in enumerate(channel_names, start=1):
         channel_id = f"C{id_prefix}{number}"
         channels[channel_id] = {
@@ -103,7 +104,7 @@ def _build_greeting(id_prefix: str) -> dict[str, object]:
     }
 
 
-def _build_user(user_id: str, name: str, organisation: Organisation) -> dict[str, object]:
+def _build_user(user_id: str, name: str, organisation: Organisation) -> User:
     handle = name.lower().replace(" ", ".")
     email = f"{handle}@{organisation.slug}.example"
     return {

@@ -3,7 +3,8 @@
 from apps.providers.simulation.messages import Request
 from apps.providers.simulation.world import World
 
-from .workspace import Fields, Workspace, api_error, register_method
+from .records import Workspace
+from .workspace import Fields, api_error, register_method
 
 
 @register_method("auth.test")
@@ -28,7 +29,7 @@ def get_team_info(world: World, request: Request, workspace: Workspace, fields: 
 
 @register_method("users.info", "users:read")
 def get_user_info(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
-    user = workspace["users"].get(fields.get("user"))
+    user = workspace["users"].get(fields.get("user", ""))
     if user is None:
         raise api_error("user_not_found")
     return {"user": user}

@@ -17,6 +17,7 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import interactions, modals
+from .records import Channel, Modal, Workspace
 
 ROUTES = Routes()
 REFRESH_SECONDS = 3
@@ -90,7 +91,7 @@ def _run_interaction(world: World, form: dict[str, str], params: dict[str, Any])
         interactions.run_slash_command(world, {**params, "command": command_name, "text": text})
 
 
-def _render_modal(modal: modals.Modal) -> str:
+def _render_modal(modal: Modal) -> str:
     """Render a modal as a page. One without inputs refreshes, because the app may update it."""
     view = modal["view"]
     blocks = "".join(
@@ -106,7 +107,7 @@ def _render_modal(modal: modals.Modal) -> str:
     return render_document(view["title"]["text"], body, refresh_seconds=0 if submit_button else REFRESH_SECONDS)
 
 
-def _render_input(modal: modals.Modal, block: dict[str, Any]) -> str:
+def _render_input(modal: Modal, block: dict[str, Any]) -> str:
     element, value = block["element"], modals.get_value(modal, block)
     attributes = f'name="{VALUE_PREFIX}{escape(block["block_id"])}" style="width:100%;box-sizing:border-box"'
     attributes += "" if block.get("optional") else " required"
@@ -127,7 +128,7 @@ def _render_input(modal: modals.Modal, block: dict[str, Any]) -> str:
     return f"<p><label><b>{_render_text_object(block['label'])}</b>{control}</label><small>{note}</small></p>"
 
 
-def _render_channel(world: World, workspace: dict[str, Any], conversation: dict[str, Any], selected_user: str) -> str:
+def _render_channel(world: World, workspace: Workspace, conversation: Channel, selected_user: str) -> str:
     if open_modals := modals.list_open_modals(workspace, selected_user):
         return _render_modal(open_modals[-1])
     user_select = _render_user_select(workspace, selected_user)
@@ -146,7 +147,7 @@ def _render_channel(world: World, workspace: dict[str, Any], conversation: dict[
     return render_document(title, body, refresh_seconds=REFRESH_SECONDS)
 
 
-def _render_user_select(workspace: dict[str, Any], selected_user: str) -> str:
+def _render_user_select(workspace: Workspace, selected_user: str) -> str:
     options = "".join(
         (
             "<option "
@@ -159,7 +160,7 @@ def _render_user_select(workspace: dict[str, Any], selected_user: str) -> str:
     return f'<label>as <select name="user">{options}</select></label>'
 
 
-def _render_command_form(workspace: dict[str, Any], selected_user: str) -> str:
+def _render_command_form(workspace: Workspace, selected_user: str) -> str:
     input_html = '<input name="typed" value="/rollback help" aria-label="Command">'
     return (
         f'<form method="post">{input_html} <button>Send command</button> '
@@ -167,7 +168,7 @@ def _render_command_form(workspace: dict[str, Any], selected_user: str) -> str:
     )
 
 
-def _render_ephemeral_messages(world: World, workspace: dict[str, Any], conversation: dict[str, Any]) -> str:
+def _render_ephemeral_messages(world: World, workspace: Workspace, conversation: Channel) -> str:
     """Render the channel's latest ephemeral messages and the latest slash command response."""
     recent_messages = [message for message in workspace["ephemeral"] if message["channel"] == conversation["id"]][
         -MAX_EPHEMERAL_MESSAGES:
@@ -190,14 +191,15 @@ def _render_message_body(message: dict[str, Any]) -> str:
     return "".join(_render_block(block) for block in message["blocks"]) or f"<p>{_render_mrkdwn(message['text'])}</p>"
 
 
-def _render_direct_message_links(workspace: dict[str, Any]) -> str:
+def _render_direct_message_links(workspace: Workspace) -> str:
     names = [conversation["name"] for conversation in workspace["channels"].values() if conversation.get("is_im")]
     links = "".join(f'<li><a href="{escape(name)}">{escape(name)}</a></li>' for name in names)
     return f"<h2>Direct messages</h2><ul>{links}</ul>" if links else ""
 
 
-def _render_message(workspace: dict[str, Any], message: dict[str, Any], user_select: str) -> str:
-    author = workspace["users"].get(message["user"], {"real_name": message["user"]})["real_name"]
+def _render_message(workspace: Workspace, message: dict[str, Any], user_select: str) -> str:
+    known_author = workspace["users"].get(message["user"])
+    author = known_author["real_name"] if known_author else message["user"]
     time_label = datetime.fromtimestamp(float(message["ts"]), UTC).strftime("%H:%M:%S UTC")
     body = _render_message_body(message)
     body = (

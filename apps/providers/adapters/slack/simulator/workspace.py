@@ -7,9 +7,10 @@ from typing import Any
 from apps.providers.simulation.messages import HttpError, Request, json_response
 from apps.providers.simulation.world import World
 
-Workspace = dict[str, Any]
+from .records import Channel, Workspace
+
 Fields = dict[str, Any]
-MethodHandler = Callable[[World, Request, Workspace, Fields], dict[str, Any]]
+MethodHandler = Callable[[World, Request, Workspace, Fields], dict[str, object]]
 METHODS: dict[str, tuple[frozenset[str], MethodHandler]] = {}
 WRITE_METHODS: set[str] = set()
 
@@ -33,7 +34,7 @@ def require_scopes(world: World, scopes: set[str]) -> None:
         raise api_error("missing_scope", needed=",".join(sorted(scopes)), provided=",".join(sorted(granted_scopes)))
 
 
-def require_channel_scope(world: World, channel: dict[str, Any], permission: str) -> None:
+def require_channel_scope(world: World, channel: Channel, permission: str) -> None:
     """Require the scope that matches the channel type, e.g. `groups:read` for a private channel."""
     if channel.get("is_im"):
         channel_type = "im"
@@ -74,22 +75,21 @@ def get_token(request: Request, fields: Fields) -> str:
     return request.bearer_token() or str(fields.get("token", ""))
 
 
-def get_channel(workspace: Workspace, fields: Fields, *, by_name: bool = False) -> dict[str, Any]:
+def get_channel(workspace: Workspace, fields: Fields, *, by_name: bool = False) -> Channel:
     """Look up the channel by ID, or also by name if `by_name` is set. Raises `channel_not_found`."""
     channel_ref = str(fields.get("channel", ""))
     for channel in workspace["channels"].values():
         if channel_ref == channel["id"] or (by_name and channel_ref.lstrip("#") == channel["name"]):
-            match: dict[str, Any] = channel
-            return match
+            return channel
     raise api_error("channel_not_found")
 
 
-def open_direct_channel(workspace: Workspace, user: str, now: int) -> dict[str, Any] | None:
+def open_direct_channel(workspace: Workspace, user: str, now: int) -> Channel | None:
     """Get or create the bot's direct message channel with a user. Return None if the user is unknown."""
     if user not in workspace["users"]:
         return None
     channel_id = f"D{user[1:]}"
-    channel: dict[str, Any] = workspace["channels"].setdefault(
+    return workspace["channels"].setdefault(
         channel_id,
         {
             "id": channel_id,
@@ -107,7 +107,6 @@ def open_direct_channel(workspace: Workspace, user: str, now: int) -> dict[str, 
             "messages": [],
         },
     )
-    return channel
 
 
 def get_int_argument(fields: Fields, name: str, default: int) -> int:

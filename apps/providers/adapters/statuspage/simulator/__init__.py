@@ -8,8 +8,6 @@ resets components to operational), `error_lists` (false: whether errors are a li
 `look` {organisation}.
 """
 
-from typing import Any
-
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import Simulator, World
 
@@ -20,8 +18,7 @@ from .seed import build_initial_state, describe_connection
 
 def inspect_page(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action: return the page's public state and the number of subscriber emails sent."""
-    page: dict[str, Any] = world.state("statuspage")["pages"][params["organisation"]]
-    return page
+    return world.state("statuspage")["pages"][params["organisation"]]
 
 
 SIMULATOR = Simulator(

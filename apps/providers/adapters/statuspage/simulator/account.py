@@ -40,8 +40,7 @@ def check_request(world: World, request: Request) -> Response | None:
 def get_authenticated_page(world: World, request: Request) -> dict[str, object]:
     """Return the page that the request's API key belongs to."""
     state = world.state("statuspage")
-    status_page: dict[str, Any] = state["pages"][state["keys"][_get_api_key(request)]]
-    return status_page
+    return state["pages"][state["keys"][_get_api_key(request)]]
 
 
 def require_page(world: World, request: Request, page_id: str) -> dict[str, Any]:

@@ -211,5 +211,4 @@ def _list_newest_first(status_page: dict[str, Any]) -> list[dict[str, object]]:
 def _require_incident(world: World, status_page: dict[str, Any], incident_id: str) -> dict[str, Any]:
     if incident_id not in status_page["incidents"]:
         raise api_error(world, 404, "Incident not found")
-    incident: dict[str, Any] = status_page["incidents"][incident_id]
-    return incident
+    return status_page["incidents"][incident_id]

@@ -51,8 +51,7 @@ def add_rate_limit_headers(world: World, request: Request, response: Response) -
 
 def get_organisation_slug(world: World, request: Request) -> str:
     """Return the slug of the organisation that owns the request's token."""
-    slug: str = world.state("supabase")["tokens"][request.bearer_token()]
-    return slug
+    return world.state("supabase")["tokens"][request.bearer_token()]
 
 
 def require_project(world: World, request: Request, ref: str) -> Project:

@@ -87,8 +87,7 @@ def _require_channel(world: World, request: Request, channel: str) -> str:
 def _require_message(world: World, channel: str, message_id: str) -> dict[str, Any]:
     for candidate in world.state("teams")["channels"][channel]["messages"]:
         if candidate["id"] == message_id:
-            message: dict[str, Any] = candidate
-            return message
+            return candidate
     raise _api_error(404, "ActivityNotFoundInConversation", "The message was not found.")
 
 

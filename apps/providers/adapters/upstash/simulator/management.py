@@ -131,8 +131,7 @@ def _require_backup(world: World, organisation: str, backup_id: object) -> dict[
     ]
     if not matches or matches[0]["due"] > world.now():
         raise HttpError(json_response(404, {"error": "backup not found"}))
-    backup: dict[str, Any] = matches[0]
-    return backup
+    return matches[0]
 
 
 def _require_database_owner(world: World, request: Request, database_id: str) -> str:

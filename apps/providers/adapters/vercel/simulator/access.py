@@ -1,10 +1,10 @@
 """Authentication, resource lookup and error responses for the Vercel simulator."""
 
 import re
-from typing import Any
 
 from apps.providers.simulation import messages, traffic
 from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.vercel_records import Deployment, Project, Team
 from apps.providers.simulation.world import World
 
 VERSION_PREFIX_RE = re.compile(r"^/v\d+(?=/)")
@@ -51,31 +51,28 @@ def check_request(world: World, request: Request) -> Response | None:
     return None
 
 
-def get_authenticated_team(world: World, request: Request) -> dict[str, object]:
+def get_authenticated_team(world: World, request: Request) -> Team:
     """Return the team that owns the request's token, which `check_request` has already validated."""
     state = world.state("vercel")
-    team: dict[str, Any] = state["teams"][state["tokens"][request.bearer_token()]]
-    return team
+    return state["teams"][state["tokens"][request.bearer_token()]]
 
 
-def require_project(world: World, request: Request, id_or_name: str) -> dict[str, Any]:
+def require_project(world: World, request: Request, id_or_name: str) -> Project:
     """Return the project by ID or name, after advancing its alias job. Raises a 404 error."""
     team = get_authenticated_team(world, request)
     for project in world.state("vercel")["projects"].values():
         if project["accountId"] == team["id"] and id_or_name in (project["id"], project["name"]):
             traffic.apply_due_moves(project, world.now_ms())
-            match: dict[str, Any] = project
-            return match
+            return project
     raise VercelApiError(404, "not_found", "Project not found", id=id_or_name)
 
 
-def require_deployment(world: World, request: Request, id_or_url: str) -> dict[str, Any]:
+def require_deployment(world: World, request: Request, id_or_url: str) -> Deployment:
     """Return the deployment by ID or URL. Raises a 404 error, or 410 if it was deleted."""
     team = get_authenticated_team(world, request)
     for deployment in world.state("vercel")["deployments"].values():
         if deployment["team"] == team["id"] and id_or_url in (deployment["id"], deployment["url"]):
             if deployment["removed"]:
                 raise VercelApiError(410, "deployment_deleted", "The deployment has been deleted.", id=id_or_url)
-            match: dict[str, Any] = deployment
-            return match
+            return deployment
     raise VercelApiError(404, "not_found", "Deployment not found", id=id_or_url)

@@ -1,9 +1,8 @@
 """Simulated user, team and token endpoints, which the Vercel CLI calls before anything else."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.vercel_records import Team
 from apps.providers.simulation.world import World
 
 from .access import build_error_response, get_authenticated_team
@@ -86,7 +85,7 @@ def list_members(world: World, request: Request, name: str) -> Response:
     )
 
 
-def _serialize_team(world: World, team: dict[str, Any]) -> dict[str, object]:
+def _serialize_team(world: World, team: Team) -> dict[str, object]:
     plan = world.settings("vercel")["plan"]
     role = ROLE_BY_ACCESS_LEVEL[world.settings("vercel")["rights"]]
     return {

@@ -1,17 +1,26 @@
 """Simulated endpoints for assigning, listing, reading and deleting aliases."""
 
 from datetime import UTC, datetime
-from typing import Any
+from typing import NamedTuple
 
 from apps.providers.simulation import traffic
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.vercel_records import Alias, Project
 from apps.providers.simulation.world import World
 
 from . import serializers
 from .access import VercelApiError, get_authenticated_team, require_deployment, require_project
 
 ROUTES = Routes()
+
+
+class ProjectAlias(NamedTuple):
+    """An alias and the project that owns it."""
+
+    project: Project
+    name: str
+    entry: Alias
 
 
 @ROUTES.add("GET", "/aliases", "/now/aliases")
@@ -67,11 +76,11 @@ def assign_alias(world: World, request: Request, name: str) -> Response:
         }
         return json_response(409, {**body, "alias": alias})
     previous_id = entry["deployment"]
-    entry.update(deployment=deployment["id"], before=previous_id or deployment["id"], moved_at=world.now_ms())
-    deployment["substate"], deployment["promoted_at"] = (
-        "PROMOTED",
-        deployment["promoted_at"] or world.now_ms(),
+    entry.update(
+        {"deployment": deployment["id"], "before": previous_id or deployment["id"], "moved_at": world.now_ms()}
     )
+    deployment["substate"] = "PROMOTED"
+    deployment["promoted_at"] = deployment["promoted_at"] or world.now_ms()
     request.record_effect("alias", alias=alias, to=deployment["id"], was=previous_id)
     created_at = datetime.fromtimestamp(world.now(), UTC).isoformat()
     return json_response(
@@ -88,7 +97,7 @@ def delete_alias(world: World, request: Request, name: str) -> Response:
     return json_response(200, {"status": "SUCCESS"})
 
 
-def _list_team_projects(world: World, request: Request) -> list[dict[str, object]]:
+def _list_team_projects(world: World, request: Request) -> list[Project]:
     team = get_authenticated_team(world, request)
     project_id = request.query_param("projectId")
     team_projects = [
@@ -99,21 +108,19 @@ def _list_team_projects(world: World, request: Request) -> list[dict[str, object
     return [candidate for candidate in team_projects if project_id in ("", candidate["id"])]
 
 
-def _list_alias_entries(
-    project: dict[str, Any], *, production_only: bool = False
-) -> list[tuple[str, dict[str, object]]]:
+def _list_alias_entries(project: Project, *, production_only: bool = False) -> list[tuple[str, Alias]]:
     return [*project["aliases"].items(), *([] if production_only else project["others"].items())]
 
 
-def _require_alias(world: World, request: Request, name: str) -> tuple[dict[str, Any], str, dict[str, Any]]:
+def _require_alias(world: World, request: Request, name: str) -> ProjectAlias:
     for project in _list_team_projects(world, request):
         for alias, entry in _list_alias_entries(project):
             if name in (alias, entry["uid"]):
-                return project, alias, entry
+                return ProjectAlias(project, alias, entry)
     raise VercelApiError(404, "not_found", "The alias was not found.")
 
 
-def _is_used_by_other_project(world: World, project: dict[str, Any], alias: str) -> bool:
+def _is_used_by_other_project(world: World, project: Project, alias: str) -> bool:
     other_projects = (
         candidate for candidate in world.state("vercel")["projects"].values() if candidate["id"] != project["id"]
     )
@@ -122,5 +129,5 @@ def _is_used_by_other_project(world: World, project: dict[str, Any], alias: str)
     )
 
 
-def _build_alias_entry(alias: str) -> dict[str, object]:
+def _build_alias_entry(alias: str) -> Alias:
     return {"uid": f"als_{alias.replace('.', '')}", "deployment": None, "before": None, "moved_at": 0}

@@ -28,7 +28,8 @@ def push_release(world: World, params: dict[str, Any]) -> dict[str, object]:
         state="STAGED",
     )
     ready_at = world.now_ms() + int(float(params.get("build_seconds", 0)) * 1000)
-    deployment = {**build_deployment(project, release, ready_at, ready_state="BUILDING"), "ready_at": ready_at}
+    deployment = build_deployment(project, release, ready_at, ready_state="BUILDING")
+    deployment["ready_at"] = ready_at
     deployment["substate"] = None
     deployment["env"] = variables.get_current_values(project, "production")
     deployment["meta"].update(params.get("meta") or {})

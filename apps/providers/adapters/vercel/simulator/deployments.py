@@ -1,13 +1,15 @@
 """Simulated endpoints for listing, reading, cancelling, deleting and rebuilding deployments."""
 
 import math
+from collections.abc import Mapping
 from typing import Any
 
 from apps.providers.simulation import builds as git_builds
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import Release
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import World
+from apps.providers.simulation.vercel_records import Deployment, Project
+from apps.providers.simulation.world import State, World
 
 from . import serializers, variables
 from .access import VercelApiError, get_authenticated_team, require_deployment, require_project
@@ -95,8 +97,10 @@ def create_deployment(world: World, request: Request) -> Response:
     """Rebuild an earlier deployment, as `redeploy` and preview promotion do, or build a branch head."""
     body = request.json_object()
     state = world.state("vercel")
+    source: Mapping[str, Any]
     if body.get("gitSource"):
-        project, source = _resolve_git_source(world, request, body)
+        project = require_project(world, request, str(body.get("project") or body.get("name")))
+        source = _describe_git_source(world, project, body["gitSource"])
     else:
         source = require_deployment(world, request, str(body.get("deploymentId", "")))
         project = require_project(world, request, source["project"])
@@ -113,7 +117,7 @@ def create_deployment(world: World, request: Request) -> Response:
     )
     deployment = build_deployment(project, release, world.now_ms(), ready_state="QUEUED")
     build_ms = int(float(world.settings("vercel")["build_seconds"]) * 1000)
-    deployment.update(target=body.get("target"), substate=None, ready_at=world.now_ms() + build_ms)
+    deployment.update({"target": body.get("target"), "substate": None, "ready_at": world.now_ms() + build_ms})
     deployment["meta"] = {str(key): str(value) for key, value in (body.get("meta") or {}).items()}
     deployment["stays_staged"] = body.get("autoAssignCustomDomains") is False
     use_original_env = world.settings("vercel")["redeploy_env"] == "original" and "env" in source
@@ -125,18 +129,16 @@ def create_deployment(world: World, request: Request) -> Response:
     return json_response(200, serializers.serialize_deployment(state, deployment))
 
 
-def _resolve_git_source(world: World, request: Request, body: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
-    project = require_project(world, request, str(body.get("project") or body.get("name")))
-    git_source = body["gitSource"]
-    commit = git_builds.find_branch_head(world, project, str(git_source.get("ref")))
-    if git_source.get("type") != "github" or not git_source.get("repoId") or commit is None:
+def _describe_git_source(world: World, project: Project, git_source: dict[str, object]) -> dict[str, object]:
+    build = git_builds.describe_branch_build(world, project, str(git_source.get("ref")))
+    if git_source.get("type") != "github" or not git_source.get("repoId") or build is None:
         raise VercelApiError(
             400, "incorrect_git_source_info", "The provided GitHub repository or its ref can't be found."
         )
-    return project, git_builds.describe_build(world, project, *commit)
+    return build
 
 
-def _matches_filters(state: dict[str, Any], request: Request, deployment: dict[str, Any]) -> bool:
+def _matches_filters(state: State, request: Request, deployment: Deployment) -> bool:
     project = state["projects"][deployment["project"]]
     project_filter = request.query_param("projectId") or request.query_param("app")
     project_ids = [part for part in request.query_param("projectIds").split(",") if part]

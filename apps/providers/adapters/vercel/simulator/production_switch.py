@@ -1,10 +1,9 @@
 """Simulated instant rollback and promotion: accepted immediately, then run as an asynchronous alias job."""
 
-from typing import Any
-
 from apps.providers.simulation import traffic
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.vercel_records import AliasJob, AliasMove, Deployment, Project
 from apps.providers.simulation.world import World
 
 from . import webhooks
@@ -22,11 +21,12 @@ def rollback(world: World, request: Request, project: str, deployment: str) -> R
         raise VercelApiError(
             400, "bad_request", f"Invalid request: `description` is longer than {MAX_DESCRIPTION_LENGTH}."
         )
-    project_state, target = _require_project_and_deployment(world, request, project, deployment)
+    project_state = require_project(world, request, project)
+    target = _require_project_deployment(world, request, project_state, deployment)
     _validate_switch(world, project_state, target, "rollback")
-    start_alias_job(world, request, project_state, target, "rollback")
+    job = start_alias_job(world, request, project_state, target, "rollback")
     world.settings("vercel")["rolling_release"] = False
-    deployment_ids = {"fromDeploymentId": project_state["job"]["fromDeploymentId"], "toDeploymentId": target["id"]}
+    deployment_ids = {"fromDeploymentId": job["fromDeploymentId"], "toDeploymentId": target["id"]}
     webhooks.record_webhook_event(world, "deployment.rollback", project_state, **deployment_ids)
     project_state["pinned"] = True
     project_state["rollbackDescription"] = {
@@ -42,7 +42,8 @@ def rollback(world: World, request: Request, project: str, deployment: str) -> R
 
 @ROUTES.add("PATCH", "/projects/{project}/rollback/{deployment}/update-description")
 def update_rollback_description(world: World, request: Request, project: str, deployment: str) -> Response:
-    project_state, _ = _require_project_and_deployment(world, request, project, deployment)
+    project_state = require_project(world, request, project)
+    _require_project_deployment(world, request, project_state, deployment)
     if not project_state["rollbackDescription"]:
         raise VercelApiError(404, "not_found", "The project is not rolled back.")
     project_state["rollbackDescription"]["description"] = str(request.json_object().get("description", ""))
@@ -53,7 +54,8 @@ def update_rollback_description(world: World, request: Request, project: str, de
 @ROUTES.add("POST", "/projects/{project}/promote/{deployment}")
 def promote(world: World, request: Request, project: str, deployment: str) -> Response:
     """Accept a promotion with 201 and clear any pin, or queue it with 202 during a rolling release."""
-    project_state, target = _require_project_and_deployment(world, request, project, deployment)
+    project_state = require_project(world, request, project)
+    target = _require_project_deployment(world, request, project_state, deployment)
     _validate_switch(world, project_state, target, "promote")
     if world.settings("vercel")["rolling_release"]:
         request.record_effect("queue_promote", project=project_state["id"], to=target["id"])
@@ -77,8 +79,8 @@ def promote(world: World, request: Request, project: str, deployment: str) -> Re
 def list_job_aliases(world: World, request: Request, project: str) -> Response:
     """List the status of each alias in the latest job, or only the failed ones with `failedOnly=true`."""
     project_state = require_project(world, request, project)
-    job = project_state["job"] or {"moves": [], "toDeploymentId": None}
-    aliases = [_serialize_job_alias(project_state, job, move) for move in job["moves"]]
+    moves = project_state["job"]["moves"] if project_state["job"] else []
+    aliases = [_serialize_job_alias(project_state, move) for move in moves]
     if request.query_param("failedOnly") == "true":
         aliases = [alias for alias in aliases if alias["status"] == "failed"]
     return json_response(200, {"aliases": aliases, "pagination": {"count": len(aliases), "next": None, "prev": None}})
@@ -96,17 +98,14 @@ def get_production_deployment(world: World, request: Request, project: str) -> R
     )
 
 
-def _require_project_and_deployment(
-    world: World, request: Request, project: str, deployment: str
-) -> tuple[dict[str, Any], dict[str, Any]]:
-    project_state = require_project(world, request, project)
-    target = require_deployment(world, request, deployment)
-    if target["project"] != project_state["id"]:
-        raise VercelApiError(404, "not_found", "Deployment not found", id=deployment)
-    return project_state, target
+def _require_project_deployment(world: World, request: Request, project: Project, id_or_url: str) -> Deployment:
+    deployment = require_deployment(world, request, id_or_url)
+    if deployment["project"] != project["id"]:
+        raise VercelApiError(404, "not_found", "Deployment not found", id=id_or_url)
+    return deployment
 
 
-def _validate_switch(world: World, project: dict[str, Any], target: dict[str, Any], kind: str) -> None:
+def _validate_switch(world: World, project: Project, target: Deployment, kind: str) -> None:
     """Raise the error that Vercel would return if this rollback or promotion is not allowed."""
     if target["target"] != "production" or target["state"] != "READY":
         raise VercelApiError(
@@ -131,18 +130,18 @@ def _validate_switch(world: World, project: dict[str, Any], target: dict[str, An
         )
 
 
-def _serves_all_traffic(world: World, project: dict[str, Any], target: dict[str, Any]) -> bool:
+def _serves_all_traffic(world: World, project: Project, target: Deployment) -> bool:
     """Return True if all aliases point to the target and no rolling release is splitting traffic."""
     return (
         traffic.get_converged_deployment_id(project) == target["id"] and not world.settings("vercel")["rolling_release"]
     )
 
 
-def _clears_pin(project: dict[str, Any], kind: str) -> bool:
+def _clears_pin(project: Project, kind: str) -> bool:
     return kind == "promote" and bool(project["pinned"])
 
 
-def _get_previous_deployment_id(world: World, project: dict[str, Any]) -> str | None:
+def _get_previous_deployment_id(world: World, project: Project) -> str | None:
     """Return the most recently promoted deployment other than the current one."""
     current_id = traffic.get_current_deployment_id(project)
     promoted_deployments = [
@@ -160,11 +159,11 @@ def _get_previous_deployment_id(world: World, project: dict[str, Any]) -> str | 
     )
 
 
-def start_alias_job(world: World, request: Request, project: dict[str, Any], target: dict[str, Any], kind: str) -> None:
+def start_alias_job(world: World, request: Request, project: Project, target: Deployment, kind: str) -> AliasJob:
     """Start the job that moves the production aliases one at a time."""
     settings = world.settings("vercel")
     already_live = _serves_all_traffic(world, project, target)
-    traffic.start_job(
+    job = traffic.start_job(
         project,
         kind,
         target["id"],
@@ -173,16 +172,18 @@ def start_alias_job(world: World, request: Request, project: dict[str, Any], tar
         failing_aliases=settings["failing_aliases"],
         completes=settings["job_ends"],
     )
-    project["job"]["skipped"] = already_live
+    job["skipped"] = already_live
     if kind == "promote":
-        target["substate"], target["promoted_at"] = "PROMOTED", target["promoted_at"] or world.now_ms()
-    request.record_effect(kind, project=project["id"], to=target["id"], was=project["job"]["fromDeploymentId"])
+        target["substate"] = "PROMOTED"
+        target["promoted_at"] = target["promoted_at"] or world.now_ms()
+    request.record_effect(kind, project=project["id"], to=target["id"], was=job["fromDeploymentId"])
+    return job
 
 
-def _serialize_job_alias(project: dict[str, Any], job: dict[str, Any], move: dict[str, Any]) -> dict[str, object]:
-    entry = project["aliases"].get(move["alias"], {"uid": move["alias"], "deployment": None})
+def _serialize_job_alias(project: Project, move: AliasMove) -> dict[str, object]:
+    entry = project["aliases"].get(move["alias"])
     return {
-        "id": entry["uid"],
+        "id": entry["uid"] if entry else move["alias"],
         "status": move["status"],
-        "alias": {"alias": move["alias"], "deploymentId": entry["deployment"]},
+        "alias": {"alias": move["alias"], "deploymentId": entry["deployment"] if entry else None},
     }

@@ -1,9 +1,8 @@
 """Simulated endpoints for projects and their domains, auto-assignment and pausing."""
 
-from typing import Any
-
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.vercel_records import Team
 from apps.providers.simulation.world import World
 
 from . import serializers
@@ -48,7 +47,7 @@ def update_project(world: World, request: Request, name: str) -> Response:
             400, "bad_request", f"Invalid request: should NOT have additional property `{min(unknown_fields)}`."
         )
     if skew_settings := {key: payload[key] for key in SKEW_PROTECTION_FIELDS if key in payload}:
-        project.update(skew_settings)
+        world.state("vercel")["projects"][project["id"]].update(skew_settings)
         request.record_effect("skew_protection", project=project["id"], **skew_settings)
     auto_assign = payload.get("autoAssignCustomDomains")
     if isinstance(auto_assign, bool):
@@ -126,7 +125,7 @@ def list_custom_environments(world: World, request: Request, name: str) -> Respo
     return json_response(200, {"environments": []})
 
 
-def _serialize_domain(team: dict[str, Any], created_ms: int, name: str) -> dict[str, object]:
+def _serialize_domain(team: Team, created_ms: int, name: str) -> dict[str, object]:
     return {
         "id": name,
         "name": name,

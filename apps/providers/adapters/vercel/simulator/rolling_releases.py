@@ -5,6 +5,7 @@ from typing import Any
 from apps.providers.simulation import traffic
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.vercel_records import Deployment, Project
 from apps.providers.simulation.world import World
 
 from . import production_switch
@@ -38,9 +39,9 @@ def get_config(world: World, request: Request, name: str) -> Response:
 @ROUTES.add("POST", f"{BASE_PATH}/approve-stage")
 def approve_stage(world: World, request: Request, name: str) -> Response:
     """Advance the named release to its next stage."""
-    project, rollout, body = _parse_release_request(
-        world, request, name, {"activeStageIndex", "nextStageIndex", "canaryDeploymentId"}
-    )
+    project = require_project(world, request, name)
+    body = request.json_object()
+    rollout = _require_release(world, body, {"activeStageIndex", "nextStageIndex", "canaryDeploymentId"})
     next_stage = serialize_active_release(world, project)["nextStage"]
     if next_stage is None or body.get("nextStageIndex") != next_stage["index"]:
         raise VercelApiError(400, "bad_request", "The requested stage is not the next stage.")
@@ -52,7 +53,8 @@ def approve_stage(world: World, request: Request, name: str) -> Response:
 @ROUTES.add("POST", f"{BASE_PATH}/complete")
 def complete_release(world: World, request: Request, name: str) -> Response:
     """Send all traffic to the canary deployment."""
-    project, rollout, _ = _parse_release_request(world, request, name, {"canaryDeploymentId"})
+    project = require_project(world, request, name)
+    rollout = _require_release(world, request.json_object(), {"canaryDeploymentId"})
     completed_release = {**serialize_active_release(world, project), "state": "COMPLETE"}
     world.settings("vercel")["rolling_release"] = False
     production_switch.start_alias_job(
@@ -61,7 +63,7 @@ def complete_release(world: World, request: Request, name: str) -> Response:
     return json_response(200, {"rollingRelease": completed_release})
 
 
-def serialize_active_release(world: World, project: dict[str, Any]) -> Any:
+def serialize_active_release(world: World, project: Project) -> Any:
     """Return the active release, or None. If the setting is just `true`, it lists no deployments."""
     rollout = world.settings("vercel")["rolling_release"]
     if not rollout:
@@ -99,7 +101,7 @@ def _build_stages(percentages: list[float]) -> list[dict[str, object]]:
     ]
 
 
-def _summarize_deployment(deployments: dict[str, Any], deployment_id: str | None) -> dict[str, object] | None:
+def _summarize_deployment(deployments: dict[str, Deployment], deployment_id: str | None) -> dict[str, object] | None:
     if not deployment_id:
         return None
     deployment = deployments.get(deployment_id)
@@ -113,12 +115,8 @@ def _summarize_deployment(deployments: dict[str, Any], deployment_id: str | None
     }
 
 
-def _parse_release_request(
-    world: World, request: Request, name: str, allowed_fields: set[str]
-) -> tuple[dict[str, Any], Any, dict[str, Any]]:
-    """Return the project, its active release and the body, which must name the release's canary."""
-    project = require_project(world, request, name)
-    body = request.json_object()
+def _require_release(world: World, body: dict[str, object], allowed_fields: set[str]) -> dict[str, Any]:
+    """Return the active release, whose canary the request body must name."""
     rollout = world.settings("vercel")["rolling_release"]
     if unknown_fields := set(body) - allowed_fields:
         raise VercelApiError(
@@ -126,7 +124,7 @@ def _parse_release_request(
         )
     if not isinstance(rollout, dict) or body.get("canaryDeploymentId") != rollout["deployment"]:
         raise VercelApiError(404, "not_found", "No rolling release is in progress for this deployment.")
-    return project, rollout, body
+    return rollout
 
 
 def _is_active_state_requested(request: Request) -> bool:

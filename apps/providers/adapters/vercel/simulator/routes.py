@@ -4,6 +4,7 @@ from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.vercel_records import Project
 from apps.providers.simulation.world import World
 
 from .access import VercelApiError, require_project
@@ -99,13 +100,13 @@ def delete_rules(world: World, request: Request, project: str) -> Response:
     return json_response(200, {"deletedCount": len(rule_ids), "version": _serialize_version(version)})
 
 
-def get_working_rules(project: JsonObject) -> list[JsonObject]:
+def get_working_rules(project: Project) -> list[JsonObject]:
     """Return the draft's rules, or the live rules if there is no draft."""
     version = _get_working_version(project)
     return list(version["rules"]) if version else []
 
 
-def build_rule(world: World, project: JsonObject, payload: JsonObject) -> JsonObject:
+def build_rule(world: World, project: Project, payload: JsonObject) -> JsonObject:
     """Build a rule from a request payload. Raises a 400 error if it has no name or source."""
     route = payload.get("route") or {}
     if not payload.get("name") or not route.get("src"):
@@ -128,7 +129,7 @@ def build_rule(world: World, project: JsonObject, payload: JsonObject) -> JsonOb
     }
 
 
-def stage_rules(world: World, project: JsonObject, rules: list[JsonObject]) -> JsonObject:
+def stage_rules(world: World, project: Project, rules: list[JsonObject]) -> JsonObject:
     """Store the rules in the draft, creating it if needed, and return the draft."""
     draft: JsonObject | None = next((version for version in project["routes"] if version["isStaging"]), None)
     if draft is None:
@@ -138,7 +139,7 @@ def stage_rules(world: World, project: JsonObject, rules: list[JsonObject]) -> J
     return draft
 
 
-def publish_version(world: World, project: JsonObject, version: JsonObject) -> None:
+def publish_version(world: World, project: Project, version: JsonObject) -> None:
     """Make a version live."""
     for other_version in project["routes"]:
         other_version["isLive"] = False
@@ -146,20 +147,19 @@ def publish_version(world: World, project: JsonObject, version: JsonObject) -> N
     version.update(isStaging=False, isLive=True, rules=rules, lastModified=world.now_ms())
 
 
-def _get_working_version(project: JsonObject) -> JsonObject | None:
+def _get_working_version(project: Project) -> JsonObject | None:
     flags = ("isStaging", "isLive")
     return next((version for flag in flags for version in project["routes"] if version[flag]), None)
 
 
-def _require_version(project: JsonObject, version_id: str) -> JsonObject:
+def _require_version(project: Project, version_id: str) -> JsonObject:
     for version in project["routes"]:
         if version["id"] == version_id:
-            match: JsonObject = version
-            return match
+            return version
     raise VercelApiError(404, "not_found", "The version was not found.")
 
 
-def _require_rules(project: JsonObject, rule_ids: list[str]) -> None:
+def _require_rules(project: Project, rule_ids: list[str]) -> None:
     existing_ids = {rule["id"] for rule in get_working_rules(project)}
     if missing_ids := [rule_id for rule_id in rule_ids if rule_id not in existing_ids]:
         raise VercelApiError(404, "not_found", f"The route {missing_ids[0]} was not found.")

@@ -1,8 +1,7 @@
 """Seed data and connection details for the Vercel simulator."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation, Release
+from apps.providers.simulation.vercel_records import Deployment, Project
 from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
 from . import seed_variables
@@ -50,9 +49,7 @@ def get_access_token(organisation: Organisation) -> str:
     return f"vercel_simulated_{organisation.slug.replace('-', '_')}"
 
 
-def build_deployment(
-    project: dict[str, Any], release: Release, live_ms: int, *, ready_state: str = "READY"
-) -> dict[str, Any]:
+def build_deployment(project: Project, release: Release, live_ms: int, *, ready_state: str = "READY") -> Deployment:
     """Build an internal deployment record. The serializers convert it to the API format."""
     is_production = release.state != "PREVIEW"
     substate = {"PROMOTED": "PROMOTED", "STAGED": "STAGED"}.get(release.state)
@@ -108,7 +105,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
         }
 
 
-def _build_project(organisation: Organisation, epoch: float) -> dict[str, Any]:
+def _build_project(organisation: Organisation, epoch: float) -> Project:
     created_ms = int((epoch - 400 * 86400) * 1000)
     return {
         "id": organisation.project,

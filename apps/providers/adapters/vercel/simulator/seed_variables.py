@@ -1,8 +1,7 @@
 """Seed environment variables: the projects' current ones and those that older deployments were built with."""
 
-from typing import Any
-
 from apps.providers.simulation.organisations import MOTION_MAVERICKS, Organisation, Release
+from apps.providers.simulation.vercel_records import Project
 
 KEY_ROTATION_DEPLOYMENT = "dpl_7Qm2xVtR"  # the Motion Mavericks release with the new signing key
 MINUTE_MS = 60_000
@@ -32,7 +31,7 @@ def build_project_variables(organisation: Organisation, created_ms: int, epoch: 
     ]
 
 
-def build_deployment_variables(project: dict[str, Any], release: Release) -> dict[str, str]:
+def build_deployment_variables(project: Project, release: Release) -> dict[str, str]:
     """Return a release's variables: the current ones, but with the old signing key before its rotation."""
     target = "production" if release.state != "PREVIEW" else "preview"
     env = {variable["key"]: variable["value"] for variable in project["env"] if target in variable["target"]}

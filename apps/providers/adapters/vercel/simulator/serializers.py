@@ -1,15 +1,13 @@
 """Serialize simulated deployments, projects and aliases in the format of Vercel's API."""
 
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.simulation import traffic
+from apps.providers.simulation.vercel_records import Alias, Deployment, Project
 from apps.providers.simulation.world import State
 
-JsonObject = dict[str, Any]
 
-
-def _serialize_meta(deployment: JsonObject) -> JsonObject:
+def _serialize_meta(deployment: Deployment) -> dict[str, object]:
     return {
         "githubCommitSha": deployment["commit"],
         "githubCommitRef": "main" if deployment["target"] else "feature",
@@ -20,17 +18,12 @@ def _serialize_meta(deployment: JsonObject) -> JsonObject:
     }
 
 
-def _serialize_creator(deployment: JsonObject) -> JsonObject:
+def _serialize_creator(deployment: Deployment) -> dict[str, str]:
     username = deployment["author"].lower().replace(" ", "-")
     return {"uid": f"user_{username}", "username": username, "email": f"{username}@example.com"}
 
 
-def _get_alias_assigned_at(state: State, deployment: JsonObject) -> int | None:
-    promoted_at: int | None = deployment["promoted_at"]
-    return promoted_at
-
-
-def serialize_deployment_summary(state: State, deployment: JsonObject) -> JsonObject:
+def serialize_deployment_summary(state: State, deployment: Deployment) -> dict[str, object]:
     """Serialize a deployment for the list endpoint, where its ID is `uid`."""
     project = state["projects"][deployment["project"]]
     return {
@@ -49,7 +42,7 @@ def serialize_deployment_summary(state: State, deployment: JsonObject) -> JsonOb
         "type": "LAMBDAS",
         "source": "git",
         "isRollbackCandidate": is_rollback_candidate(project, deployment),
-        "aliasAssigned": _get_alias_assigned_at(state, deployment),
+        "aliasAssigned": deployment["promoted_at"],
         "aliasError": None,
         "inspectorUrl": f"https://vercel.example/{project['name']}/{deployment['id'].removeprefix('dpl_')}",
         "creator": _serialize_creator(deployment),
@@ -57,19 +50,15 @@ def serialize_deployment_summary(state: State, deployment: JsonObject) -> JsonOb
     }
 
 
-def serialize_deployment(state: State, deployment: JsonObject) -> JsonObject:
+def serialize_deployment(state: State, deployment: Deployment) -> dict[str, object]:
     """Serialize a deployment for the detail endpoint, with its ID as `id`, its owner and its project."""
     team = state["teams"][deployment["team"]]
     summary = serialize_deployment_summary(state, deployment)
-    for name in (
-        "uid",
-        "isRollbackCandidate",
-        "created",
-        "state",
-        *(() if summary["readySubstate"] else ("readySubstate",)),
-    ):
+    for name in ("uid", "isRollbackCandidate", "created", "state"):
         del summary[name]
-    summary["creator"] = {name: value for name, value in summary["creator"].items() if name != "email"}
+    if not deployment["substate"]:
+        del summary["readySubstate"]
+    summary["creator"] = {name: value for name, value in _serialize_creator(deployment).items() if name != "email"}
     project = state["projects"][deployment["project"]]
     aliases = list_deployment_aliases(project, deployment["id"])
     return {
@@ -99,7 +88,7 @@ def serialize_deployment(state: State, deployment: JsonObject) -> JsonObject:
     }
 
 
-def is_rollback_candidate(project: JsonObject, deployment: JsonObject) -> bool:
+def is_rollback_candidate(project: Project, deployment: Deployment) -> bool:
     """Return True if the deployment is ready, has served production and is not live now."""
     return (
         deployment["state"] == "READY"
@@ -110,13 +99,13 @@ def is_rollback_candidate(project: JsonObject, deployment: JsonObject) -> bool:
     )
 
 
-def list_deployment_aliases(project: JsonObject, deployment_id: str) -> list[str]:
+def list_deployment_aliases(project: Project, deployment_id: str) -> list[str]:
     """Return every alias of the project that points to the deployment."""
     all_aliases = {**project["aliases"], **project["others"]}
     return [alias for alias, entry in all_aliases.items() if entry["deployment"] == deployment_id]
 
 
-def serialize_project(state: State, project: JsonObject, now_ms: int, *, rollback_info: bool) -> JsonObject:
+def serialize_project(state: State, project: Project, now_ms: int, *, rollback_info: bool) -> dict[str, object]:
     """Serialize a project. The latest alias job is included only with `rollback_info`."""
     live_id = traffic.get_current_deployment_id(project)
     live_deployment = (
@@ -127,7 +116,7 @@ def serialize_project(state: State, project: JsonObject, now_ms: int, *, rollbac
         if live_id
         else None
     )
-    payload = {
+    payload: dict[str, object] = {
         "id": project["id"],
         "name": project["name"],
         "accountId": project["accountId"],
@@ -151,7 +140,7 @@ def serialize_project(state: State, project: JsonObject, now_ms: int, *, rollbac
         "permissions": serialize_permissions(state["simulation"]["rights"]),
         "rollingRelease": _serialize_rollout_config(state["simulation"].get("release_stages")),
     }
-    payload |= {name: project[name] for name in ("skewProtectionBoundaryAt", "skewProtectionMaxAge") if name in project}
+    payload |= {name: value for name, value in project.items() if name.startswith("skewProtection")}
     if project["rollbackDescription"]:
         payload["rollbackDescription"] = project["rollbackDescription"]
     if rollback_info:
@@ -159,20 +148,22 @@ def serialize_project(state: State, project: JsonObject, now_ms: int, *, rollbac
     return payload
 
 
-def serialize_permissions(access_level: str) -> JsonObject:
+def serialize_permissions(access_level: str) -> dict[str, list[str]]:
     """Return the token's allowed operations on each project resource."""
     all_operations = ["create", "read", "update", "delete", "list"]
     granted = {"deployment": all_operations if access_level != "read" else ["read", "list"], "project": ["read"]}
     if access_level != "read":
         granted |= {"deploymentRollback": ["create"], "deploymentPromote": ["create"], "projectRoutes": all_operations}
-    return granted | ({"projectEnvVarsProduction": all_operations} if access_level == "full" else {})
+    if access_level == "full":
+        granted["projectEnvVarsProduction"] = all_operations
+    return granted
 
 
-def _serialize_rollout_config(stages: list[float] | None) -> JsonObject | None:
+def _serialize_rollout_config(stages: list[float] | None) -> dict[str, object] | None:
     return {"target": "production", "stages": [{"targetPercentage": percent} for percent in stages]} if stages else None
 
 
-def serialize_last_alias_request(project: JsonObject, now_ms: int) -> JsonObject | None:
+def serialize_last_alias_request(project: Project, now_ms: int) -> dict[str, object] | None:
     """Serialize the latest rollback or promote job, or return None if there has been none."""
     job = project["job"]
     if not job:
@@ -187,7 +178,7 @@ def serialize_last_alias_request(project: JsonObject, now_ms: int) -> JsonObject
     }
 
 
-def _serialize_project_alias(state: State, alias: str, entry: JsonObject) -> JsonObject:
+def _serialize_project_alias(state: State, alias: str, entry: Alias) -> dict[str, object]:
     deployment = state["deployments"].get(entry["deployment"])
     return {
         "domain": alias,
@@ -201,7 +192,7 @@ def _serialize_project_alias(state: State, alias: str, entry: JsonObject) -> Jso
     }
 
 
-def _serialize_git_link(organisation: str, project: JsonObject) -> JsonObject:
+def _serialize_git_link(organisation: str, project: Project) -> dict[str, object]:
     return {
         "type": "github",
         "org": organisation,
@@ -217,7 +208,7 @@ def _serialize_git_link(organisation: str, project: JsonObject) -> JsonObject:
     }
 
 
-def _serialize_aliased_deployment(state: State, deployment: JsonObject) -> JsonObject:
+def _serialize_aliased_deployment(state: State, deployment: Deployment) -> dict[str, object]:
     """Serialize the deployment behind an alias, as embedded in a project."""
     return {
         "id": deployment["id"],
@@ -239,7 +230,7 @@ def _serialize_aliased_deployment(state: State, deployment: JsonObject) -> JsonO
     }
 
 
-def serialize_alias(state: State, project: JsonObject, name: str, entry: JsonObject) -> JsonObject:
+def serialize_alias(state: State, project: Project, name: str, entry: Alias) -> dict[str, object]:
     """Serialize an alias for the alias endpoints."""
     deployment = state["deployments"].get(entry["deployment"])
     return {

@@ -4,6 +4,7 @@ from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.vercel_records import Project
 from apps.providers.simulation.world import World
 
 from . import webhooks
@@ -90,7 +91,7 @@ def create_variables(world: World, request: Request, project: str) -> Response:
         request.record_effect("set_env", project=project_state["id"], key=payload.get("key"))
         webhooks.record_webhook_event(world, "project.env-variable.created", project_state)
     is_batch = isinstance(body, list)
-    created_field: Any = created_variables if is_batch or not created_variables else created_variables[0]
+    created_field = created_variables if is_batch or not created_variables else created_variables[0]
     return json_response(201, {"created": created_field, "failed": failures})
 
 
@@ -120,7 +121,7 @@ def delete_variable(world: World, request: Request, project: str, name: str) -> 
     return json_response(200, _serialize_variable(variable))
 
 
-def get_current_values(project: dict[str, Any], target: str | None) -> dict[str, str]:
+def get_current_values(project: Project, target: str | None) -> dict[str, str]:
     """Return the values that a build for this target would get now. A target of None means preview."""
     return {
         variable["key"]: variable["value"]
@@ -135,7 +136,7 @@ def get_targets(variable: dict[str, Any]) -> list[str]:
     return [raw_targets] if isinstance(raw_targets, str) else list(raw_targets)
 
 
-def _list_sensitive_keys(project: dict[str, Any]) -> list[str]:
+def _list_sensitive_keys(project: Project) -> list[str]:
     return [variable["key"] for variable in project["env"] if variable["type"] == "sensitive"]
 
 
@@ -149,16 +150,15 @@ def _conflicts_with(variable: dict[str, Any], payload: dict[str, object]) -> boo
     )
 
 
-def _require_variable(project: dict[str, Any], variable_id: str) -> dict[str, Any]:
+def _require_variable(project: Project, variable_id: str) -> dict[str, Any]:
     for variable in project["env"]:
         if variable["id"] == variable_id:
-            match: dict[str, Any] = variable
-            return match
+            return variable
     raise VercelApiError(404, "not_found", "The environment variable was not found.")
 
 
 def _upsert_variable(
-    world: World, project: dict[str, Any], existing: dict[str, Any] | None, payload: dict[str, object]
+    world: World, project: Project, existing: dict[str, Any] | None, payload: dict[str, object]
 ) -> dict[str, object]:
     variable = existing
     if variable is None:

@@ -11,6 +11,7 @@ from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.vercel_records import Project
 from apps.providers.simulation.world import World
 
 from .access import VercelApiError, get_authenticated_team
@@ -73,7 +74,7 @@ def delete_webhook(world: World, request: Request, name: str) -> Response:
     return empty_response(204)
 
 
-def record_webhook_event(world: World, event_type: str, project: JsonObject, **payload: object) -> None:
+def record_webhook_event(world: World, event_type: str, project: Project, **payload: object) -> None:
     """Store an event for subscribed webhooks. A rollback is reported on acceptance, not on completion."""
     state = world.state("vercel")
     event = {
@@ -119,8 +120,7 @@ def _require_webhook(world: World, request: Request, webhook_id: str) -> JsonObj
     team = get_authenticated_team(world, request)
     for hook in world.state("vercel")["webhooks"]:
         if hook["id"] == webhook_id and hook["ownerId"] == team["id"]:
-            match: JsonObject = hook
-            return match
+            return hook
     raise VercelApiError(404, "not_found", "The webhook was not found.")
 
 
