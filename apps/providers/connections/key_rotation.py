@@ -120,7 +120,8 @@ def _get_enrolled_runners() -> QuerySet[Runner]:
 def _iter_tokens(value: Any) -> Iterator[str]:
     """Yield every encrypted token in an authenticator's data."""
     if isinstance(value, dict | list):
-        for child in value.values() if isinstance(value, dict) else value:
+        children = value.values() if isinstance(value, dict) else value
+        for child in children:
             yield from _iter_tokens(child)
     elif credentials.looks_encrypted(value):
         yield value

@@ -16,7 +16,7 @@ from .hosted_app import HostedApp, Record, RolloutStatus, add_release, add_rollo
 from .messages import MalformedRequestError, Request, Response, json_response
 from .organisations import DAY, MINUTE, Organisation
 from .routing import Routes
-from .world import ConnectionDetails, ErrorDetails, Simulator, State, World, default_settings
+from .world import ConnectionDetails, ControlAction, ErrorDetails, Simulator, State, World, default_settings
 
 SITE_PATH = "/_site"
 GOOD_VERSION, BAD_VERSION = "v1.1.0", "v1.2.0"
@@ -66,7 +66,7 @@ class HostSimulator:
     max_releases: int | None = None  # 2 if a host has only the live release and the one that it replaced
     seed: Callable[[State], None] = lambda state: None
     mutates: Callable[[Request], bool] | None = None
-    control_actions: Mapping[str, Callable[[World, dict[str, object]], object]] = field(default_factory=dict)
+    control_actions: Mapping[str, ControlAction] = field(default_factory=dict)
     expected_requests: Mapping[str, ExpectedRequests] = field(default_factory=dict)
 
     def build(self, **hooks: Any) -> BuiltHostSimulator:

@@ -91,7 +91,9 @@ def start_job(
 
 def complete_job(project: Project, now_ms: int) -> None:
     """Apply all pending moves of the project's job immediately."""
-    for move in project["job"]["moves"] if project["job"] else ():
+    if project["job"] is None:
+        return
+    for move in project["job"]["moves"]:
         if move["status"] == "pending":
             move["at"] = now_ms
     apply_due_moves(project, now_ms)
@@ -138,7 +140,9 @@ def get_converged_deployment_id(project: Project) -> str | None:
 def find_redirect(project: Project, path: str) -> Redirect | None:
     """Return the redirect of the first live routing rule that matches `path`, or None."""
     live_version = next((version for version in project["routes"] if version["isLive"]), None)
-    for rule in live_version["rules"] if live_version else ():
+    if live_version is None:
+        return None
+    for rule in live_version["rules"]:
         route = rule["route"]
         if rule["enabled"] and 300 <= (route.get("status") or 0) < 400 and re.search(route["src"], path):
             return Redirect(int(route["status"]), str(route["dest"]))

@@ -2,17 +2,19 @@
 
 import json
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, TypedDict
 
 from .messages import Request, Response, json_response
-from .organisations import ORGANISATIONS, Organisation
+from .organisations import ORGANISATIONS, Organisation, organisation_from_params
 from .routing import Routes
 from .storage import Storage
 from .websocket import WebSocketConnection
 
 State = dict[str, Any]
+ControlAction = Callable[["World", dict[str, object]], object]
 
 
 def default_settings(**specific_settings: object) -> State:
@@ -51,7 +53,7 @@ class Simulator:
     build_initial_state: Callable[[float], State]  # epoch in seconds → state
     describe_connection: Callable[[State, Organisation], ConnectionDetails]
     error_response: Callable[[ErrorDetails], Response]
-    control_actions: dict[str, Callable[["World", dict[str, Any]], object]] = field(default_factory=dict)
+    control_actions: dict[str, ControlAction] = field(default_factory=dict)
     normalise_path: Callable[[str], str] = lambda path: path
     authorize: Callable[["World", Request], Response | None] = lambda world, request: None
     mutates: Callable[[Request], bool] | None = None  # if method and path are not enough
@@ -125,9 +127,14 @@ class World:
         """Save the named states and the journal entry's effects in one transaction."""
         self.storage.save_states({slug: self._states[slug] for slug in slugs}, journal_id, effects)
 
-    def use_stale_state(self, slug: str, stale_state: State) -> "StaleStateContext":
-        """Return a context manager within which readers of `slug` see `stale_state`."""
-        return StaleStateContext(self, slug, stale_state)
+    @contextmanager
+    def use_stale_state(self, slug: str, stale_state: State) -> Iterator[None]:
+        """Within the block, readers of `slug` see `stale_state`."""
+        self._stale_states[slug] = stale_state
+        try:
+            yield
+        finally:
+            self._stale_states.pop(slug, None)
 
     def reload(self) -> None:
         """Discard unsaved changes by reloading from storage, after a handler failed partway through."""
@@ -142,14 +149,12 @@ class World:
         self._load()
 
 
-class StaleStateContext:
-    """Context manager that makes one provider return an earlier state."""
+def build_join_action(slug: str, add_organisation: Callable[[State, Organisation, float], None]) -> ControlAction:
+    """Return the control action that seeds a new organisation and returns its connection details."""
 
-    def __init__(self, world: World, slug: str, stale_state: State) -> None:
-        self._world, self._slug, self._state = world, slug, stale_state
+    def join(world: World, params: dict[str, object]) -> ConnectionDetails:
+        organisation = organisation_from_params(params)
+        add_organisation(world.state(slug), organisation, world.now())
+        return world.simulators[slug].describe_connection(world.state(slug), organisation)
 
-    def __enter__(self) -> None:
-        self._world._stale_states[self._slug] = self._state
-
-    def __exit__(self, *_: object) -> None:
-        self._world._stale_states.pop(self._slug, None)
+    return join

@@ -15,7 +15,7 @@ from apps.providers.simulation.hosts import HostSimulator
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.organisations import DAY
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import State, World
+from apps.providers.simulation.world import ControlAction, State, World
 
 SLUG, CLUSTER, TASK_COUNT = "aws_ecs", "production", 2
 ARN = f"arn:aws:ecs:{aws.REGION}:{aws.ACCOUNT_ID}"
@@ -264,7 +264,7 @@ def _seed(state: State) -> None:
     state.update(copies=[], moved_tags={}, controller="ECS", reverts=True, history_seconds=90 * DAY)
 
 
-def _flag_release(flag: str) -> Callable[[World, dict[str, object]], None]:
+def _flag_release(flag: str) -> ControlAction:
     def set_flag(world: World, params: dict[str, object]) -> None:
         for release in world.state(SLUG)["releases"]:
             if release["version"] == params["version"]:

@@ -59,7 +59,8 @@ class RollbackState:
 def resolve_rollback_target(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     """Choose the previous release if the call names no commit, and warn about anything that blocks the rollback."""
     state = _read_state(access, call)
-    notes = [("warning", blocker)] if (blocker := _get_blocker(access, state)) else []
+    blocker = _get_blocker(access, state)
+    notes = [("warning", blocker)] if blocker else []
     if call.parameters.get("commit"):
         return ResolvedParameters(notes=notes)
     message = f"{state.environment} will be rolled back from {state.current.sha[:7]} to {state.target_sha[:7]}."

@@ -93,7 +93,8 @@ def _convert(access: ConnectionConfig, field: object, value: object) -> object:
 
     # The sprint is read as a list but written as one ID.
     if dig(field, "schema", "type") == "array" and value_type != "sprint":
-        return [convert_item(item) for item in (value if isinstance(value, list) else [value])]
+        items = value if isinstance(value, list) else [value]
+        return [convert_item(item) for item in items]
     return convert_item(value)
 
 

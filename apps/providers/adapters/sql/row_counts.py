@@ -22,9 +22,10 @@ def validate_parameters(params: Mapping[str, Any]) -> Sequence[str]:
     if not 0 < len(tables) + len(queries) <= MAX_COUNTS:
         return (f"Specify between 1 and {MAX_COUNTS} tables and queries to count.",)
     errors = list(safety_copy.validate_tables(tables)) if tables else []
-    return errors + [
-        f"{name}: {error}" for name, query in queries.items() if (error := scripts.validate_read_query(query))
-    ]
+    for name, query in queries.items():
+        if error := scripts.validate_read_query(query):
+            errors.append(f"{name}: {error}")
+    return errors
 
 
 def count_rows(access: ConnectionConfig, call: ActionCall) -> CheckResult:

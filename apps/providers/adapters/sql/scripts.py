@@ -90,11 +90,8 @@ def validate_script(script: str) -> Sequence[str]:
         statements = parse_statements(script)
     except InvalidScriptError as error:
         return (str(error),)
-    return tuple(
-        f"Statement {number}: {message}"
-        for number, statement in enumerate(statements, 1)
-        if (message := _validate_statement(statement))
-    )
+    messages = map(_validate_statement, statements)
+    return tuple(f"Statement {number}: {message}" for number, message in enumerate(messages, 1) if message)
 
 
 def validate_read_query(query: str) -> str:

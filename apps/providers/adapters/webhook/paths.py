@@ -83,7 +83,8 @@ def parse_paths(text: str) -> list[Path]:
 def iter_leaves(node: object, steps: tuple[str | int, ...] = ()) -> Iterator[tuple[Path, object]]:
     """Yield the path and value of everything in a document that is not an object or a list."""
     if isinstance(node, dict | list):
-        for step, child in node.items() if isinstance(node, dict) else enumerate(node):
+        children = node.items() if isinstance(node, dict) else enumerate(node)
+        for step, child in children:
             yield from iter_leaves(child, (*steps, step))
     else:
         yield Path(steps), node

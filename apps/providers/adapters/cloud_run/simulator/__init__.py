@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.hosted_app import APP_NAME, HostedApp
 from apps.providers.simulation.hosts import HostSimulator
 from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import ErrorDetails, State, World
+from apps.providers.simulation.world import ControlAction, ErrorDetails, State, World
 
 from . import auth, resources
 from .resources import LATEST, LOCATION, REGION, REVISION, SERVICE
 
-ControlAction = Callable[[World, dict[str, Any]], Any]
 SLUG = "cloud_run"
 STATUS_NAMES = {
     400: "INVALID_ARGUMENT",

@@ -41,7 +41,8 @@ def get_version(world: World, request: Request, name: str, version_id: str) -> R
     release = get_release(app, version_id)
     bindings = [{"type": "plain_text", "name": key, "text": text} for key, text in release["variables"].items()]
     bindings += [{"type": "secret_text", "name": key} for key in _get_secrets(app, release)]
-    runtime = {"migration_tag": tag} if (tag := _get_migration_tag(app, release)) else {}
+    migration_tag = _get_migration_tag(app, release)
+    runtime = {"migration_tag": migration_tag} if migration_tag else {}
     resources = {"bindings": bindings, "script": {"handlers": ["fetch"]}, "script_runtime": runtime}
     return result_response({**_render_version(app, release), "resources": resources})
 

@@ -1,18 +1,14 @@
 """Control actions that simulate changes made on GitHub by other people."""
 
-from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.messages import Request
-from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import ConnectionDetails, World
+from apps.providers.simulation.world import ControlAction, World, build_join_action
 
 from . import history, issues, pulls, seed, workflow_runs
 
-Payload = dict[str, Any]
 
-
-def push_commit(world: World, params: Payload) -> Payload:
+def push_commit(world: World, params: dict[str, object]) -> dict[str, object]:
     """Push a commit: {repository, branch?, message}."""
     repository = world.state("github")["repositories"][str(params["repository"]).lower()]
     ref = f"heads/{params.get('branch') or repository['default_branch']}"
@@ -24,14 +20,14 @@ def push_commit(world: World, params: Payload) -> Payload:
     return {"sha": sha}
 
 
-def create_branch(world: World, params: Payload) -> Payload:
+def create_branch(world: World, params: dict[str, object]) -> dict[str, object]:
     """Branch off the default branch, optionally with one commit: {repository, branch, message?}."""
     repository = world.state("github")["repositories"][str(params["repository"]).lower()]
     repository["refs"][f"heads/{params['branch']}"] = repository["refs"][f"heads/{repository['default_branch']}"]
     return push_commit(world, params) if params.get("message") else {}
 
 
-def open_pull_request(world: World, params: Payload) -> Payload:
+def open_pull_request(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Open a pull request from a new branch with one commit: {repository, branch, message, body?}."""
     create_branch(world, params)
     repository = world.state("github")["repositories"][str(params["repository"]).lower()]
@@ -43,7 +39,7 @@ def open_pull_request(world: World, params: Payload) -> Payload:
     return {"number": pull["number"]}
 
 
-def freeze_default_branch(world: World, params: Payload) -> Payload:
+def freeze_default_branch(world: World, params: dict[str, object]) -> dict[str, object]:
     """Create a ruleset that blocks all updates of the default branch: {repository, name}."""
     repository = world.state("github")["repositories"][str(params["repository"]).lower()]
     ruleset = {"id": workflow_runs.next_id(world), "name": params["name"], "target": "branch", "enforcement": "active"}
@@ -52,7 +48,7 @@ def freeze_default_branch(world: World, params: Payload) -> Payload:
     return {"id": ruleset["id"]}
 
 
-def close_issue(world: World, params: Payload) -> Payload:
+def close_issue(world: World, params: dict[str, object]) -> dict[str, object]:
     """Close an issue: {repository, number, reason?}."""
     repository = world.state("github")["repositories"][str(params["repository"]).lower()]
     issue = issues.get_issue_or_404(repository, str(params["number"]))
@@ -60,7 +56,7 @@ def close_issue(world: World, params: Payload) -> Payload:
     return {"state": issue["state"]}
 
 
-def protect_branch(world: World, params: Payload) -> Payload:
+def protect_branch(world: World, params: dict[str, object]) -> dict[str, bool]:
     """Add classic branch protection: {repository, branch, force?, locked?}."""
     repository = world.state("github")["repositories"][str(params["repository"]).lower()]
     protection = {"force": bool(params.get("force")), "locked": bool(params.get("locked"))}
@@ -68,7 +64,7 @@ def protect_branch(world: World, params: Payload) -> Payload:
     return protection
 
 
-def rename_repository(world: World, params: Payload) -> Payload:
+def rename_repository(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Rename a repository: {repository, name}, both as owner/name."""
     state, old_name = world.state("github"), str(params["repository"]).lower()
     repository = state["repositories"].pop(old_name)
@@ -78,14 +74,7 @@ def rename_repository(world: World, params: Payload) -> Payload:
     return {"id": repository["id"]}
 
 
-def add_customer(world: World, params: Payload) -> ConnectionDetails:
-    """Add a customer organisation with its repository."""
-    organisation = organisation_from_params(params)
-    seed.add_organisation(world.state("github"), organisation, world.now())
-    return seed.describe_connection(world.state("github"), organisation)
-
-
-CONTROL_ACTIONS: dict[str, Callable[[World, Payload], object]] = {
+CONTROL_ACTIONS: dict[str, ControlAction] = {
     "commit": push_commit,
     "branch": create_branch,
     "propose": open_pull_request,
@@ -93,5 +82,5 @@ CONTROL_ACTIONS: dict[str, Callable[[World, Payload], object]] = {
     "close": close_issue,
     "protect": protect_branch,
     "rename": rename_repository,
-    "join": add_customer,
+    "join": build_join_action("github", seed.add_organisation),
 }

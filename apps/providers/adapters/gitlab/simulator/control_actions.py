@@ -1,18 +1,15 @@
 """Control actions that simulate external changes in GitLab, such as a commit or a deployment."""
 
-from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation import git
-from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import ConnectionDetails, World
+from apps.providers.simulation.world import ControlAction, World, build_join_action
 
 from . import merge_requests, pipelines, seed
+from .access import Project
 
-Params = dict[str, Any]
 
-
-def push_commit(world: World, params: Params) -> Params:
+def push_commit(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Push a commit: {project, branch?, message, add?, remove?}. `add` and `remove` are lists of file paths."""
     project = _get_project(world, params)
     branch = str(params.get("branch") or project["default_branch"])
@@ -25,14 +22,14 @@ def push_commit(world: World, params: Params) -> Params:
     return {"sha": sha}
 
 
-def create_branch(world: World, params: Params) -> Params:
+def create_branch(world: World, params: dict[str, object]) -> dict[str, object]:
     """Branch from the default branch, with a new commit if `message` is set: {project, branch, message?}."""
     project = _get_project(world, params)
     project["refs"][f"heads/{params['branch']}"] = project["refs"][f"heads/{project['default_branch']}"]
     return push_commit(world, params) if params.get("message") else {}
 
 
-def open_merge_request(world: World, params: Params) -> Params:
+def open_merge_request(world: World, params: dict[str, object]) -> dict[str, object]:
     """Open a merge request: {project, branch, message, runs?}. Its pipeline has passed unless `runs` is set."""
     create_branch(world, params)
     project = _get_project(world, params)
@@ -45,7 +42,7 @@ def open_merge_request(world: World, params: Params) -> Params:
     return {"number": merge_request["iid"]}
 
 
-def create_deployment(world: World, params: Params) -> Params:
+def create_deployment(world: World, params: dict[str, object]) -> dict[str, object]:
     """Create a running deployment, as if through the API: {project, environment}."""
     project = _get_project(world, params)
     deployment = {
@@ -60,7 +57,7 @@ def create_deployment(world: World, params: Params) -> Params:
     return {"id": deployment["id"]}
 
 
-def play_manual_job(world: World, params: Params) -> Params:
+def play_manual_job(world: World, params: dict[str, object]) -> dict[str, object]:
     """Start the manual deploy job of a commit's latest waiting pipeline: {project, sha}."""
     project = _get_project(world, params)
     *_, pipeline = (entry for entry in project["pipelines"] if entry["waits"] and entry["sha"] == params["sha"])
@@ -71,7 +68,7 @@ def play_manual_job(world: World, params: Params) -> Params:
     return {}
 
 
-def add_freeze_period(world: World, params: Params) -> Params:
+def add_freeze_period(world: World, params: dict[str, object]) -> dict[str, object]:
     """Add a freeze period: {project, freeze_start, freeze_end, cron_timezone}."""
     field_names = ("freeze_start", "freeze_end", "cron_timezone")
     _get_project(world, params)["freezes"].append(
@@ -80,13 +77,13 @@ def add_freeze_period(world: World, params: Params) -> Params:
     return {}
 
 
-def protect_branch(world: World, params: Params) -> Params:
+def protect_branch(world: World, params: dict[str, object]) -> dict[str, object]:
     """Protect a branch: {project, branch, force?}."""
     _get_project(world, params)["protected"][str(params["branch"])] = {"force": bool(params.get("force"))}
     return {}
 
 
-def rename_project(world: World, params: Params) -> Params:
+def rename_project(world: World, params: dict[str, object]) -> dict[str, object]:
     """Change a project's path: {project, path}."""
     project = _get_project(world, params)
     world.state("gitlab")["renamed"][project["path"].lower()] = project["id"]
@@ -94,18 +91,11 @@ def rename_project(world: World, params: Params) -> Params:
     return {"id": project["id"]}
 
 
-def add_organisation(world: World, params: Params) -> ConnectionDetails:
-    """Add an organisation with its own project."""
-    organisation = organisation_from_params(params)
-    seed.add_organisation(world.state("gitlab"), organisation, world.now())
-    return seed.describe_connection(world.state("gitlab"), organisation)
-
-
-def _get_project(world: World, params: Params) -> Params:
+def _get_project(world: World, params: dict[str, object]) -> Project:
     return world.state("gitlab")["projects"][str(params["project"])]
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, Params], object]] = {
+CONTROL_ACTIONS: dict[str, ControlAction] = {
     "commit": push_commit,
     "branch": create_branch,
     "propose": open_merge_request,
@@ -114,5 +104,5 @@ CONTROL_ACTIONS: dict[str, Callable[[World, Params], object]] = {
     "freeze": add_freeze_period,
     "protect": protect_branch,
     "rename": rename_project,
-    "join": add_organisation,
+    "join": build_join_action("gitlab", seed.add_organisation),
 }

@@ -1,17 +1,11 @@
 """Control actions that simulate external changes in Jira."""
 
-from collections.abc import Callable
-from typing import Any
-
-from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import ConnectionDetails, World
+from apps.providers.simulation.world import ControlAction, World, build_join_action
 
 from . import routes, seed
 
-Params = dict[str, Any]
 
-
-def move_issue(world: World, params: Params) -> Params:
+def move_issue(world: World, params: dict[str, object]) -> dict[str, object]:
     """Set an issue's status by its English name, with an optional resolution: {issue, status, resolution?}."""
     key, _, number = str(params["issue"]).rpartition("-")
     (status_id,) = (id_ for id_, names, _ in seed.STATUSES if names["en"] == params["status"])
@@ -21,11 +15,7 @@ def move_issue(world: World, params: Params) -> Params:
     return {"status": status_id}
 
 
-def add_organisation(world: World, params: Params) -> ConnectionDetails:
-    """Add an organisation with its own project."""
-    organisation = organisation_from_params(params)
-    seed.add_organisation(world.state("jira"), organisation, world.now())
-    return seed.describe_connection(world.state("jira"), organisation)
-
-
-CONTROL_ACTIONS: dict[str, Callable[[World, Params], object]] = {"move": move_issue, "join": add_organisation}
+CONTROL_ACTIONS: dict[str, ControlAction] = {
+    "move": move_issue,
+    "join": build_join_action("jira", seed.add_organisation),
+}

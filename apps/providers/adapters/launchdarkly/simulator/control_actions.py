@@ -1,10 +1,9 @@
 """Control actions that simulate external changes in LaunchDarkly."""
 
-from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import ConnectionDetails, World
+from apps.providers.simulation.world import ConnectionDetails, ControlAction, World
 
 from .flags import change_settings
 from .seed import add_organisation, describe_connection
@@ -48,7 +47,7 @@ def prune_audit_log(world: World, params: dict[str, Any]) -> dict[str, object]:
     return {"removed": len(expired)}
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
+CONTROL_ACTIONS: dict[str, ControlAction] = {
     "switch": change_flag,
     "approve": review_request,
     "join": join_organisation,

@@ -1,17 +1,21 @@
 """Control actions that simulate external changes in Linear."""
 
-from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
-from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import ConnectionDetails, World
+from apps.providers.simulation.world import ControlAction, World, build_join_action
 
 from . import seed
+from .access import Workspace
 
-Params = dict[str, Any]
+
+class WorkspaceIssue(NamedTuple):
+    """An issue and the workspace that it belongs to."""
+
+    workspace: Workspace
+    issue: dict[str, Any]
 
 
-def move_issue(world: World, params: Params) -> Params:
+def move_issue(world: World, params: dict[str, object]) -> dict[str, object]:
     """Change an issue's status: {identifier, status}."""
     workspace, issue = _find_issue(world, str(params["identifier"]))
     (target_state,) = (state for state in workspace["states"].values() if state["name"] == params["status"])
@@ -19,30 +23,23 @@ def move_issue(world: World, params: Params) -> Params:
     return {"status": target_state["name"]}
 
 
-def delete_issue(world: World, params: Params) -> Params:
+def delete_issue(world: World, params: dict[str, object]) -> dict[str, object]:
     """Delete an issue: {identifier}."""
     workspace, issue = _find_issue(world, str(params["identifier"]))
     del workspace["issues"][issue["id"]]
     return {}
 
 
-def add_organisation(world: World, params: Params) -> ConnectionDetails:
-    """Add an organisation with its own workspace."""
-    organisation = organisation_from_params(params)
-    seed.add_organisation(world.state("linear"), organisation, world.now())
-    return seed.describe_connection(world.state("linear"), organisation)
-
-
-def _find_issue(world: World, identifier: str) -> tuple[dict[str, Any], dict[str, Any]]:
+def _find_issue(world: World, identifier: str) -> WorkspaceIssue:
     for workspace in world.state("linear")["workspaces"].values():
         for issue in workspace["issues"].values():
             if identifier == f"{workspace['team']['key']}-{issue['number']}":
-                return workspace, issue
+                return WorkspaceIssue(workspace, issue)
     raise LookupError(f"Issue {identifier} not found.")
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, Params], object]] = {
+CONTROL_ACTIONS: dict[str, ControlAction] = {
     "move": move_issue,
     "remove": delete_issue,
-    "join": add_organisation,
+    "join": build_join_action("linear", seed.add_organisation),
 }

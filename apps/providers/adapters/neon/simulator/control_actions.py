@@ -1,10 +1,9 @@
 """Control actions that simulate third-party changes in Neon."""
 
-from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.organisations import get_organisation
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import ControlAction, World
 
 from .account import Project
 from .branches import fork_branch
@@ -60,7 +59,7 @@ def _get_project(world: World, params: dict[str, Any]) -> Project:
     return world.state("neon")["projects"][get_project_id(get_organisation(params["organisation"]))]
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
+CONTROL_ACTIONS: dict[str, ControlAction] = {
     "branch": create_branch,
     "restored": restore_main_branch,
     "snapshot": create_snapshot,

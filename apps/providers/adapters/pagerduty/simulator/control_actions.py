@@ -1,10 +1,9 @@
 """Control actions that simulate third-party changes in PagerDuty."""
 
-from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import ConnectionDetails, World
+from apps.providers.simulation.world import ConnectionDetails, ControlAction, World
 
 from .factories import add_incident, change_status
 from .seed import add_organisation, describe_connection
@@ -42,7 +41,7 @@ def archive_incidents(world: World, params: dict[str, Any]) -> dict[str, object]
     return {"archived": len(archived_ids)}
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
+CONTROL_ACTIONS: dict[str, ControlAction] = {
     "resolve": resolve_incident,
     "open": open_incident,
     "join": create_account,

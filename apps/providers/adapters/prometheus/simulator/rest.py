@@ -57,7 +57,8 @@ def range_query(world: World, request: Request) -> Response:
         result_type, result = _execute_query(world, request, eval_time)
         if result_type == "matrix":
             raise api_error(400, "bad_data", 'invalid expression type "range vector" for range query')
-        for labels, value in result if result_type == "vector" else [({}, result)]:
+        vector = result if result_type == "vector" else [({}, result)]
+        for labels, value in vector:
             values_by_labels.setdefault(tuple(sorted(labels.items())), []).append(
                 [eval_time - _get_clock_offset(world), _format_sample_value(value)]
             )

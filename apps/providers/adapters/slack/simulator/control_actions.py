@@ -1,15 +1,13 @@
 """Control actions that simulate third-party activity in Slack."""
 
-from collections.abc import Callable
 from typing import Any
 
-from apps.providers.simulation.organisations import organisation_from_params
-from apps.providers.simulation.world import ConnectionDetails, World
+from apps.providers.simulation.world import ControlAction, World, build_join_action
 
 from . import interactions, socket_mode
 from .messages import next_ts
 from .records import Channel
-from .seed import add_organisation, describe_connection
+from .seed import add_organisation
 
 
 def archive_channel(world: World, params: dict[str, object]) -> dict[str, object]:
@@ -47,13 +45,6 @@ def _get_channel(world: World, params: dict[str, object]) -> Channel:
     raise LookupError(f"Channel {params['channel']!r} not found.")
 
 
-def create_workspace(world: World, params: dict[str, object]) -> ConnectionDetails:
-    """Create a workspace for a new organisation and return its connection details."""
-    state, organisation = world.state("slack"), organisation_from_params(params)
-    add_organisation(state, organisation, world.now())
-    return describe_connection(state, organisation)
-
-
 def expire_messages(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Delete all but the latest `keep` messages of each channel, simulating the plan's retention limit."""
     removed_count = 0
@@ -63,11 +54,11 @@ def expire_messages(world: World, params: dict[str, Any]) -> dict[str, object]:
     return {"removed": removed_count}
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
+CONTROL_ACTIONS: dict[str, ControlAction] = {
     "archive": archive_channel,
     "leave": remove_bot,
     "say": post_as_user,
-    "join": create_workspace,
+    "join": build_join_action("slack", add_organisation),
     "tidy": expire_messages,
     "deliver": socket_mode.deliver_envelope,
     "refresh": socket_mode.request_reconnect,

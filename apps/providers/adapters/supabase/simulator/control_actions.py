@@ -1,10 +1,9 @@
 """Control actions that simulate or inspect Supabase activity outside the portal."""
 
-from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.organisations import get_organisation
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import ControlAction, World
 
 from .restoring import Project, apply_finished_restore, get_project_status, start_restore
 from .seed import get_project_ref
@@ -35,7 +34,7 @@ def _get_project(world: World, params: dict[str, Any]) -> Project:
     return project
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
+CONTROL_ACTIONS: dict[str, ControlAction] = {
     "restored": restore_externally,
     "look": inspect_project,
 }

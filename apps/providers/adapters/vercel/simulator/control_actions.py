@@ -1,15 +1,14 @@
 """Control actions that simulate Vercel activity outside the portal, such as pushes and manual switches."""
 
 import hashlib
-from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation import traffic
-from apps.providers.simulation.organisations import Release, organisation_from_params
-from apps.providers.simulation.world import ConnectionDetails, World
+from apps.providers.simulation.organisations import Release
+from apps.providers.simulation.world import ControlAction, World, build_join_action
 
 from . import routes, variables, webhooks
-from .seed import add_organisation, build_deployment, describe_connection
+from .seed import add_organisation, build_deployment
 
 
 def push_release(world: World, params: dict[str, Any]) -> dict[str, object]:
@@ -82,13 +81,6 @@ def finish_alias_jobs(world: World, params: dict[str, object]) -> dict[str, obje
     return {"arrived": [project["id"] for project in busy_projects]}
 
 
-def add_customer(world: World, params: dict[str, object]) -> ConnectionDetails:
-    """Add a customer with a new project and return its connection details."""
-    state, organisation = world.state("vercel"), organisation_from_params(params)
-    add_organisation(state, organisation, world.now())
-    return describe_connection(state, organisation)
-
-
 def inspect_project(world: World, params: dict[str, object]) -> dict[str, object]:
     """Return the project's live deployment, after applying any alias moves that are due."""
     project = world.state("vercel")["projects"][params["project"]]
@@ -129,7 +121,7 @@ def add_routing_rule(world: World, params: dict[str, Any]) -> dict[str, object]:
     return {"version": draft_version["id"]}
 
 
-CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
+CONTROL_ACTIONS: dict[str, ControlAction] = {
     "push": push_release,
     "remove": delete_deployment,
     "fail_build": fail_build,
@@ -140,6 +132,6 @@ CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, object]], object]] = {
     "add_rule": add_routing_rule,
     "arrive": finish_alias_jobs,
     "deliveries": webhooks.list_deliveries,
-    "join": add_customer,
+    "join": build_join_action("vercel", add_organisation),
     "look": inspect_project,
 }

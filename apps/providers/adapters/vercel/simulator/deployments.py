@@ -129,7 +129,7 @@ def create_deployment(world: World, request: Request) -> Response:
     return json_response(200, serializers.serialize_deployment(state, deployment))
 
 
-def _describe_git_source(world: World, project: Project, git_source: dict[str, object]) -> dict[str, object]:
+def _describe_git_source(world: World, project: Project, git_source: dict[str, object]) -> Mapping[str, Any]:
     build = git_builds.describe_branch_build(world, project, str(git_source.get("ref")))
     if git_source.get("type") != "github" or not git_source.get("repoId") or build is None:
         raise VercelApiError(

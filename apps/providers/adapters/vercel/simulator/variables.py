@@ -79,7 +79,9 @@ def create_variables(world: World, request: Request, project: str) -> Response:
     project_state = require_project(world, request, project)
     body = request.json()
     created_variables, failures = [], []
-    for payload in body if isinstance(body, list) else [body]:
+    is_batch = isinstance(body, list)
+    payloads = body if is_batch else [body]
+    for payload in payloads:
         if world.settings("vercel")["sensitive_policy"] == "on" and payload.get("type") != "sensitive":
             raise VercelApiError(400, "bad_request", "Your team only allows sensitive Environment Variables.")
         existing = next((variable for variable in project_state["env"] if _conflicts_with(variable, payload)), None)
@@ -90,7 +92,6 @@ def create_variables(world: World, request: Request, project: str) -> Response:
         created_variables.append(_upsert_variable(world, project_state, existing, payload))
         request.record_effect("set_env", project=project_state["id"], key=payload.get("key"))
         webhooks.record_webhook_event(world, "project.env-variable.created", project_state)
-    is_batch = isinstance(body, list)
     created_field = created_variables if is_batch or not created_variables else created_variables[0]
     return json_response(201, {"created": created_field, "failed": failures})
 
