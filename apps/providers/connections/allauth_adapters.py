@@ -14,6 +14,7 @@ from urllib.parse import urlencode
 from allauth.mfa.adapter import DefaultMFAAdapter
 from allauth.mfa.models import Authenticator
 from allauth.socialaccount.providers.oauth2.client import OAuth2Error
+from django.contrib.auth.base_user import AbstractBaseUser
 
 from apps.accounts.sign_in import single_sign_on
 from apps.providers.connections import credentials
@@ -106,7 +107,7 @@ class SecondFactorAdapter(DefaultMFAAdapter):
     def decrypt(self, encrypted_text: str) -> str:
         return str(credentials.decrypt(encrypted_text, MFA_ENCRYPTION_CONTEXT))
 
-    def generate_authenticator_name(self, user: object, type: object) -> str:
+    def generate_authenticator_name(self, user: AbstractBaseUser, type: Authenticator.Type) -> str:
         """Return the default name of a new passkey."""
         number = Authenticator.objects.filter(user=user, type=type).count() + 1
         return "Passkey" if number == 1 else f"Passkey {number}"

@@ -4,14 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import Any
+from typing import NotRequired, TypedDict
 
 from rollback_portal.sdk.results import ErrorCategory, Finding
 
-StoredFindings = Sequence[Mapping[str, Any]]
+
+class StoredFinding(TypedDict):
+    """A `Finding` as JSON."""
+
+    level: str
+    message: str
+    code: NotRequired[str]
+    names: NotRequired[dict[str, str]]
+    previous_names: NotRequired[list[Mapping[str, str]]]
+    category: NotRequired[str]
+    expires_at: NotRequired[str]
+    may_write: NotRequired[bool]
 
 
-def serialize_findings(findings: Sequence[Finding], *, previous: StoredFindings) -> list[dict[str, object]]:
+StoredFindings = Sequence[StoredFinding]
+
+
+def serialize_findings(findings: Sequence[Finding], *, previous: StoredFindings) -> list[StoredFinding]:
     """Return the findings as JSON.
 
     A check that fails early learns neither the account's names nor the expiry time. Its first error keeps those of the
@@ -46,7 +60,7 @@ def parse_findings(stored: StoredFindings) -> list[Finding]:
 
 def list_names(stored: StoredFindings) -> list[Mapping[str, str]]:
     """Return the provider's identifications of the target account."""
-    current_names = [finding["names"] for finding in stored if finding.get("names")]
+    current_names: list[Mapping[str, str]] = [finding["names"] for finding in stored if finding.get("names")]
     return current_names or [names for finding in stored for names in finding.get("previous_names", ())]
 
 
@@ -56,12 +70,14 @@ def get_expiry(stored: StoredFindings) -> datetime | None:
     return min(times, default=None)
 
 
-def _serialize_finding(finding: Finding) -> dict[str, object]:
-    optional_fields = {
-        "names": dict(finding.names) or None,
-        "category": finding.category,
-        "expires_at": finding.expires_at.isoformat() if finding.expires_at else None,
-        "may_write": finding.may_write,
-    }
-    fields = {"level": finding.level, "message": finding.message, "code": finding.code}
-    return fields | {name: value for name, value in optional_fields.items() if value is not None}
+def _serialize_finding(finding: Finding) -> StoredFinding:
+    stored: StoredFinding = {"level": finding.level, "message": finding.message, "code": finding.code}
+    if finding.names:
+        stored["names"] = dict(finding.names)
+    if finding.category is not None:
+        stored["category"] = finding.category
+    if finding.expires_at:
+        stored["expires_at"] = finding.expires_at.isoformat()
+    if finding.may_write is not None:
+        stored["may_write"] = finding.may_write
+    return stored

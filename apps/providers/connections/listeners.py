@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from typing import Any
 from uuid import UUID
 
 from django.db import DatabaseError, connections
@@ -58,8 +57,10 @@ def _list_socket_connection_ids() -> list[UUID]:
 
 
 def is_socket_configured(connection: Connection) -> bool:
-    """Return whether a connection to a provider with `SupportsSocketEvents` has the credentials for a socket."""
-    provider: Any = registry.get_provider(connection.provider)
+    """Return whether the provider supports sockets and the connection has the credentials for one."""
+    provider = registry.get_provider(connection.provider)
+    if not isinstance(provider, SupportsSocketEvents):
+        return False
     try:
         return bool(provider.has_line(credentials.load_offline_config(connection)))
     except (DecryptionError, EncryptionKeysError) as error:
@@ -91,7 +92,9 @@ def _listen_once(pk: UUID, stop_event: threading.Event) -> bool:
     connection = Connection.objects.filter(pk=pk).first()
     if connection is None:
         return False
-    provider: Any = registry.get_provider(connection.provider)
+    provider = registry.get_provider(connection.provider)
+    if not isinstance(provider, SupportsSocketEvents):
+        return False
     config = credentials.load_config(connection)
     if not provider.has_line(config):
         return False

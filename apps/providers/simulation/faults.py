@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any
 
 from .messages import Request
+from .world import State
 
 BEFORE_EFFECT_KINDS = frozenset({"status", "hang_before", "reset_before", "redirect"})  # nothing is applied
 AFTER_EFFECT_KINDS = frozenset(
@@ -50,7 +51,7 @@ class Fault:
     body: str = ""
     hits: int = 0
     seen: int = 0
-    past: dict[str, Any] | None = field(default=None, repr=False)  # the state that a `stale` rule serves
+    past: State | None = field(default=None, repr=False)  # the state that a `stale` rule serves
     past_since: float = 0.0
 
     @classmethod
@@ -118,7 +119,7 @@ class FaultInjector:
                 return fault
         return None
 
-    def capture_stale_state(self, slug: str, previous_state: dict[str, Any], request: Request) -> None:
+    def capture_stale_state(self, slug: str, previous_state: State, request: Request) -> None:
         """After a write, store the previous state in each matching `stale` rule that has none yet."""
         for fault in self.rules:
             if (

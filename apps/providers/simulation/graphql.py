@@ -10,6 +10,7 @@ from typing import Any
 
 from graphql import (
     GraphQLError,
+    GraphQLResolveInfo,
     GraphQLSchema,
     OperationType,
     build_schema,
@@ -74,7 +75,7 @@ def get_operation_type(body: Mapping[str, Any]) -> str:
     return "mutation" if operation and operation.operation is OperationType.MUTATION else "query"
 
 
-def _resolve_field(source: Any, info: Any, **arguments: object) -> object:
+def _resolve_field(source: Any, info: GraphQLResolveInfo, **arguments: object) -> object:
     field_value = source.get(info.field_name)
     return field_value(arguments) if callable(field_value) else field_value
 

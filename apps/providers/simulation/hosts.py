@@ -138,7 +138,7 @@ class HostSimulator:
         headers = {"x_version": release["version"], "x_deployment_id": self.get_reference(app, release)}
         return json_response(500 if release["broken"] else 200, {"version": release["version"]}, **headers)
 
-    def _push(self, world: World, params: dict[str, Any]) -> object:
+    def _push(self, world: World, params: dict[str, Any]) -> dict[str, object]:
         app = HostedApp(world, self.slug)
         variables = params.get("variables", {})
         release = add_release(app.state, params["version"], app.now, broken=bool(params.get("broken")), **variables)
@@ -147,27 +147,27 @@ class HostSimulator:
             app.start_rollout({release["number"]: 100}, "deploy")
         return self._report(world, params)
 
-    def _switch(self, world: World, params: dict[str, object]) -> object:
+    def _switch(self, world: World, params: dict[str, object]) -> dict[str, object]:
         app = HostedApp(world, self.slug)
         app.start_rollout({_find_release(app, params)["number"]: 100})
         return self._report(world, params)
 
-    def _split(self, world: World, params: dict[str, Any]) -> object:
+    def _split(self, world: World, params: dict[str, Any]) -> dict[str, object]:
         app = HostedApp(world, self.slug)
         shares = {app.serving_rollout["release"]: 100 - params["percent"]}
         number = _find_release(app, params)["number"]
         app.start_rollout({**shares, number: shares.get(number, 0) + params["percent"]}, "deploy")
         return self._report(world, params)
 
-    def _delete_release(self, world: World, params: dict[str, object]) -> object:
+    def _delete_release(self, world: World, params: dict[str, object]) -> dict[str, object]:
         _find_release(HostedApp(world, self.slug), params)["available"] = False
         return self._report(world, params)
 
-    def _fail_next_rollout(self, world: World, params: dict[str, object]) -> object:
+    def _fail_next_rollout(self, world: World, params: dict[str, object]) -> dict[str, object]:
         world.state(self.slug)["fails_next_rollout"] = True
         return self._report(world, params)
 
-    def _hold(self, world: World, params: dict[str, object]) -> object:
+    def _hold(self, world: World, params: dict[str, object]) -> dict[str, object]:
         world.state(self.slug)["held"] = bool(params["held"])
         return self._report(world, params)
 

@@ -100,7 +100,6 @@ class Storage:
 
 def _parse_journal_row(row: sqlite3.Row) -> dict[str, object]:
     journal_entry = dict(row)
-    for column in ("query", "headers", "effects"):
-        empty: Any = [] if column == "effects" else {}
-        journal_entry[column] = json.loads(journal_entry[column]) if journal_entry[column] else empty
+    for column, default in (("query", "{}"), ("headers", "{}"), ("effects", "[]")):
+        journal_entry[column] = json.loads(journal_entry[column] or default)
     return journal_entry

@@ -189,7 +189,7 @@ def _serialize_release(app: HostedApp, rollout: Record) -> Record:
     }
 
 
-def _set_config(world: World, params: dict[str, Any]) -> object:
+def _set_config(world: World, params: dict[str, Any]) -> Record:
     app = HostedApp(world, SLUG)
     live, variables = app.get_release(app.serving_rollout["release"]), params["variables"]
     release = add_release(app.state, f"{live['version']}+config", app.now, broken=live["broken"], **variables)

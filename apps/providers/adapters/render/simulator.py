@@ -184,7 +184,7 @@ def _reuse_commit(world: World, params: dict[str, object]) -> dict[str, object]:
     return {}
 
 
-def _deploy_manually(world: World, params: dict[str, object]) -> object:
+def _deploy_manually(world: World, params: dict[str, object]) -> Record:
     """Deploy the newest commit, which Render does not build while auto-deploy is off."""
     app = HostedApp(world, SLUG)
     return _serialize_deploy(app, app.start_rollout({app.releases[0]["number"]: 100}, "manual"))

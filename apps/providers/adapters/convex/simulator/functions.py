@@ -115,7 +115,9 @@ def _run_function(world: World, request: Request, name: str, args: dict[str, obj
     return SYSTEM_FUNCTIONS[name](deployment, args)
 
 
-def _get_user_by_clerk_id(world: World, request: Request, deployment: Deployment, args: dict[str, object]) -> object:
+def _get_user_by_clerk_id(
+    world: World, request: Request, deployment: Deployment, args: dict[str, object]
+) -> dict[str, object] | None:
     clerk_id = args.get("clerkId")
     if not isinstance(clerk_id, str):
         raise FunctionError("ArgumentValidationError: Object is missing the required field `clerkId`.")
@@ -147,7 +149,7 @@ def _get_latest_export(deployment: Deployment, args: dict[str, object]) -> dict[
     return {"_id": "x17", "state": "completed", "start_ts": Int64(timestamp_ns), "complete_ts": Int64(timestamp_ns + 1)}
 
 
-def _get_import(deployment: Deployment, args: dict[str, object]) -> object:
+def _get_import(deployment: Deployment, args: dict[str, object]) -> dict[str, object] | None:
     matches = [import_job for import_job in deployment["imports"] if import_job["id"] == args.get("importId")]
     return _serialize_import(matches[0]) if matches else None
 
@@ -191,7 +193,7 @@ def _list_variables(deployment: Deployment, args: dict[str, object]) -> list[dic
     return [{"name": name, "value": value} for name, value in deployment.get("variables", {}).items()]
 
 
-def _get_variable(deployment: Deployment, args: dict[str, object]) -> object:
+def _get_variable(deployment: Deployment, args: dict[str, object]) -> dict[str, object] | None:
     return next(
         (variable for variable in _list_variables(deployment, args) if variable["name"] == args.get("name")), None
     )

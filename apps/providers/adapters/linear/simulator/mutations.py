@@ -118,7 +118,7 @@ def create_attachment(world: World, request: Request, workspace: Workspace, args
     return {"attachment": serializers.serialize_attachment(world, workspace, attachment)}
 
 
-def link_url(world: World, request: Request, workspace: Workspace, args: Arguments) -> object:
+def link_url(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
     """Handle `attachmentLinkURL`, a shorthand for `attachmentCreate`."""
     fields = {"title": args.get("title") or args["url"], **args}
     return create_attachment(world, request, workspace, {"input": fields})

@@ -94,7 +94,7 @@ def _build_query_resolvers(world: World, workspace: Workspace) -> dict[str, Any]
     }
 
 
-def _resolve_list(load_nodes: Callable[[], list[Any]], args: Arguments) -> object:
+def _resolve_list(load_nodes: Callable[[], list[Any]], args: Arguments) -> dict[str, object]:
     matches = [node for node in load_nodes() if serializers.matches_filter(node, args.get("filter") or {})]
     return paginate([node for node in matches if args.get("includeArchived") or not node.get("archivedAt")], args)
 
@@ -106,13 +106,13 @@ def _require_record(workspace: Workspace, collection: str, args: Arguments) -> A
     return record
 
 
-def _resolve_team(world: World, workspace: Workspace, key_or_id: str) -> object:
+def _resolve_team(world: World, workspace: Workspace, key_or_id: str) -> dict[str, object]:
     if key_or_id not in (workspace["team"]["id"], workspace["team"]["key"]):
         raise serializers.build_not_found_error("Team")
     return serializers.serialize_team(world, workspace)
 
 
-def _resolve_user(world: World, workspace: Workspace, user_id: str) -> object:
+def _resolve_user(world: World, workspace: Workspace, user_id: str) -> dict[str, object]:
     user = next((candidate for candidate in workspace["users"] if candidate["id"] == user_id), None)
     if user is None:
         raise serializers.build_not_found_error("User")
