@@ -17,7 +17,8 @@ from django.core.handlers.asgi import ASGIRequest
 from django.db import connections
 
 from apps.accounts.upload_auth import is_authenticated
-from apps.providers.views import runner_protocol, webhooks
+from apps.providers.views import runner_protocol
+from rollback_portal import webhooks
 
 TOO_LARGE_SCOPE_KEY = "portal.too_large"  # set in the ASGI scope of a truncated request
 Message = dict[str, Any]

@@ -3,7 +3,7 @@
 from django.conf import settings
 from django.urls import URLPattern, URLResolver, include, path
 
-from rollback_portal import client_zipapp, health
+from rollback_portal import client_zipapp, health, webhooks
 from rollback_portal.api import get_api_urls
 from rollback_portal.gallery import gallery
 from rollback_portal.metrics import metrics
@@ -19,6 +19,14 @@ urlpatterns: list[URLPattern | URLResolver] = [
     path("metrics", metrics, name="metrics"),
     path("rollback-portal.pyz", client_zipapp.download, name="client_file"),
     path("runner.pyz", client_zipapp.download_runner, name="runner_zipapp"),
+    path("hooks/<str:provider>/<str:source>", webhooks.receive_webhook, name="webhook"),
+    # PagerDuty's clients append this path to their base URL.
+    path(
+        "hooks/pagerduty_events/<str:source>/v2/enqueue",
+        webhooks.receive_webhook,
+        {"provider": "pagerduty_events"},
+        name="pagerduty_enqueue",
+    ),
     path("api/v1/", get_api_urls()),
     path("accounts/", include("apps.accounts.sign_in.urls")),
     path("", include("apps.accounts.urls")),

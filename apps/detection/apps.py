@@ -17,7 +17,7 @@ class DetectionConfig(AppConfig):
         from apps.detection.verification import polling, retries
         from apps.incidents.health import register_measurement_source
         from apps.incidents.merging import register_merge_handler
-        from apps.providers.connections.webhooks import hook_received, register_duplicate_handler
+        from apps.providers.connections.webhooks import hook_received
         from apps.timeline.audit_log import event_recorded
 
         # Approval requests: called when the last vote decides a request, or when it expires.
@@ -31,7 +31,6 @@ class DetectionConfig(AppConfig):
 
         # Webhooks: called once per signed delivery, in the delivery's transaction.
         hook_received.connect(alerts.handle_webhook)
-        register_duplicate_handler(alerts.handle_duplicate)
 
         register_merge_handler(merging.move_signals)
 

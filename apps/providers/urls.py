@@ -1,19 +1,11 @@
-"""URL routes for connections, runners and inbound webhooks."""
+"""URL routes for connections and runners."""
 
 from django.urls import path
 
-from apps.providers.views import checks, connections, field_mapping, rejections, runner_protocol, runners, webhooks
+from apps.providers.views import checks, connections, field_mapping, rejections, runner_protocol, runners
 
 app_name = "providers"
 urlpatterns = [
-    path("hooks/<str:provider>/<str:source>", webhooks.receive_webhook, name="hook"),
-    # PagerDuty's clients append this path to their base URL.
-    path(
-        "hooks/pagerduty_events/<str:source>/v2/enqueue",
-        webhooks.receive_webhook,
-        {"provider": "pagerduty_events"},
-        name="enqueue_event",
-    ),
     path("runner/v1/enrol", runner_protocol.enrol, name="runner_enrol"),
     path("runner/v1/poll", runner_protocol.poll, name="runner_poll"),
     path("runner/v1/jobs/<uuid:job_id>/start", runner_protocol.start_job, name="runner_job_start"),

@@ -50,8 +50,8 @@ PUBLIC_VIEWS = {
     "single_sign_on_return",
     "single_sign_on_logout",  # called by the SSO provider
     "playbooks:schema",  # the public playbook schema
-    "providers:hook",  # verifies the provider's signature
-    "providers:enqueue_event",  # verifies the routing key
+    "webhook",  # verifies the provider's signature
+    "pagerduty_enqueue",  # verifies the routing key
     *RUNNER_VIEWS,
     "gallery",
     "gallery_page",
@@ -132,10 +132,10 @@ def test_post_without_csrf_token_is_rejected(ada: Person) -> None:
     responses = ((name, csrf_client.post(path, headers=HTMX_HEADERS)) for name, path in ROUTES)
     not_forbidden = [(name, response.status_code) for name, response in responses if response.status_code != 403]
     token_authenticated = {"communications:subscription", "communications:create_receipt"}  # authenticated by a token
-    csrf_exempt = {"readyz", "providers:hook", "providers:enqueue_event", *token_authenticated, *RUNNER_VIEWS}
+    csrf_exempt = {"readyz", "webhook", "pagerduty_enqueue", *token_authenticated, *RUNNER_VIEWS}
     csrf_exempt.add("single_sign_on_logout")  # signed by the SSO provider
     assert [entry for entry in not_forbidden if entry[0] not in csrf_exempt] == []
-    assert ("providers:hook", 401) in not_forbidden  # needs a signature, even with a session
+    assert ("webhook", 401) in not_forbidden  # needs a signature, even with a session
 
 
 def test_unknown_id_returns_404(ada: Person) -> None:

@@ -90,7 +90,7 @@ def test_alert_lifecycle(transactional_db: None, tmp_path: Path, settings: Any) 
     )
     write_alerting_rule(tmp_path, "vector(1) > 0")
     with run_server() as port:
-        path = reverse("providers:hook", args=["alertmanager", source.pk])
+        path = reverse("webhook", args=["alertmanager", source.pk])
         write_alertmanager_config(tmp_path, f"http://127.0.0.1:{port}{path}")
         with run_alertmanager(tmp_path) as address, run_prometheus(tmp_path, address) as reload_url:
             alert = eventually(Alert.objects.first, description="the first notification")

@@ -66,7 +66,7 @@ def _post_webhook(trial: Trial, client: Client) -> Any:
     )
     body = json.dumps({"id": "delivery-1", "type": "deployment.promoted"}).encode()
     headers = {"x-vercel-signature": hmac.new(b"only for this test", body, "sha1").hexdigest()}
-    url = reverse("providers:hook", args=["vercel", account.pk])
+    url = reverse("webhook", args=["vercel", account.pk])
     return client.post(url, body, content_type="application/json", headers=headers)
 
 

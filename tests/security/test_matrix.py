@@ -144,7 +144,7 @@ def _check_foreign_looks_missing(route: Route, foreign: ResponseSummary, missing
     if foreign.fingerprint != missing.fingerprint:
         yield f"foreign and missing differ: {foreign.status} {foreign.text} / {missing.status} {missing.text}"
     # The routing key is in a JSON body, so the form data of this test is rejected before authentication.
-    unauthenticated_status = 400 if route.name == "providers:enqueue_event" else 401
+    unauthenticated_status = 400 if route.name == "pagerduty_enqueue" else 401
     if not foreign.is_denied and foreign.status not in {unauthenticated_status, METHOD_NOT_ALLOWED}:
         yield f"a foreign object returned {foreign.status} {foreign.text}"
 

@@ -26,7 +26,6 @@ from django.urls import reverse
 
 from apps.accounts import attempt_counter, rest_api
 from apps.accounts.rest_api import RateLimitError
-from apps.core.hooks import RequiredHook
 from apps.core.ids import new_id
 from apps.providers import events, registry
 from apps.providers.connections import credentials, rejections
@@ -42,8 +41,6 @@ logger = logging.getLogger(__name__)
 # returns a `DeferredReply`, which runs after the commit.
 hook_received = Signal()
 DeferredReply = Callable[[], str]
-DuplicateHandler = Callable[[Connection, Mapping[str, Any]], None]
-_duplicate_handler: RequiredHook[DuplicateHandler] = RequiredHook("duplicate delivery handler")
 WINDOW_SECONDS = 60
 MAX_DELIVERIES_PER_WINDOW = 18_000  # 300 per second, 1.5 times the required throughput
 MAX_LABEL_LENGTH = 200  # for a delivery ID or event type
@@ -73,16 +70,20 @@ class InvalidPayloadError(PayloadError):
 
 
 @dataclass(frozen=True)
+class DuplicateDelivery:
+    """A verified delivery that was received before. `hook_received` is not sent for it."""
+
+    connection: Connection
+    payload: Mapping[str, Any]
+
+
+@dataclass(frozen=True)
 class DeliveryResult:
     """Whether a delivery was new, and the reply that its sender expects (None if any will do)."""
 
     is_new: bool
     reply: str | None = None
-
-
-def register_duplicate_handler(handler: DuplicateHandler) -> None:
-    """Register `handler(connection, payload)` for duplicate deliveries, for which `hook_received` is not sent."""
-    _duplicate_handler.set(handler)
+    duplicate: DuplicateDelivery | None = None
 
 
 def receive(
@@ -167,7 +168,7 @@ def get_webhook_url(connection: Connection) -> str:
 
 
 def _build_webhook_url(slug: str, connection_id: str) -> str:
-    return settings.BASE_URL + reverse("providers:hook", args=[slug, connection_id])
+    return settings.BASE_URL + reverse("webhook", args=[slug, connection_id])
 
 
 def _authenticate(
@@ -229,7 +230,8 @@ def _process_delivery(
 ) -> DeliveryResult:
     replies = _apply_delivery(connection, scheme, headers, body, payload)
     reply = replies[0] if replies else scheme.reply(payload)
-    return DeliveryResult(is_new=replies is not None, reply=reply() if callable(reply) else reply)
+    duplicate = DuplicateDelivery(connection, payload) if replies is None else None
+    return DeliveryResult(is_new=duplicate is None, reply=reply() if callable(reply) else reply, duplicate=duplicate)
 
 
 @transaction.atomic
@@ -247,8 +249,6 @@ def _apply_delivery(
         cursor.execute(INSERT_DELIVERY_SQL, [new_id(), connection.organisation_id, connection.pk, delivery_id, event])
         is_duplicate = cursor.rowcount == 0
     if is_duplicate:
-        handle_duplicate = _duplicate_handler.get()
-        handle_duplicate(connection, payload)
         return None
     provider_name = registry.get_provider(connection.provider).name
     record_event(

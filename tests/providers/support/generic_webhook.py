@@ -23,6 +23,6 @@ def create_monitor(**kwargs: Any) -> Connection:
 
 def deliver(connection: Connection, body: Any, headers: dict[str, str] = BEARER, query: str = "") -> Any:
     """POST JSON, or bytes as they are, to the connection's webhook URL."""
-    url = reverse("providers:hook", args=[connection.provider, connection.pk]) + query
+    url = reverse("webhook", args=[connection.provider, connection.pk]) + query
     content = body if isinstance(body, bytes) else json.dumps(body)
     return Client(enforce_csrf_checks=True).post(url, content, content_type="application/json", headers=headers)

@@ -38,7 +38,7 @@ def receiver(db: None) -> Connection:
 
 def enqueue(connection_id: Any, event: dict[str, Any], **kwargs: Any) -> Any:
     """Send an event as PagerDuty's clients do: to `/v2/enqueue` under their base URL."""
-    url, body = reverse("providers:enqueue_event", args=[connection_id]), {"routing_key": ROUTING_KEY, **event}
+    url, body = reverse("pagerduty_enqueue", args=[connection_id]), {"routing_key": ROUTING_KEY, **event}
     return Client(enforce_csrf_checks=True).post(url, body, content_type="application/json", **kwargs)
 
 

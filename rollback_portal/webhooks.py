@@ -16,6 +16,7 @@ from django.views.decorators.http import require_POST
 from apps.accounts import rest_api
 from apps.accounts.middleware import translate_write_conflict
 from apps.accounts.rest_api import problem_response
+from apps.detection import alerts
 from apps.providers.connections import rejections, webhooks
 from apps.providers.models import RejectionReason
 from rollback_portal.sdk.webhook_signatures import PayloadError, WebhookScheme
@@ -54,7 +55,7 @@ def get_request_limit(request: HttpRequest) -> int | None:
 @csrf_exempt
 @require_POST
 def receive_webhook(request: HttpRequest, provider: str, source: str) -> HttpResponse:
-    """Accept a webhook delivery. Idempotent: a duplicate is acknowledged and has no effect."""
+    """Accept a webhook delivery. Idempotent: a duplicate only shows that its alerts are still firing."""
     scheme = webhooks.get_scheme_or_fallback(provider)
     result = _receive(request, provider, source)
     if isinstance(result, Rejection):
@@ -81,7 +82,10 @@ def _receive(request: HttpRequest, provider: str, source: str) -> webhooks.Deliv
         message = "Content-Encoding is not supported. Send an uncompressed body."
         return Rejection(RejectionReason.MALFORMED, 415, "encoded", [message])
     try:
-        return webhooks.receive(provider, source, request.headers, body, request.GET.dict())
+        result = webhooks.receive(provider, source, request.headers, body, request.GET.dict())
+        if result.duplicate:
+            alerts.handle_duplicate(result.duplicate.connection, result.duplicate.payload)
+        return result
     except webhooks.InvalidSignatureError as error:
         message = "Missing or invalid webhook signature or token."
         return Rejection(RejectionReason.UNAUTHENTICATED, 401, "unauthenticated", [message], private_detail=str(error))
