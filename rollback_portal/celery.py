@@ -3,12 +3,15 @@
 import logging
 import os
 import threading
-from typing import Any
+from typing import TYPE_CHECKING
 
 import django
 from celery import Celery, signals
 
 from rollback_portal import thread_watchdog
+
+if TYPE_CHECKING:
+    from celery.apps.worker import Worker
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
 os.environ.setdefault("CELERY_SKIP_CHECKS", "1")  # Celery would run Django's system checks and discard the result
@@ -22,25 +25,25 @@ stop_listeners = threading.Event()
 
 
 @signals.setup_logging.connect
-def disable_celery_logging_setup(**_: Any) -> None:
+def disable_celery_logging_setup(**_: object) -> None:
     """Stop Celery from configuring logging; the Django settings do that."""
 
 
 @signals.celeryd_init.connect
-def route_output_to_log(instance: Any, **_: Any) -> None:
+def route_output_to_log(instance: "Worker", **_: object) -> None:
     """Suppress Celery's banner and send its warnings to the log, which may be machine-read."""
     instance.quiet = True
     logging.captureWarnings(True)
 
 
 @signals.beat_init.connect
-def warn_beat_is_unused(**_: Any) -> None:
+def warn_beat_is_unused(**_: object) -> None:
     """Warn that Celery beat, which older Compose files started, no longer schedules anything."""
     logger.warning("Celery beat is no longer needed: workers schedule periodic tasks. Remove this process.")
 
 
 @signals.worker_init.connect
-def start_polling(**_: Any) -> None:
+def start_polling(**_: object) -> None:
     """Start polling Postgres, whether or not the broker is reachable, and start the provider listeners."""
     thread_watchdog.install()
     django.setup()
@@ -58,7 +61,7 @@ def start_polling(**_: Any) -> None:
 
 @signals.worker_shutting_down.connect
 @signals.worker_shutdown.connect
-def stop_polling(**_: Any) -> None:
+def stop_polling(**_: object) -> None:
     """Stop taking work, hand over runs in progress and stop the provider listeners.
 
     A cold shutdown during a task skips the first signal, because Celery cannot cancel a task in a thread.

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
 
 from django.conf import settings
 from django.urls import reverse
@@ -16,10 +18,20 @@ from apps.approvals.requests import acknowledgements, lifecycle
 from apps.core.pickers.picker import MAX_QUERY_LENGTH
 from apps.demo.access import has_controls
 from rollback_portal.distribution import VERSION
-from rollback_portal.menu import build_menu, build_section_tabs
+from rollback_portal.menu import NavLink, build_menu, build_section_tabs
 
 
-def page_shell(request: Request) -> dict[str, Any]:
+@dataclass(frozen=True)
+class PendingItem:
+    """Something that waits for the person: a vote, an acknowledgement or an invitation."""
+
+    title: str
+    url: str
+    due_at: datetime | None = None
+    expires_at: datetime | None = None
+
+
+def page_shell(request: Request) -> dict[str, object]:
     """Return the shell's context. Anonymous requests get no navigation and run no query.
 
     Pending items are loaded lazily, because fragments do not render the shell.
@@ -34,16 +46,15 @@ def page_shell(request: Request) -> dict[str, Any]:
     if person is None:
         return base_context
     menu = build_menu(person, request.path)
-    pending_items = SimpleLazyObject(
-        lambda: [*_list_pending_items(person), *map(_serialize_invitation, request.invitations)]
-    )
+    pending_items = SimpleLazyObject(lambda: list(_iter_pending_items(person, request)))
     return {
         **base_context,
         "shell": {**_get_shell_urls(), "links": _list_demo_links(person)},
         "person": person,
         "organisation": request.organisation,
         "organisations": [
-            _serialize_organisation_choice(organisation, request.organisation) for organisation in request.organisations
+            {"name": organisation.name, "id": organisation.pk, "current": organisation == request.organisation}
+            for organisation in request.organisations
         ],
         "nav": menu,
         "mobile_nav": SimpleLazyObject(lambda: _sort_approvals_first(menu) if pending_items else menu),
@@ -53,33 +64,18 @@ def page_shell(request: Request) -> dict[str, Any]:
     }
 
 
-def _list_pending_items(person: Person) -> list[dict[str, Any]]:
-    return [
-        *map(_serialize_approval_request, lifecycle.list_awaiting_vote(person)),
-        *map(_serialize_acknowledgement, acknowledgements.get_pending_for_person(person)),
-    ]
+def _iter_pending_items(person: Person, request: Request) -> Iterator[PendingItem]:
+    for approval in lifecycle.list_awaiting_vote(person):
+        yield PendingItem(approval.decision_title, approval.url, approval.current_deadline, approval.expires_at)
+    for acknowledgement in acknowledgements.get_pending_for_person(person):
+        url = f"{reverse('approvals:questions')}#debts"
+        yield PendingItem(f"Acknowledge: {acknowledgement.approval_request.title}", url)
+    for invitee in request.invitations:
+        yield PendingItem(f"Invitation to join {invitee.organisation.name}", reverse("accounts:invitations"))
 
 
-def _sort_approvals_first(menu: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    return sorted(menu, key=lambda section: section["title"] != "Approvals")
-
-
-def _serialize_approval_request(approval_request: Any) -> dict[str, Any]:
-    deadlines = {"due_at": approval_request.current_deadline, "expires_at": approval_request.expires_at}
-    return {"title": approval_request.decision_title, "url": approval_request.url, **deadlines}
-
-
-def _serialize_acknowledgement(acknowledgement: Any) -> dict[str, Any]:
-    url = f"{reverse('approvals:questions')}#debts"
-    return {"title": f"Acknowledge: {acknowledgement.approval_request.title}", "url": url, "due_at": None}
-
-
-def _serialize_invitation(invitee: Person) -> dict[str, Any]:
-    return {
-        "title": f"Invitation to join {invitee.organisation.name}",
-        "url": reverse("accounts:invitations"),
-        "due_at": None,
-    }
+def _sort_approvals_first(menu: list[NavLink]) -> list[NavLink]:
+    return sorted(menu, key=lambda section: section.title != "Approvals")
 
 
 def _get_shell_urls() -> dict[str, str]:
@@ -96,7 +92,3 @@ def _list_demo_links(person: Person) -> list[dict[str, str]]:
     if not has_controls(person):
         return []
     return [{"title": "Demo controls", "url": reverse("demo:controls"), "icon": "settings"}]
-
-
-def _serialize_organisation_choice(organisation: Any, current: Any) -> dict[str, Any]:
-    return {"name": organisation.name, "id": organisation.pk, "current": organisation == current}

@@ -2,6 +2,7 @@
 
 import os
 from pathlib import Path
+from typing import NamedTuple
 
 VERSION = "0.6.0"
 
@@ -20,10 +21,15 @@ def format_command(command: str) -> str:
     return " ".join(["rollback-portal", *arguments])
 
 
-def get_default_data_dirs() -> tuple[Path, Path]:
+class DataDirs(NamedTuple):
+    installation: Path
+    demo: Path
+
+
+def get_default_data_dirs() -> DataDirs:
     """Return the default data directories of an installation and of a demo."""
     if not INSTALLED:
-        return ROOT / ".data", ROOT / ".data-demo"
+        return DataDirs(ROOT / ".data", ROOT / ".data-demo")
     xdg_data_home = Path(os.environ.get("XDG_DATA_HOME", ""))  # the XDG spec ignores relative paths
     base_dir = (xdg_data_home if xdg_data_home.is_absolute() else Path.home() / ".local" / "share") / "rollback-portal"
-    return base_dir / "data", base_dir / "demo"
+    return DataDirs(base_dir / "data", base_dir / "demo")

@@ -6,7 +6,7 @@ import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import parse_qs, unquote, urlsplit
 
 import dj_database_url
@@ -38,7 +38,12 @@ def get_choice(name: str, default: str, *alternatives: str) -> str:
     return choice
 
 
-def split_base_url(url: str) -> tuple[str, str]:
+class BaseUrl(NamedTuple):
+    origin: str
+    path: str
+
+
+def split_base_url(url: str) -> BaseUrl:
     """Return the origin and the path of BASE_URL, without a trailing slash. Raises ImproperlyConfigured."""
     match = BASE_URL_RE.fullmatch(url)
     if match is None:
@@ -46,7 +51,7 @@ def split_base_url(url: str) -> tuple[str, str]:
             "Invalid BASE_URL: expected a URL such as https://portal.example.com or https://example.com/portal, "
             "without credentials, a query or special characters in its path."
         )
-    return match[1].lower(), match[2]
+    return BaseUrl(match[1].lower(), match[2])
 
 
 def require_strong_secret_key(key: str, *, allow_weak: bool) -> None:
@@ -228,7 +233,7 @@ def build_database_config(url: str) -> dict[str, Any]:
     config: dict[str, Any] = {**dj_database_url.parse(url)}
     config["CONN_HEALTH_CHECKS"] = True
     config["CONN_MAX_AGE"] = 0
-    options: dict[str, Any] = {**config.get("OPTIONS", {})}
+    options: dict[str, object] = {**config.get("OPTIONS", {})}
     for name in ("host", "port"):  # socket URLs have them in the query; `dbshell` reads them here
         config[name.upper()] = options.pop(name, config[name.upper()])
     # A worker advances a dozen runs concurrently, each with a lease renewal thread, plus its periodic tasks. The pool

@@ -12,10 +12,9 @@ import logging
 import os
 import signal
 import threading
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import partial
 from types import FrameType
-from typing import Any
 
 from django.db import DatabaseError, connections
 
@@ -35,7 +34,9 @@ def is_shutting_down() -> bool:
     return _shutting_down.is_set()
 
 
-async def handle_lifespan(receive: Any, send: Any) -> None:
+async def handle_lifespan(
+    receive: Callable[[], Awaitable[object]], send: Callable[[dict[str, str]], Awaitable[None]]
+) -> None:
     """Handle the ASGI lifespan protocol: fail startup on mismatched keys and install the signal handlers."""
     loop = asyncio.get_running_loop()
     await receive()  # lifespan.startup
@@ -73,7 +74,10 @@ def _install_signal_handlers(loop: asyncio.AbstractEventLoop) -> None:
 
 
 def _handle_shutdown_signal(
-    loop: asyncio.AbstractEventLoop, server_handler: Callable[..., Any], number: int, frame: FrameType | None
+    loop: asyncio.AbstractEventLoop,
+    server_handler: Callable[[int, FrameType | None], object],
+    number: int,
+    frame: FrameType | None,
 ) -> None:
     if not _shutting_down.is_set():
         _shutting_down.set()

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from typing import NamedTuple
 
 from apps.accounts.actors import Principal
 from apps.accounts.models import Person
@@ -67,30 +68,38 @@ SECTIONS: dict[str, tuple[MenuItem, ...]] = {
 }
 
 
-def build_menu(person: Person, path: str) -> list[dict[str, Any]]:
-    """Return the sections a person may open; status-only users get one. `key` is the shortcut after "g"."""
+@dataclass(frozen=True)
+class NavLink:
+    """A section of the menu, or a tab of a section. `key` is the keyboard shortcut after "g"."""
+
+    title: str
+    url: str
+    current: bool
+    key: str = ""
+
+
+def build_menu(person: Person, path: str) -> list[NavLink]:
+    """Return the sections a person may open; status-only users get one."""
     path = without_base_path(path)
     if not may_in_any_scope(person, SEE_INTERNAL):
-        return [{"title": "Status", "url": with_base_path("/"), "current": path == "/"}]
+        return [NavLink("Status", with_base_path("/"), current=path == "/")]
     current_section = find_section(path)
-    menu: list[dict[str, Any]] = []
+    menu: list[NavLink] = []
     for title, pages in SECTIONS.items():
-        used_keys = {section["key"] for section in menu}
+        used_keys = {section.key for section in menu}
         key = next(letter for letter in title.lower() if letter not in used_keys)
-        menu.append(
-            {"title": title, "url": with_base_path(pages[0].url), "current": title == current_section, "key": key}
-        )
+        menu.append(NavLink(title, with_base_path(pages[0].url), current=title == current_section, key=key))
     return menu
 
 
-def build_section_tabs(person: Person, path: str) -> list[dict[str, Any]]:
+def build_section_tabs(person: Person, path: str) -> list[NavLink]:
     """Return the tabs of the section if `path` is one of its pages. Detail pages have no tabs."""
     path = without_base_path(path)
     pages = SECTIONS.get(find_section(path), ())
     if len(pages) < 2 or path not in {page.url for page in pages}:
         return []
     return [
-        {"title": page.title, "url": with_base_path(page.url), "current": page.url == path}
+        NavLink(page.title, with_base_path(page.url), current=page.url == path)
         for page in pages
         if may_open(person, page)
     ]

@@ -7,10 +7,11 @@ would leak that state to other clients.
 from __future__ import annotations
 
 from contextlib import closing
-from typing import Any
+from typing import NamedTuple
 
 import psycopg
 from django.db import connections
+from psycopg.rows import TupleRow
 
 SESSION_INFO_SQL = "SELECT pg_backend_pid(), current_setting('statement_timeout'), current_setting('lock_timeout')"
 DIRECT_URL_ADVICE = (
@@ -18,6 +19,12 @@ DIRECT_URL_ADVICE = (
     "DigitalOcean and RDS provide both URLs. A pooled URL often contains “pooler” or “proxy”, or uses port "
     "6432 or 6543."
 )
+
+
+class SessionInfo(NamedTuple):
+    backend_pid: int
+    statement_timeout: str
+    lock_timeout: str
 
 
 def detect_pooler(alias: str = "default") -> str:
@@ -43,26 +50,26 @@ def detect_pooler(alias: str = "default") -> str:
 
 
 def diagnose_sessions(
-    first_session: Any, second_session: Any, first_session_again: Any, *, expects_timeouts: bool
+    first: SessionInfo, second: SessionInfo, first_again: SessionInfo, *, expects_timeouts: bool
 ) -> str:
     """Return a problem description if the sessions show signs of a pooler, otherwise an empty string.
 
-    Each argument is a row of (backend PID, statement_timeout, lock_timeout). With direct connections, two connections
-    have different PIDs, and one connection keeps its PID between queries.
+    With direct connections, two connections have different PIDs, and one connection keeps its PID between queries.
     """
-    if first_session[0] == second_session[0] or first_session[0] != first_session_again[0]:
+    if first.backend_pid == second.backend_pid or first.backend_pid != first_again.backend_pid:
         return f"The URL points to a connection pooler that shares connections between clients. {DIRECT_URL_ADVICE}"
-    if expects_timeouts and "0" in first_session[1:]:
+    if expects_timeouts and "0" in (first.statement_timeout, first.lock_timeout):
         return f"A proxy is dropping the required timeout settings (`options`). {DIRECT_URL_ADVICE}"
     return ""
 
 
-def open_raw_connection(alias: str) -> psycopg.Connection[Any]:
+def open_raw_connection(alias: str) -> psycopg.Connection[TupleRow]:
     """Open an autocommit connection that Django does not manage."""
     options = connections[alias].get_connection_params()
     connect_options = {name: value for name, value in options.items() if name not in ("context", "cursor_factory")}
     return psycopg.connect(**connect_options, autocommit=True)
 
 
-def _get_session_info(pg_connection: psycopg.Connection[Any]) -> Any:
-    return pg_connection.execute(SESSION_INFO_SQL).fetchone()
+def _get_session_info(pg_connection: psycopg.Connection[TupleRow]) -> SessionInfo:
+    [row] = pg_connection.execute(SESSION_INFO_SQL).fetchall()
+    return SessionInfo(*row)

@@ -18,7 +18,7 @@ CALLED = distribution.format_command  # formats command names in messages for th
 DEBUG = env.get_bool("DEBUG")
 MODE = env.get_str("PORTAL_MODE", "up")  # demo mode shows credentials and simulators
 INSTANCE = env.get_str("PORTAL_INSTANCE", "portal")  # separates the cookies of instances on one host
-DATA_DIR = Path(env.get_str("PORTAL_DATA_DIR", str(distribution.get_default_data_dirs()[0])))
+DATA_DIR = Path(env.get_str("PORTAL_DATA_DIR", str(distribution.get_default_data_dirs().installation)))
 
 SECRET_KEY = env.get_required("SECRET_KEY", f"Set it to a long random string, or use {CALLED('up')} to generate one.")
 ENCRYPTION_KEYS = env.get_list("ENCRYPTION_KEYS")

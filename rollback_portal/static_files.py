@@ -13,6 +13,7 @@ import time
 from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
+from typing import NamedTuple
 
 from django.conf import settings
 from django.contrib.staticfiles import finders
@@ -42,10 +43,15 @@ def get_version() -> str:
     return digest.hexdigest()[:12]
 
 
-def split_version(path: str) -> tuple[str, str]:
+class VersionedPath(NamedTuple):
+    version: str
+    path: str
+
+
+def split_version(path: str) -> VersionedPath:
     """Return a path's version, or an empty string, and the path without the version."""
     match = VERSIONED_URL_RE.match(path)
-    return (match[1], STATIC_PREFIX + path[match.end() :]) if match else ("", path)
+    return VersionedPath(match[1], STATIC_PREFIX + path[match.end() :]) if match else VersionedPath("", path)
 
 
 class VersionedStorage(CompressedStaticFilesStorage):

@@ -12,7 +12,6 @@ import sys
 import threading
 from collections.abc import Callable
 from queue import SimpleQueue
-from typing import Any
 
 EXIT_OUT_OF_MEMORY = 71
 OUT_OF_MEMORY_MESSAGE = b"Out of memory while starting a thread. Exiting so that the process can be restarted.\n"
@@ -26,14 +25,16 @@ def install() -> None:
 
 def _start_watchdog() -> None:
     # The dying thread cannot run Python code, but it can put an item on a queue for a thread that is already running.
-    reports: SimpleQueue[Any] = SimpleQueue()
+    reports: SimpleQueue[sys.UnraisableHookArgs] = SimpleQueue()
     threading.Thread(
         target=_exit_on_failed_thread_start, args=(reports, sys.__unraisablehook__), daemon=True, name="lost threads"
     ).start()
     sys.unraisablehook = reports.put
 
 
-def _exit_on_failed_thread_start(failures: SimpleQueue[Any], default_hook: Callable[[Any], object]) -> None:
+def _exit_on_failed_thread_start(
+    failures: SimpleQueue[sys.UnraisableHookArgs], default_hook: Callable[[sys.UnraisableHookArgs], object]
+) -> None:
     """Exit the process if a report is about a thread that failed to start. Pass other reports to `default_hook`."""
     while unraisable := failures.get():
         if "in thread started by" in (unraisable.err_msg or ""):

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 from apps.accounts.models import Organisation
 from apps.demo import practice_environment
+from apps.demo.simulator_info import SimulatorInfo
 from apps.demo.teams import Team
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment
@@ -17,7 +15,7 @@ from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM
 
 
-def connect(organisation: Organisation, slug: str, simulator_info: Mapping[str, Any]) -> Connection:
+def connect(organisation: Organisation, slug: str, simulator_info: SimulatorInfo) -> Connection:
     """Create a connection to the organisation's account on one simulator, as described in `simulator_info`."""
     account = simulator_info[slug]["organisations"][organisation.slug]
     socket_credentials = {
@@ -34,7 +32,7 @@ def connect(organisation: Organisation, slug: str, simulator_info: Mapping[str, 
     )
 
 
-def connect_extra_providers(team: Team, organisation: Organisation, simulator_info: Mapping[str, Any]) -> None:
+def connect_extra_providers(team: Team, organisation: Organisation, simulator_info: SimulatorInfo) -> None:
     """Connect the team's providers that fill no environment role."""
     connected_providers = set(Connection.objects.filter(organisation=organisation).values_list("provider", flat=True))
     for slug in team.extra_providers:
@@ -48,7 +46,7 @@ def check_new_connections(team: Team) -> None:
         connections.check(connection, by=SYSTEM)
 
 
-def update_connections(team: Team, organisation: Organisation, simulator_info: Mapping[str, Any]) -> None:
+def update_connections(team: Team, organisation: Organisation, simulator_info: SimulatorInfo) -> None:
     """Point connections at the simulators' current URLs, and add those that an older demo lacked."""
     staging_only = set(practice_environment.staging_only_connections(organisation))
     for connection in Connection.objects.filter(organisation=organisation, provider__in=list(simulator_info)):
@@ -77,7 +75,7 @@ def update_connections(team: Team, organisation: Organisation, simulator_info: M
     connect_extra_providers(team, organisation, simulator_info)
 
 
-def _get_or_create_connection(organisation: Organisation, slug: str, simulator_info: Mapping[str, Any]) -> Connection:
+def _get_or_create_connection(organisation: Organisation, slug: str, simulator_info: SimulatorInfo) -> Connection:
     """Return the organisation's connection to this provider, or create it. A user may have added an environment."""
     existing = Connection.objects.filter(organisation=organisation, provider=slug).order_by("created_at").first()
     return existing or connect(organisation, slug, simulator_info)

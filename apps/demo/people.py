@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from django.db import connections, transaction
 from django.db.models import Q, QuerySet
 from django.utils import timezone
@@ -35,9 +37,14 @@ def is_installation(database: str = "default") -> bool:
     return _has_tables(database) and Organisation.objects.using(database).exists() and not is_demo(database)
 
 
+class RetiredCounts(NamedTuple):
+    people: int
+    tokens: int
+
+
 @transaction.atomic
-def retire_demo_accounts() -> tuple[int, int]:
-    """Deactivate the demo accounts and revoke the demo's tokens. Return the number of people and of tokens.
+def retire_demo_accounts() -> RetiredCounts:
+    """Deactivate the demo accounts and revoke the demo's tokens.
 
     Unlike `deactivate_person`, this also deactivates the last administrator; the CLI can create another.
     """
@@ -56,7 +63,7 @@ def retire_demo_accounts() -> tuple[int, int]:
             grants.remove_from_role_group(person, role)
         sessions.revoke_if_inactive(person.user)
         record_event(PERSON_DEACTIVATED, person, by=SYSTEM, name=person.name)
-    return len(people), len(tokens)
+    return RetiredCounts(len(people), len(tokens))
 
 
 def _get_demo_people() -> QuerySet[Person]:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import Any
 
 from django.db.models import QuerySet
 
 from apps.accounts.models import Organisation
 from apps.demo.history.verification import verify_release
+from apps.demo.simulator_info import SimulatorAccount, SimulatorInfo
 from apps.demo.teams import Team
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, EnvironmentConnection
@@ -27,7 +27,7 @@ STAGING_VERSIONS = {  # by team slug, oldest first
 DEDICATED_PROVIDERS = {"hosting": "vercel", "flags": "http"}  # role → provider; drills must not touch production
 
 
-def create_simulator_accounts(simulators: Simulators, team: Team) -> dict[str, Any]:
+def create_simulator_accounts(simulators: Simulators, team: Team) -> dict[str, SimulatorAccount]:
     """Create the team's staging accounts on the simulators and return their details, or {} if it has no staging."""
     if team.slug not in STAGING_VERSIONS:
         return {}
@@ -39,8 +39,8 @@ def create_simulator_accounts(simulators: Simulators, team: Team) -> dict[str, A
 def create_staging(
     organisation: Organisation,
     production: Environment,
-    staging_accounts: Mapping[str, Any],
-    simulator_info: Mapping[str, Any],
+    staging_accounts: Mapping[str, SimulatorAccount],
+    simulator_info: SimulatorInfo,
 ) -> Environment:
     """Create the staging environment and its releases. It shares production's chat, so drills are announced there."""
     dedicated_connections = {
@@ -77,12 +77,12 @@ def create_staging(
     return environment
 
 
-def base_url(slug: str, simulator_info: Mapping[str, Any]) -> str:
+def base_url(slug: str, simulator_info: SimulatorInfo) -> str:
     """Return the base URL of staging's connection to a simulator.
 
     An `http` connection can change anything under its base URL, so staging's must not overlap production's.
     """
-    url: str = simulator_info[slug]["base_url"]
+    url = simulator_info[slug]["base_url"]
     return f"{url}.{STAGING}" if slug == "http" else url
 
 
@@ -95,7 +95,7 @@ def staging_only_connections(organisation: Organisation) -> QuerySet[Connection]
 
 
 def _connect(
-    organisation: Organisation, slug: str, account: Mapping[str, Any], simulator_info: Mapping[str, Any]
+    organisation: Organisation, slug: str, account: SimulatorAccount, simulator_info: SimulatorInfo
 ) -> Connection:
     return connections.connect(
         organisation,

@@ -33,6 +33,7 @@ from apps.demo.history.schemas import backfill_schema_baselines
 from apps.demo.history.services import MAIN_REGION, update_public_urls
 from apps.demo.history.verification import Outage, verify_release
 from apps.demo.profile_data import TEAM_PROFILES
+from apps.demo.simulator_info import SimulatorAccount, SimulatorInfo
 from apps.demo.team_rules import BREAK_GLASS_TEAMS, CTO_FALLBACK_ROLES, FORMER_RULE_NAMES, SUBSTITUTES, TEAM_RULES
 from apps.demo.teams import PHONE_PREFIXES, TEAMS, Team
 from apps.demo.uptime import backfill_check_summaries
@@ -100,7 +101,7 @@ def get_or_create_password(data_dir: Path) -> str:
 
 @transaction.atomic
 def _seed_team(
-    team: Team, simulator_info: Mapping[str, Any], password_hash: str, staging_accounts: Mapping[str, Any]
+    team: Team, simulator_info: SimulatorInfo, password_hash: str, staging_accounts: Mapping[str, SimulatorAccount]
 ) -> None:
     organisation = accounts.create_organisation(team.slug, name=team.name, by=SYSTEM, time_zone=team.time_zone)
     people = {
@@ -157,7 +158,7 @@ def _grant_restore_approval(people: Mapping[str, Person]) -> None:
         changes.change_role(role, name=role.name, duties=role.duties, permission_codes=permissions, by=SYSTEM)
 
 
-def _create_production(team: Team, organisation: Organisation, simulator_info: Mapping[str, Any]) -> Environment:
+def _create_production(team: Team, organisation: Organisation, simulator_info: SimulatorInfo) -> Environment:
     service_spec = team.service
     service = lifecycle.create_service(
         organisation,
@@ -311,7 +312,7 @@ def _get_version_at(environment: Environment, timestamp: datetime) -> str:
     return earlier_deployments.values_list("version", flat=True).first() or ""
 
 
-def _update_team(team: Team, organisation: Organisation, simulator_info: Mapping[str, Any]) -> None:
+def _update_team(team: Team, organisation: Organisation, simulator_info: SimulatorInfo) -> None:
     connections.update_connections(team, organisation, simulator_info)
     _create_approval_rules(organisation)
     if not organisation.holiday_region:  # an older demo without team profiles

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from uuid import UUID
+from typing import Any
 
 from apps.providers.connections.cloud_identity import get_external_id
 from apps.providers.views.forms import CredentialsForm, build_connection_field
@@ -16,9 +16,7 @@ class AccountForm(CredentialsForm):
 
     use_required_attribute = False  # only the selected provider's fields are required
 
-    def __init__(
-        self, provider: Provider, organisation_id: UUID | None, data: Mapping[str, object] | None = None
-    ) -> None:
+    def __init__(self, provider: Provider, organisation_id: Any, data: Mapping[str, object] | None = None) -> None:
         super().__init__(provider, data, prefix=provider.slug)
         self.external_id = get_external_id(organisation_id) if provider.uses_external_id else ""
         self.setting_specs = [spec for spec in provider.settings if spec.name in provider.discovery_settings]
@@ -26,10 +24,10 @@ class AccountForm(CredentialsForm):
         self.fields.pop(f"credentials_{WEBHOOK_SECRET.name}", None)
         self.fields = setting_fields | self.fields
 
-    def get_settings(self) -> dict[str, str]:
+    def get_settings(self) -> dict[str, object]:
         """Return the settings that were entered."""
         return self.get_entered_values("settings", self.setting_specs)
 
-    def get_credentials(self) -> dict[str, str]:
+    def get_credentials(self) -> dict[str, Any]:
         """Return the credentials that were entered."""
         return self.get_entered_values("credentials", self.provider.credentials)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from uuid import UUID
+from typing import Any
 
 from apps.core.exceptions import InvalidInputError
 from apps.providers.connections.cloud_identity import add_identity
@@ -61,8 +61,8 @@ def discover_resources(
     base_url: str = "",
     runner: Runner | None = None,
     *,
-    settings: Mapping[str, str] | None = None,
-    organisation_id: UUID | None = None,
+    settings: Mapping[str, object] | None = None,
+    organisation_id: Any = None,
 ) -> Sequence[DiscoveredResource]:
     """Return the resources that these credentials can access, through `runner` if given.
 

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
-from typing import Any
+from typing import NamedTuple
+from uuid import UUID
 
 from django.db.models import BooleanField, Case, Exists, F, OuterRef, Q, QuerySet, When
 from django.urls import reverse
@@ -25,6 +26,11 @@ from apps.playbooks.library import PublishedPlaybook, get_available, list_applic
 
 MAX_LISTED_ENVIRONMENTS = 10  # large organisations have hundreds, listed on a separate page
 ACTIONABLE_LEVELS = ("error", "warning")  # levels of connection findings that need attention
+
+
+class RollbackCandidate(NamedTuple):
+    environment: Environment
+    playbook: PublishedPlaybook
 
 
 class OnboardingProgress:
@@ -70,7 +76,7 @@ class OnboardingProgress:
         return list(get_approvers(self._organisation_id))
 
     @cached_property
-    def unconfirmed_ids(self) -> set[Any]:
+    def unconfirmed_ids(self) -> set[UUID]:
         """The IDs of the people who do not yet count as separate from the user who copied their invite link."""
         people = Person.objects.filter(unconfirmed_link_filter(), organisation_id=self._organisation_id, active=True)
         return set(people.values_list("pk", flat=True))
@@ -99,14 +105,19 @@ class OnboardingProgress:
         return self.first_with_playbook is not None
 
     @cached_property
-    def first_with_playbook(self) -> tuple[Environment, PublishedPlaybook] | None:
+    def first_with_playbook(self) -> RollbackCandidate | None:
         """The first hosted environment with an applicable published playbook, and that playbook.
 
         The first environment is queried separately because it usually matches.
         """
         candidates = chain(self.hosted_environments[:1], self.hosted_environments[1:])
         return next(
-            ((environment, playbook) for environment in candidates for playbook in list_applicable(environment)), None
+            (
+                RollbackCandidate(environment, playbook)
+                for environment in candidates
+                for playbook in list_applicable(environment)
+            ),
+            None,
         )
 
     @cached_property
@@ -158,7 +169,7 @@ def get_setup_hint(person: Person) -> SetupHint | None:
     return SetupHint(problem, text if resolves_itself else f"{text} Contact an administrator.")
 
 
-def get_rollback_blocker(organisation_id: Any, environments: Sequence[Environment]) -> str:
+def get_rollback_blocker(organisation_id: UUID, environments: Sequence[Environment]) -> str:
     """Return a short label for why an existing target cannot be used, or "". One query if everything is set up."""
     organisations = Organisation.objects.annotate(has_prerequisites=HAS_PREREQUISITES, approvable=IS_APPROVABLE)
     status = organisations.values("has_prerequisites", "approvable").get(pk=organisation_id)
@@ -169,7 +180,7 @@ def get_rollback_blocker(organisation_id: Any, environments: Sequence[Environmen
     return "" if any(list_applicable(environment) for environment in environments) else NO_PLAYBOOK_LABEL
 
 
-def _single_operator_rules(organisation_id: Any) -> QuerySet[Rule]:
+def _single_operator_rules(organisation_id: UUID | OuterRef) -> QuerySet[Rule]:
     return Rule.objects.filter(organisation_id=organisation_id, active=True, required_approvers__alone=True)
 
 
@@ -199,10 +210,10 @@ IS_APPROVABLE = Precompiled(Organisation, _approvable_condition, BooleanField())
 HAS_PREREQUISITES = Precompiled(Organisation, _prerequisites_condition, BooleanField())
 
 
-def _has_approver(organisation_id: Any) -> bool:
+def _has_approver(organisation_id: UUID) -> bool:
     return Organisation.objects.filter(IS_APPROVABLE, pk=organisation_id).exists()
 
 
-def _looks_ready(organisation_id: Any) -> bool:
+def _looks_ready(organisation_id: UUID) -> bool:
     """Return True if the cheap readiness condition holds. One query."""
     return Organisation.objects.filter(HAS_PREREQUISITES, IS_APPROVABLE, pk=organisation_id).exists()

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from math import ceil, floor
-from typing import Any
+from typing import Any, TypeVar
 
 from django.db.models import (
     BooleanField,
@@ -19,7 +19,6 @@ from django.db.models import (
     Exists,
     ExpressionWrapper,
     F,
-    Field,
     FloatField,
     OuterRef,
     Q,
@@ -56,6 +55,8 @@ OVERALL = ""  # key of the ungrouped totals and of their only group
 MIN_DETECTION_TIME = timedelta(seconds=1)
 ZERO_DURATION = timedelta()  # negative means that the clock was set back; the duration is unknown
 
+Row = TypeVar("Row", Incident, Rollback)
+Value = TypeVar("Value", timedelta, float)
 GroupKey = date | str  # the first day of a month, or a slug or severity
 
 
@@ -77,7 +78,9 @@ class MetricSource:
     case_filter: Q
     value_field: str = ""
     match_filter: Q | None = None
-    output_field: type[Field[Any, Any]] = DurationField  # type of `value_field`
+    output_field: type[DurationField[timedelta, timedelta] | FloatField[float, float]] = (
+        DurationField  # type of `value_field`
+    )
 
 
 def select_incidents(selection: Selection) -> QuerySet[Incident]:
@@ -120,7 +123,7 @@ def select_runs(selection: Selection) -> QuerySet[Rollback]:
     )
     failed_follow_ups = FollowUpStage.objects.filter(state=StageState.FAILED)
     ended_at = Case(When(group=None, then="finished_at"), default="group__finished_at")
-    runs = (
+    runs: QuerySet[Rollback] = (
         _get_approved_rollbacks()
         .filter(organisation=selection.organisation)
         .alias(decided_at=Coalesce("group__approved_at", "approved_at"), outcome=Coalesce("group__state", "state"))
@@ -177,7 +180,10 @@ def aggregate_metrics(selection: Selection, *groupings: str) -> dict[str, dict[G
     }
     for get_rows in (select_incidents, select_runs):
         sources = {name: source for name, source in METRIC_SOURCES.items() if source.get_rows is get_rows}
-        group_keys = {grouping: _get_group_expression(selection, grouping, get_rows) for grouping in groupings}
+        group_keys = {
+            grouping: _get_group_expression(selection, grouping, is_incident=get_rows is select_incidents)
+            for grouping in groupings
+        }
         queryset = _alias_data_loss(select_runs(selection)) if get_rows is select_runs else get_rows(selection)
         values = map(_build_value_expression, sources.values())
         case_id = Coalesce("group_id", "pk", output_field=UUIDField()) if get_rows is select_runs else F("pk")
@@ -226,7 +232,7 @@ def _get_approved_rollbacks() -> QuerySet[Rollback]:
     return Rollback.objects.filter(kind="rollback", approved_at__isnull=False)
 
 
-def _filter_by_selection(rows: QuerySet[Any], selection: Selection, date_field: str) -> QuerySet[Any]:
+def _filter_by_selection(rows: QuerySet[Row], selection: Selection, date_field: str) -> QuerySet[Row]:
     start, end = selection.bounds
     rows = filter_by_visibility(rows, selection.visibility).filter(
         **{f"{date_field}__gte": start, f"{date_field}__lt": end}
@@ -236,19 +242,13 @@ def _filter_by_selection(rows: QuerySet[Any], selection: Selection, date_field: 
     return rows.filter(is_practice) if selection.practice else rows.exclude(is_practice)
 
 
-def _get_group_expression(
-    selection: Selection, grouping: str, get_rows: Callable[[Selection], QuerySet[Any]]
-) -> F | TruncMonth:
+def _get_group_expression(selection: Selection, grouping: str, *, is_incident: bool) -> F | TruncMonth:
     """Return the query expression that groups incident or rollback rows by `grouping`."""
-    prefix, playbook_field = (
-        ("", "playbook") if get_rows is select_incidents else ("incident__", "revision__playbook__slug")
-    )
-    month = TruncMonth(f"{prefix}declared_at" if prefix else "counted_at", tzinfo=selection.zone)
     expressions: dict[str, F | TruncMonth] = {
-        MONTH: month,
+        MONTH: TruncMonth("counted_at" if is_incident else "incident__declared_at", tzinfo=selection.zone),
         SERVICE: F("service__slug"),
-        SEVERITY: F(f"{prefix}severity"),
-        PLAYBOOK: F(playbook_field),
+        SEVERITY: F("severity" if is_incident else "incident__severity"),
+        PLAYBOOK: F("playbook" if is_incident else "revision__playbook__slug"),
     }
     return expressions[grouping]
 
@@ -280,7 +280,7 @@ def _compute_stats(source: MetricSource, outcomes: Iterable[Any]) -> MetricStats
     return MetricStats(len(sorted_values), median=_percentile(sorted_values, 0.5), p90=_percentile(sorted_values, 0.9))
 
 
-def _percentile(sorted_values: Sequence[Any], fraction: float) -> Any:
+def _percentile(sorted_values: Sequence[Value], fraction: float) -> Value:
     """Return the percentile at `fraction` (0 to 1), with linear interpolation."""
     rank = fraction * (len(sorted_values) - 1)
     lower, upper = sorted_values[floor(rank)], sorted_values[ceil(rank)]

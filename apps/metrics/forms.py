@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from django import forms
 
@@ -30,7 +29,7 @@ class MetricFilterForm(forms.Form):
     severity = forms.ChoiceField(label="Severity", required=False, choices=[("", "All severities"), *Severity.choices])
     playbook = PickerField(label="Playbook", required=False, empty="All playbooks", by_value=True)
 
-    def __init__(self, data: Mapping[str, Any], *, person: Person) -> None:
+    def __init__(self, data: Mapping[str, object], *, person: Person) -> None:
         super().__init__(data)
         self.person = person
         bind_pickers(
@@ -56,7 +55,7 @@ class MetricFilterForm(forms.Form):
 class TargetsForm(forms.Form):
     """One target per metric. An empty field means the default."""
 
-    def __init__(self, data: Mapping[str, Any] | None, *, current_targets: Mapping[str, MetricTarget]) -> None:
+    def __init__(self, data: Mapping[str, object] | None, *, current_targets: Mapping[str, MetricTarget]) -> None:
         custom_targets = {name: target.value for name, target in current_targets.items() if target.source == "yours"}
         super().__init__(data, initial=custom_targets)
         for metric in METRICS:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from django.db import transaction
 
@@ -17,6 +16,7 @@ from apps.core.exceptions import InvalidInputError, PermissionResult
 from apps.metrics import events
 from apps.metrics.definitions import METRICS, METRICS_BY_NAME, Metric
 from apps.metrics.models import Targets
+from apps.playbooks.definition import guidance
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import record_event
@@ -39,22 +39,14 @@ def may_set_targets(by: Principal) -> PermissionResult:
 
 def get_effective_targets(organisation: Organisation, playbook_slug: str = "") -> dict[str, MetricTarget]:
     """Return the effective targets by metric name. At most two queries."""
-    organisation_targets = Targets.objects.filter(organisation=organisation).first()
-    playbook_targets, playbook_name = (
-        _get_playbook_targets(organisation, playbook_slug) if playbook_slug else (None, "")
-    )
-    layers = ((playbook_targets, playbook_name), (organisation_targets, "yours"))
-    return {
-        metric.name: next(
-            (
-                MetricTarget(float(value), source)
-                for layer, source in layers
-                if (value := getattr(layer, metric.target_field, None))
-            ),
-            MetricTarget(metric.default_target, "usual"),
-        )
-        for metric in METRICS
-    }
+    targets = {metric.name: MetricTarget(metric.default_target, "usual") for metric in METRICS}
+    targets |= _read_targets(Targets.objects.filter(organisation=organisation).first(), source="yours")
+    if playbook_slug:
+        playbooks = Playbook.objects.filter(organisation=organisation, slug=playbook_slug)
+        playbook = playbooks.select_related("published").first()
+        if playbook and playbook.published:
+            targets |= _read_targets(get_definition(playbook.published).targets, source=playbook.name)
+    return targets
 
 
 @transaction.atomic
@@ -82,12 +74,10 @@ def set_targets(
     return after
 
 
-def _get_playbook_targets(organisation: Organisation, slug: str) -> tuple[Any, str]:
-    matches = Playbook.objects.filter(organisation=organisation, slug=slug, published__isnull=False)
-    playbook = matches.select_related("published").first()
-    return (
-        (get_definition(playbook.published).targets, playbook.name) if playbook and playbook.published else (None, "")
-    )
+def _read_targets(targets: Targets | guidance.Targets | None, source: str) -> dict[str, MetricTarget]:
+    """Return the targets that an organisation or a playbook sets, by metric name."""
+    values = {metric.name: getattr(targets, metric.target_field, None) for metric in METRICS}
+    return {name: MetricTarget(float(value), source) for name, value in values.items() if value}
 
 
 def _validate_target(metric: Metric, value: float | None) -> float | None:

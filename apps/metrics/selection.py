@@ -76,7 +76,12 @@ def build_selection(organisation: Organisation, visibility: Visibility, params: 
     return Selection(organisation, visibility, since, until, practice=params.get("of") == PRACTICE, **filters)
 
 
-def resolve_period(since: date | None, until: date | None, today: date) -> tuple[date, date]:
+class Period(NamedTuple):
+    since: date
+    until: date
+
+
+def resolve_period(since: date | None, until: date | None, today: date) -> Period:
     """Return the first and last day, defaulting to the last twelve months. Raises `InvalidInputError`."""
     until = until or today
     since = since or months_before(min(until, MAX_DATE), DEFAULT_MONTHS - 1)
@@ -87,7 +92,7 @@ def resolve_period(since: date | None, until: date | None, today: date) -> tuple
         )
     if months_before(until, MAX_MONTHS) > since:
         raise InvalidInputError(f"The period can be at most {MAX_MONTHS // 12} years.", field="since")
-    return since, until
+    return Period(since, until)
 
 
 def month_after(day: date) -> date:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from functools import lru_cache, partial
-from typing import Any
+from typing import NamedTuple
 from uuid import UUID
 
 from django.contrib.postgres.aggregates import ArrayAgg
@@ -65,32 +65,32 @@ def get_definition(revision: Revision) -> Definition:
     return _parse_cached(revision.content)
 
 
-def build_catalogue(organisation_id: Any, stale: Iterable[tuple[str, str]] = ()) -> Catalogue:
+def build_catalogue(organisation_id: UUID, stale: Iterable[tuple[str, str]] = ()) -> Catalogue:
     """Return the installed providers' capabilities together with the organisation's roles and playbooks.
 
     `stale` is passed through to the catalogue. Four queries regardless of size, and a fifth for definitions that this
     process has not cached.
     """
-    holders, role_permissions = _load_roles(organisation_id)
+    roles = _load_roles(organisation_id)
     slugs = Playbook.objects.filter(organisation_id=organisation_id).order_by().values_list("slug", flat=True)
     published_definitions = {playbook.slug: playbook.definition for playbook in list_published(organisation_id)}
     definitions = {slug: published_definitions.get(slug) for slug in slugs}
     services = _load_service_hosts(organisation_id)
     return replace(
         get_installed_catalogue(),
-        people_roles=frozenset(holders),
+        people_roles=frozenset(roles.holders),
         context=OrganisationContext(
-            holders=holders,
+            holders=roles.holders,
             playbooks=definitions,
             stale=tuple(stale),
-            permissions_by_role=role_permissions,
+            permissions_by_role=roles.permissions,
             service_count=len(services),
             hosts_by_service=_index_hosts(services),
         ),
     )
 
 
-def build_host_catalogue(organisation_id: Any) -> Catalogue:
+def build_host_catalogue(organisation_id: UUID) -> Catalogue:
     """Return the installed providers' capabilities with only the organisation's hosting providers. One query."""
     context = OrganisationContext(hosts_by_service=_index_hosts(_load_service_hosts(organisation_id)))
     return replace(get_installed_catalogue(), context=context)
@@ -100,7 +100,7 @@ def _index_hosts(services: Iterable[tuple[list[str], frozenset[str]]]) -> dict[s
     return {slug: hosts for known_slugs, hosts in services for slug in known_slugs}
 
 
-def _load_service_hosts(organisation_id: Any) -> list[tuple[list[str], frozenset[str]]]:
+def _load_service_hosts(organisation_id: UUID) -> list[tuple[list[str], frozenset[str]]]:
     """Return each active service's current and former slugs, and the hosting providers of its active environments."""
     is_hosting = Q(environments__connections__role="hosting", environments__archived_at=None)
     hosts = ArrayAgg("environments__connections__connection__provider", filter=is_hosting, distinct=True, default=[])
@@ -111,8 +111,14 @@ def _load_service_hosts(organisation_id: Any) -> list[tuple[list[str], frozenset
     ]
 
 
-def _load_roles(organisation_id: Any) -> tuple[dict[str, frozenset[str]], dict[str, frozenset[str]]]:
-    """Return two mappings by role slug: the ids of its active holders, and its permissions in any scope."""
+class _Roles(NamedTuple):
+    """By role slug: the IDs of its active holders, and its permissions in any scope."""
+
+    holders: dict[str, frozenset[str]]
+    permissions: dict[str, frozenset[str]]
+
+
+def _load_roles(organisation_id: UUID) -> _Roles:
     active_holdings = RoleAssignment.objects.filter(
         role=OuterRef("pk"), person__active=True, person__user__is_active=True
     )
@@ -125,21 +131,21 @@ def _load_roles(organisation_id: Any) -> tuple[dict[str, frozenset[str]], dict[s
     ):
         holders[slug] = frozenset(person_ids)
         permissions[slug] = permissions.get(slug, frozenset()).union(role_permissions, scoped_permissions or ())
-    return holders, permissions
+    return _Roles(holders, permissions)
 
 
-def get_playbooks(organisation_id: Any) -> QuerySet[Playbook]:
+def get_playbooks(organisation_id: UUID | OuterRef) -> QuerySet[Playbook]:
     """Return the organisation's playbooks with their published revision, ordered by name."""
     playbooks = Playbook.objects.filter(organisation_id=organisation_id).select_related("published__published_by")
     return playbooks.order_by("name", "slug")
 
 
-def get_available(organisation_id: Any) -> QuerySet[Playbook]:
+def get_available(organisation_id: UUID | OuterRef) -> QuerySet[Playbook]:
     """Return the playbooks that new plans may use (published and not retired), ordered by name."""
     return get_playbooks(organisation_id).filter(published__isnull=False, retired_at=None)
 
 
-def exists(organisation_id: Any, slug: str) -> bool:
+def exists(organisation_id: UUID, slug: str) -> bool:
     """Return True if the organisation has a playbook with this slug."""
     return Playbook.objects.filter(organisation_id=organisation_id, slug=slug).exists()
 
@@ -156,7 +162,7 @@ def list_applicable(environment: Environment, kind: PlaybookKind = PlaybookKind.
     ]
 
 
-def preference_key(definition: Definition) -> tuple[Any, ...]:
+def preference_key(definition: Definition) -> tuple[int, ...]:
     """Return a sort key that puts the best default playbook first.
 
     In order of priority: specific to the organisation or service, no data loss, a rollback at the hosting provider, the
@@ -177,7 +183,7 @@ def preference_key(definition: Definition) -> tuple[Any, ...]:
     )
 
 
-def list_published(organisation_id: Any) -> list[PublishedPlaybook]:
+def list_published(organisation_id: UUID) -> list[PublishedPlaybook]:
     """Return the playbooks that new plans may use, by name. One query, and another for uncached definitions."""
     since = Coalesce("last_drilled_at", "published__published_at")
     rows = get_available(organisation_id).values_list(
@@ -221,7 +227,7 @@ def _load_definitions(versions: Mapping[UUID, str]) -> dict[UUID, Definition]:
     return definitions
 
 
-def get_decision_matrix(organisation_id: Any) -> tuple[MatrixRow, ...]:
+def get_decision_matrix(organisation_id: UUID) -> tuple[MatrixRow, ...]:
     """Return the organisation's decision matrix: the rows of all available playbooks."""
     return build_matrix(playbook.definition for playbook in list_published(organisation_id))
 
@@ -239,18 +245,18 @@ def has_rollback_playbook(environment: Environment, deployment: Deployment | Non
     return bool(applicable_slugs)
 
 
-def list_procedures(organisation_id: Any) -> list[Procedure]:
+def list_procedures(organisation_id: UUID) -> list[Procedure]:
     """Return the published playbooks as `Procedure` objects."""
     return [_build_procedure(playbook) for playbook in list_published(organisation_id)]
 
 
-def iter_published_strings(organisation_id: Any) -> Iterator[str]:
+def iter_published_strings(organisation_id: UUID) -> Iterator[str]:
     """Yield every string in the published playbooks verbatim, which includes their database queries."""
     for playbook in list_published(organisation_id):
         yield from _iter_strings(asdict(playbook.definition))
 
 
-def _iter_strings(value: Any) -> Iterator[str]:
+def _iter_strings(value: object) -> Iterator[str]:
     if isinstance(value, str):
         yield value
     elif isinstance(value, Mapping | list | tuple):
@@ -274,7 +280,7 @@ def find_latest_draft(playbook: Playbook) -> Revision | None:
     return find_latest_drafts([playbook]).get(playbook.pk)
 
 
-def find_latest_drafts(playbooks: Iterable[Playbook]) -> dict[Any, Revision]:
+def find_latest_drafts(playbooks: Iterable[Playbook]) -> dict[UUID, Revision]:
     """Return the latest draft newer than the published revision, by id of each playbook that has one."""
     published_numbers = {playbook.pk: playbook.published.number if playbook.published else 0 for playbook in playbooks}
     drafts = Revision.objects.filter(playbook__in=published_numbers, state="draft").order_by("number")
@@ -282,7 +288,7 @@ def find_latest_drafts(playbooks: Iterable[Playbook]) -> dict[Any, Revision]:
     return {draft.playbook_id: draft for draft in with_related if draft.number > published_numbers[draft.playbook_id]}
 
 
-def iter_required_roles(organisation_id: Any) -> Iterator[RoleRequirement]:
+def iter_required_roles(organisation_id: UUID) -> Iterator[RoleRequirement]:
     """Yield the approver roles that each published playbook requires: all of `all_of`, and one of `any_of`."""
     for playbook in list_published(organisation_id):
         approvals, required_by = playbook.definition.approvals, f"the playbook “{playbook.name}”"
@@ -322,6 +328,7 @@ def _list_printed_connections(definition: Definition, viewer: Principal) -> list
         if definition.fits.includes_service(assignment.environment.service.known_slugs)
         and can_run_in(definition, assignment.environment.kind)
     ]
+    in_production = [assignment for assignment in assignments if assignment.environment.is_production]
     shows_settings = bool(provider_permissions.may_see(viewer))
     return [
         PrintedConnection(
@@ -332,6 +339,5 @@ def _list_printed_connections(definition: Definition, viewer: Principal) -> list
             if shows_settings
             else None,
         )
-        for assignment in [assignment for assignment in assignments if assignment.environment.is_production]
-        or assignments
+        for assignment in in_production or assignments
     ]

@@ -40,11 +40,12 @@ def create_draft(
     content, definition = parse_content(content)
     playbook = lock_playbook(get_or_create_playbook(organisation, definition))
     revision = _create_revision(playbook, by=by, content=content, definition=definition, document=document)
-    details: dict[str, Any] = {"playbook": playbook.name, "revision": revision.number}
     if document is None:
-        record_event(events.DRAFTED, playbook, by=by, **details)
+        record_event(events.DRAFTED, playbook, by=by, playbook=playbook.name, revision=revision.number)
     else:
-        record_event(events.IMPORTED, playbook, by=by, **details, document=document.name)
+        record_event(
+            events.IMPORTED, playbook, by=by, playbook=playbook.name, revision=revision.number, document=document.name
+        )
     return revision
 
 

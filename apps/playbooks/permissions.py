@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from django.db.models import Model
 
 from apps.accounts.actors import Actor
 from apps.accounts.permission_codes import EDIT_PLAYBOOKS, PUBLISH_PLAYBOOKS, SEE_INTERNAL
@@ -15,11 +15,11 @@ def may_read(by: Actor) -> PermissionResult:
     return may_in_any_scope(by, SEE_INTERNAL)
 
 
-def may_edit(by: Actor, subject: Any = None) -> PermissionResult:
+def may_edit(by: Actor, subject: Model | None = None) -> PermissionResult:
     """Check whether `by` may write drafts."""
     return may(by, EDIT_PLAYBOOKS, subject)
 
 
-def may_publish(by: Actor, subject: Any = None) -> PermissionResult:
+def may_publish(by: Actor, subject: Model | None = None) -> PermissionResult:
     """Check whether `by` may publish. It is a separate permission because it determines what the next rollback does."""
     return may(by, PUBLISH_PLAYBOOKS, subject)

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
 
 from django.db.models import QuerySet
 from django.urls import reverse
@@ -154,7 +153,7 @@ def list_reviewer_roles(revision: Revision, playbook: Playbook) -> list[str]:
     return [role for role in named_roles if role in existing_roles]
 
 
-def get_approval_content(revision: Revision) -> dict[str, Any]:
+def get_approval_content(revision: Revision) -> dict[str, object]:
     """Return what approvers approve: this revision's content hash and comment."""
     return {"revision": str(revision.pk), "content": revision.content_hash, "comment": revision.comment}
 

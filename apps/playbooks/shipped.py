@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from typing import Any
+from uuid import UUID
 
 from apps.accounts.models import Organisation, Person
 from apps.deployments.events import ENVIRONMENT_CHANGED, ENVIRONMENT_CREATED
@@ -52,22 +52,21 @@ def publish_applicable(organisation: Organisation, *, by: Person | System = SYST
     Idempotent: an existing playbook is never changed, whatever its revision.
     """
     environments = _list_environments(organisation)
-    environment_profiles = [_get_environment_profile(environment) for environment in environments]
     supports_gitops = any(map(_supports_gitops, environments))
     published = []
     for built_in in load_built_in():
         if built_in.definition.resumes_gitops and not supports_gitops:
             continue
         is_applicable = any(
-            built_in.applies_to(organisation.slug, service_slugs, connected_roles)
-            for service_slugs, connected_roles in environment_profiles
+            built_in.applies_to(organisation.slug, environment.service.known_slugs, _get_connected_roles(environment))
+            for environment in environments
         )
         if is_applicable and not library.exists(organisation.pk, built_in.definition.slug):
             published.append(publish_built_in(organisation, built_in.text, built_in.definition, by=by))
     return [playbook for playbook in published if playbook is not None]
 
 
-def on_event_recorded(sender: Any, *, kind: str, organisation_id: Any, **kwargs: Any) -> None:
+def on_event_recorded(sender: object, *, kind: str, organisation_id: UUID, **kwargs: object) -> None:
     """Publish the applicable playbooks when an environment is created or changed.
 
     This only makes them available sooner: `bin/portal prepare` does the same for every organisation at each start.
@@ -88,6 +87,5 @@ def _supports_gitops(environment: Environment) -> bool:
     return any(binding.connection.provider in providers for binding in environment.connections.all())
 
 
-def _get_environment_profile(environment: Environment) -> tuple[frozenset[str], frozenset[str]]:
-    connected_roles = frozenset(binding.role for binding in environment.connections.all())
-    return environment.service.known_slugs, connected_roles
+def _get_connected_roles(environment: Environment) -> frozenset[str]:
+    return frozenset(binding.role for binding in environment.connections.all())

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.utils import timezone
 
 from apps.accounts.time_zones import get_organisation_time_zone
@@ -19,7 +17,7 @@ from apps.rollbacks.states import RollbackState
 from rollback_portal.sdk.durations import format_duration
 
 
-def build_initial_content(incident: Incident) -> dict[str, Any]:
+def build_initial_content(incident: Incident) -> dict[str, object]:
     """Return the section texts and selected events of the first revision."""
     metrics = [metric for metric in get_incident_metrics(incident) if metric.state != NO_DATA]
     return {

@@ -143,8 +143,8 @@ def _require_latest(latest: PostmortemRevision, number: int) -> None:
         )
 
 
-def _clean_changes(postmortem: Postmortem, changes: Mapping[str, Any]) -> dict[str, Any]:
-    cleaned: dict[str, Any] = {
+def _clean_changes(postmortem: Postmortem, changes: Mapping[str, Any]) -> dict[str, object]:
+    cleaned: dict[str, object] = {
         name: clean_text(changes[name], name, limit=MAX_TEXT_LENGTH, required=False)
         for name in SECTION_TITLES
         if name in changes
@@ -178,7 +178,7 @@ def _create_revision(postmortem: Postmortem, number: int, by: Person, content: M
     )
 
 
-def get_content(revision: PostmortemRevision) -> dict[str, Any]:
+def get_content(revision: PostmortemRevision) -> dict[str, object]:
     """Return the section texts and the selected events, keyed by their form and API field names."""
     return {**{name: getattr(revision, name) for name in SECTION_TITLES}, TIMELINE_FIELD: revision.event_seqs}
 

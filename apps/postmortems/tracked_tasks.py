@@ -38,7 +38,7 @@ class TrackedTask(NamedTuple):
     notification: Notification
 
 
-def handle_webhook(sender: Any, *, connection: Connection, payload: Mapping[str, Any], **_: Any) -> None:
+def handle_webhook(sender: object, *, connection: Connection, payload: Mapping[str, Any], **_: object) -> None:
     """Close the tasks whose issues a signed webhook reports as closed. Runs in the delivery's transaction."""
     tracker = _get_tracking_provider(connection)
     if tracker is None:

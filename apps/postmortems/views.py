@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from urllib.parse import urlencode
 from uuid import UUID
 
@@ -97,7 +96,7 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
         for cause in list_reported_causes(incident)
         if cause.partition("\n")[0] not in postmortem.latest_revision.causes
     ]
-    context: dict[str, Any] = {
+    context: dict[str, object] = {
         "incident": incident,
         "events": events,
         "strip": build_header_context(incident),
@@ -209,7 +208,7 @@ def create_task(request: Request, pk: UUID) -> HttpResponse:
     return render(request, "postmortems/postmortem.html", context, status=422)
 
 
-def _build_detail_context(request: Request, incident: Incident, postmortem: Postmortem) -> dict[str, Any]:
+def _build_detail_context(request: Request, incident: Incident, postmortem: Postmortem) -> dict[str, object]:
     """Return the detail page's context: the rendered revision, the history, the tasks and the forms."""
     revision, latest = _get_requested_revision(request, postmortem), postmortem.latest_revision
     return {

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta
-from typing import Any
 
 from rollback_portal.gallery.tables import build_rows
 
@@ -76,7 +75,7 @@ DIFF_LINES = build_rows(
 )
 
 
-def build_context(now: datetime) -> dict[str, Any]:
+def build_context(now: datetime) -> dict[str, object]:
     """Return the sample approval as of `now`."""
     source, target = _build_version_boxes(now)
     return {
@@ -94,7 +93,7 @@ def build_context(now: datetime) -> dict[str, Any]:
     }
 
 
-def _build_version_boxes(now: datetime) -> list[dict[str, Any]]:
+def _build_version_boxes(now: datetime) -> list[dict[str, object]]:
     current_live_at, target_live_at = now - timedelta(minutes=13), now - timedelta(days=4, hours=4)
     return build_rows(
         VERSION_BOX_FIELDS,
@@ -122,7 +121,7 @@ def _build_version_boxes(now: datetime) -> list[dict[str, Any]]:
     )
 
 
-def build_votes(now: datetime) -> list[dict[str, Any]]:
+def build_votes(now: datetime) -> list[dict[str, object]]:
     """Return one vote in each state."""
     return build_rows(
         "state name role at note line ask_url because",

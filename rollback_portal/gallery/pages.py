@@ -52,7 +52,7 @@ def gallery(request: HttpRequest, page: str = "parts") -> HttpResponse:
     return render(request, f"gallery/{page}.html", build_sample_context(timezone.now()))
 
 
-def build_sample_context(now: datetime) -> dict[str, Any]:
+def build_sample_context(now: datetime) -> dict[str, object]:
     """Return the context of all gallery pages: one incident that started thirteen minutes ago."""
     start = now - timedelta(minutes=12, seconds=48)
     return {
@@ -73,7 +73,7 @@ def build_sample_context(now: datetime) -> dict[str, Any]:
     }
 
 
-def _build_shell_context(now: datetime) -> dict[str, Any]:
+def _build_shell_context(now: datetime) -> dict[str, object]:
     pending_item = {"title": "Roll back portal → v2.30.4", "url": "#", "due_at": now + timedelta(seconds=168)}
     links = ("home_url", "profile_url", "switch_url", "sign_out_url")
     return {

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 from math import sin
-from typing import Any
 
 from rollback_portal.gallery.tables import build_rows
 
@@ -18,7 +17,7 @@ PENDING_STEPS = build_rows(
 )
 
 
-def build_context(now: datetime) -> dict[str, Any]:
+def build_context(now: datetime) -> dict[str, object]:
     """Return the sample run as of `now`."""
     return {
         "points": build_readings(now),
@@ -73,7 +72,7 @@ def _get_error_rate(index: int, peak_only: bool) -> float:
     return 0.4 + 0.2 * sin(index)
 
 
-def build_chart_events(now: datetime) -> list[dict[str, Any]]:
+def build_chart_events(now: datetime) -> list[dict[str, object]]:
     return build_rows(
         "at label rest dotted",
         (_seconds_before(now, 988), "v2.31.0", "live"),
@@ -83,7 +82,7 @@ def build_chart_events(now: datetime) -> list[dict[str, Any]]:
     )
 
 
-def _build_succeeded_step() -> dict[str, Any]:
+def _build_succeeded_step() -> dict[str, object]:
     return {
         "position": 1,
         "title": "Block new releases and turn off 2 flags",
@@ -98,7 +97,7 @@ def _build_succeeded_step() -> dict[str, Any]:
     }
 
 
-def _build_verifying_step(now: datetime) -> dict[str, Any]:
+def _build_verifying_step(now: datetime) -> dict[str, object]:
     sent_at = _seconds_before(now, 151)
     return {
         "position": 2,
@@ -135,7 +134,7 @@ def _build_verifying_step(now: datetime) -> dict[str, Any]:
     }
 
 
-def _build_row_count_step() -> dict[str, Any]:
+def _build_row_count_step() -> dict[str, object]:
     return {
         "position": 3,
         "title": "Check for missing rows",
@@ -152,7 +151,7 @@ def _build_row_count_step() -> dict[str, Any]:
     }
 
 
-def build_timeline(now: datetime) -> list[dict[str, Any]]:
+def build_timeline(now: datetime) -> list[dict[str, object]]:
     """Return timeline entries, newest first."""
     entries = build_rows(
         "ago text icon actor note state of",

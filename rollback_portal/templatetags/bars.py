@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.utils import timezone
 from django.utils.html import format_html, format_html_join
@@ -106,20 +106,27 @@ def _build_scale(start: datetime, end: datetime) -> Scale:
     return lambda timestamp: clamp_percent((timestamp - start).total_seconds(), total_seconds)
 
 
-def _describe_lateness(target: datetime | None, end: datetime, healthy_at: datetime) -> tuple[str, str] | None:
-    """Return a `(tone, message)` warning if recovery is later than the RTO (`end`) or the target."""
+class _Lateness(NamedTuple):
+    tone: str
+    message: str
+
+
+def _describe_lateness(target: datetime | None, end: datetime, healthy_at: datetime) -> _Lateness | None:
+    """Return a warning if recovery is later than the RTO (`end`) or the target."""
     if healthy_at > end:
-        return "broken", f"Recovery time is about {formatting.duration(healthy_at - end)} over the RTO."
+        return _Lateness("broken", f"Recovery time is about {formatting.duration(healthy_at - end)} over the RTO.")
     if target and healthy_at > target:
-        return "person", f"Recovery time is about {formatting.duration(healthy_at - target)} over the target."
+        return _Lateness(
+            "person", f"Recovery time is about {formatting.duration(healthy_at - target)} over the target."
+        )
     return None
 
 
-def _render_projection(now_x: float, healthy_x: float | None, lateness: tuple[str, str] | None) -> SafeString | str:
+def _render_projection(now_x: float, healthy_x: float | None, lateness: _Lateness | None) -> SafeString | str:
     """Render the hatched span from now to the projected recovery, coloured by how late it is."""
     if healthy_x is None:
         return ""
-    tone = lateness[0] if lateness else "quiet"
+    tone = lateness.tone if lateness else "quiet"
     return format_html(
         '<rect class="projected" data-tone="{}" x="{}%" y="22.5" width="{}%" height="11" rx="1.5"'
         ' fill="url(#hatch-{})"/>',

@@ -1,8 +1,7 @@
 """The portal's tag library, a builtin in every template. Documented in docs/architecture/frontend.md."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from types import ModuleType
-from typing import Any
 
 from django import template
 from django.forms import BaseForm, CheckboxInput
@@ -112,19 +111,19 @@ def step_label(state: object, label: str = "") -> SafeString:
 
 
 @register.inclusion_tag("parts/_live_icons.html")
-def live_icons() -> dict[str, Any]:
+def live_icons() -> dict[str, object]:
     """Render the live indicator's three icons, of which its state shows one."""
     return {"live_icons": (("live", "radio"), ("reconnecting", "refresh-cw"), ("stale", "wifi-off"))}
 
 
 @register.inclusion_tag("parts/_progress_indicators.html")
-def progress_indicators(indicators: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
+def progress_indicators(indicators: Iterable[object]) -> dict[str, object]:
     """Render the three joined status indicators: requested, accepted and serving."""
     return {"indicators": indicators}
 
 
 @register.inclusion_tag("parts/_field.html")
-def field(field: BoundField) -> dict[str, Any]:
+def field(field: BoundField) -> dict[str, object]:
     """Render a form field with its label, hint and error."""
     described_by = [f"{field.auto_id}_hint"] if field.help_text else []
     described_by += [f"{field.auto_id}_error"] if field.errors else []
@@ -146,13 +145,13 @@ def field(field: BoundField) -> dict[str, Any]:
     }
 
 
-def _build_aria_attributes(field: BoundField, described_by: list[str]) -> dict[str, Any]:
-    attributes: dict[str, Any] = {"aria-describedby": " ".join(described_by)} if described_by else {}
+def _build_aria_attributes(field: BoundField, described_by: list[str]) -> dict[str, str | bool]:
+    attributes: dict[str, str | bool] = {"aria-describedby": " ".join(described_by)} if described_by else {}
     return {**attributes, "aria-invalid": "true"} if field.errors else attributes
 
 
 @register.inclusion_tag("parts/_form.html")
-def fields(form: BaseForm) -> dict[str, Any]:
+def fields(form: BaseForm) -> dict[str, object]:
     """Render all fields of a form and its non-field errors. The page supplies the `form` element."""
     return {"form": form}
 

@@ -6,7 +6,8 @@ markers are positioned over it in percent, so text never stretches.
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any
+from itertools import product
+from typing import Any, NamedTuple
 
 from django.utils import timezone
 from django.utils.html import format_html, format_html_join
@@ -154,6 +155,13 @@ def _render_time_axis(frame: ChartFrame) -> SafeString:
     )
 
 
+class _LabelPosition(NamedTuple):
+    """The row (0 or 1) of an event's label, and its SVG text anchor."""
+
+    row: int
+    anchor: str
+
+
 def _render_event_markers(events: Sequence[Mapping[str, Any]], frame: ChartFrame, chart_width: float) -> SafeString:
     """Render event markers with labels on two alternating rows. A label that does not fit is only in the table."""
     free_from, markers = [0.0, 0.0], []
@@ -163,29 +171,31 @@ def _render_event_markers(events: Sequence[Mapping[str, Any]], frame: ChartFrame
         width = 6.6 * len(f"{event['label']} {suffix} 00:00") + 8
         next_x = frame.x(events[index + 1]["at"]) if index + 1 < len(events) else 200.0
         x_px, prefer_left = x * chart_width / 100, (next_x - x) * chart_width / 100 < width
-        row, anchor = _place_label(x_px, width, index % 2, free_from, chart_width, prefer_left=prefer_left)
-        if row is not None:
-            free_from[row] = x_px + (width if anchor == "start" else 4)
-        markers.append(_render_event_marker(event, x, row, anchor, frame))
+        position = _place_label(x_px, width, index % 2, free_from, chart_width, prefer_left=prefer_left)
+        if position:
+            free_from[position.row] = x_px + (width if position.anchor == "start" else 4)
+        markers.append(_render_event_marker(event, x, position, frame))
     return mark_safe("".join(markers))  # noqa: S308  # nosec B308 B703 # joined from escaped pieces
 
 
 def _place_label(
     x: float, width: float, preferred_row: int, free_from: Sequence[float], chart_width: float, *, prefer_left: bool
-) -> tuple[int | None, str]:
-    """Return the row and text anchor at which a label fits. `prefer_left` is set if the next event is close."""
+) -> _LabelPosition | None:
+    """Return the position at which a label fits. `prefer_left` is set if the next event is close."""
     sides = ("end", "start") if prefer_left else ("start", "end")
-    for row, side in [(row, side) for side in sides for row in (preferred_row, 1 - preferred_row)]:
-        if (x >= free_from[row] and x + width <= chart_width) if side == "start" else x - width >= free_from[row]:
-            return row, side
-    return None, "start"
+    for side, row in product(sides, (preferred_row, 1 - preferred_row)):
+        left_edge = x if side == "start" else x - width
+        overflows = side == "start" and x + width > chart_width
+        if left_edge >= free_from[row] and not overflows:
+            return _LabelPosition(row, side)
+    return None
 
 
 def _render_event_marker(
-    event: Mapping[str, Any], x: float, row: int | None, anchor: str, frame: ChartFrame
+    event: Mapping[str, Any], x: float, position: _LabelPosition | None, frame: ChartFrame
 ) -> SafeString:
-    """Render an event's vertical line and, unless `row` is None, its label in long and phone-sized forms."""
-    y = 12 if row in (0, None) else 28
+    """Render an event's vertical line and, if it has a `position`, its label in long and phone-sized forms."""
+    y = 28 if position and position.row == 1 else 12
     line = format_html(
         '<line class="event{0}" x1="{1}%" x2="{1}%" y1="{2}" y2="{3}"/>',
         " dotted" if event.get("dotted") else "",
@@ -193,7 +203,7 @@ def _render_event_marker(
         y - 10,
         frame.bottom,
     )
-    if row is None:
+    if position is None:
         return line
     label, suffix = str(event["label"]), event.get("rest", "")
     short_label = event.get("short") or label.split(" ")[-1 if event.get("dotted") else 0].capitalize()
@@ -209,8 +219,8 @@ def _render_event_marker(
         '<text x="{}%" y="{}" dx="{}" text-anchor="{}" class="event-word">{}</text>',
         x,
         y,
-        6 if anchor == "start" else -6,
-        anchor,
+        6 if position.anchor == "start" else -6,
+        position.anchor,
         label_html,
     )
 

@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
+
+from apps.metrics.report import MetricResult
 
 TOP_MARGIN, PLOT_HEIGHT, BOTTOM_MARGIN = 20.0, 72.0, 20.0  # px; the margins hold the latest value and months
 MAX_LABELS = 6
 
 
-def stem_chart(stems: Sequence[tuple[str, Any]], id: str) -> SafeString:
+def stem_chart(stems: Sequence[tuple[str, MetricResult]], id: str) -> SafeString:
     """Draw `(label, metric)` pairs, oldest first. A period without data has no stem.
 
     A dot has met its target and a diamond has not. The thin line above it extends to the 90th percentile.
     """
-    measure, target = stems[0][1].metric, stems[0][1].target
+    _, oldest = stems[0]
+    measure, target = oldest.metric, oldest.target
     values = [metric.value for _, metric in stems if metric.value is not None]
     max_value = max([target.value * 1.3, *(value * 1.15 for value in values)]) if measure.is_duration else 100.0
     columns = [
@@ -51,12 +53,13 @@ def _render_target(y: float) -> SafeString:
     return format_html('<line class="limit" x1="0" x2="100%" y1="{0}" y2="{0}"/>', y)
 
 
-def _render_stem(x: float, metric: Any, max_value: float) -> SafeString:
-    y = _scale_y(metric.value, max_value)
+def _render_stem(x: float, metric: MetricResult, max_value: float) -> SafeString:
+    value = metric.value or 0
+    y = _scale_y(value, max_value)
     p90_line = format_html(
         '<line class="most" x1="{0}%" x2="{0}%" y1="{1}" y2="{2}"/>',
         x,
-        _scale_y(metric.p90 or metric.value, max_value),
+        _scale_y(metric.p90 or value, max_value),
         y,
     )
     line = format_html('<line class="stem" x1="{0}%" x2="{0}%" y1="{1}" y2="{2}"/>', x, y, TOP_MARGIN + PLOT_HEIGHT)
@@ -66,7 +69,7 @@ def _render_stem(x: float, metric: Any, max_value: float) -> SafeString:
     return p90_line + line + format_html('<circle class="met" cx="{}%" cy="{}" r="4"/>', x, y)
 
 
-def _render_latest_label(x: float, metric: Any) -> SafeString:
+def _render_latest_label(x: float, metric: MetricResult) -> SafeString:
     """Render the latest value in the top margin, which no stem reaches."""
     anchor, dx = ("end", 5) if x > 50 else ("start", -5)
     template = '<text class="strong" x="{}%" y="10" dx="{}" text-anchor="{}">{}</text>'

@@ -199,4 +199,4 @@ def test_all_menu_pages_load_and_stakeholder_sees_only_status(ada: Person, sam: 
     browser = sign_in(ada)
     for page in {page.url for pages in SECTIONS.values() for page in pages}:
         assert browser.get(page).status_code == 200, page
-    assert [section["title"] for section in sign_in(sam).get("/").context["nav"]] == ["Status"]
+    assert [section.title for section in sign_in(sam).get("/").context["nav"]] == ["Status"]

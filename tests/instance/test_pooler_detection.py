@@ -12,7 +12,7 @@ from django.core.management import call_command
 from django.core.management.base import CommandError
 from django.db import connections
 
-from rollback_portal.pooler_check import detect_pooler, diagnose_sessions
+from rollback_portal.pooler_check import SessionInfo, detect_pooler, diagnose_sessions
 
 TIMEOUTS = ("10s", "3s")
 SSL_REQUEST = struct.pack("!I", 80877103)
@@ -29,7 +29,7 @@ SSL_REQUEST = struct.pack("!I", 80877103)
 )
 def test_pooler_is_detected_from_two_connections(probes: tuple[object, object, object], expected_reason: str) -> None:
     """Each probe is a backend PID and two timeouts, read on connection A, then on B, then on A again."""
-    reason = diagnose_sessions(*probes, expects_timeouts=True)
+    reason = diagnose_sessions(*map(SessionInfo._make, probes), expects_timeouts=True)
     assert expected_reason in reason
     assert bool(reason) is bool(expected_reason)
 

@@ -61,7 +61,7 @@ def test_both_spellings_have_the_released_hash_and_keys(text):
     assert content_hash(definition) == RELEASED_HASH
     # The stored document keeps the deprecated key "ladder", which is on line 14 under either name.
     assert "ladder" in to_document(definition)["approvals"]
-    assert definition.source_map.locate("approvals.ladder")[0] == 14
+    assert definition.source_map.locate("approvals.ladder").line == 14
 
 
 def test_comments_and_parameters_are_not_renamed():

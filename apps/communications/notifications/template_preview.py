@@ -71,7 +71,8 @@ class TemplateRenderer:
     def _build_update(self, audience: str, text: str, channel: str) -> Update:
         """Return an unsaved update of an unsaved incident."""
         now, cadence = timezone.now(), self.definition.update_cadence_minutes
-        incident = Incident(id=SAMPLE_INCIDENT_ID, organisation=self.organisation, title=self.values["incident.title"])
+        title = str(self.values["incident.title"])
+        incident = Incident(id=SAMPLE_INCIDENT_ID, organisation=self.organisation, title=title)
         return Update(
             id=new_id(),
             organisation=self.organisation,

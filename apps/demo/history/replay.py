@@ -11,6 +11,7 @@ from datetime import datetime, time, timedelta
 from functools import partial
 from hashlib import sha256
 from typing import Any
+from uuid import UUID
 
 from django.utils import timezone
 
@@ -48,7 +49,7 @@ class HistoryReplay:
         self.commander = people["incident-commander"]
         self.now = timezone.localtime(timezone=get_organisation_time_zone(self.organisation))
         self.environment_ids = {(portal.service.slug, portal.name): portal.pk}
-        self.hosted_deployments: dict[Any, dict[str, Any]] = {}  # by environment ID and version
+        self.hosted_deployments: dict[UUID, dict[str, Any]] = {}  # by environment ID and version
         self.schedule: list[tuple[datetime, Callable[[datetime], None]]] = []
 
     def run(self, simulators: Simulators) -> None:
@@ -90,7 +91,8 @@ class HistoryReplay:
                 and (region in _list_regions(release) or release.version == earlier_versions.get((slug, region)))
             ]
             environment, hosted = services.create_production(specs[slug], region, self.portal, simulators, releases)
-            self.environment_ids[slug, region], self.hosted_deployments[environment.pk] = environment.pk, hosted
+            self.environment_ids[slug, region] = environment.pk
+            self.hosted_deployments[environment.pk] = hosted
 
     def _release(self, release: data.PastRelease, timestamp: datetime) -> None:
         for environment in self._get_environments(release):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from apps.accounts.models import Organisation
 from apps.demo.history.data import REGIONS, SERVICES
@@ -19,10 +19,19 @@ REQUESTS_PER_ROUND = 2
 MAIN_REGION = "production"
 
 
+class HostedEnvironment(NamedTuple):
+    environment: Environment
+    deployments_by_version: dict[str, Any]
+
+
 def create_production(
-    spec: ServiceSpec, region: str, portal: Environment, simulators: Simulators, releases: Sequence[Mapping[str, Any]]
-) -> tuple[Environment, dict[str, Any]]:
-    """Create an environment that shares the portal's chat. Return it and its hosted deployments by version."""
+    spec: ServiceSpec,
+    region: str,
+    portal: Environment,
+    simulators: Simulators,
+    releases: Sequence[Mapping[str, object]],
+) -> HostedEnvironment:
+    """Create an environment that shares the portal's chat."""
     params = {"organisation": _get_account_name(spec.slug, region), "releases": releases}
     account = simulators.run_action("vercel", "join", **params)
     site = simulators.run_action("site", "join", **params)["objects"]
@@ -59,7 +68,8 @@ def create_production(
         "every_seconds": PROBE_INTERVAL_SECONDS,
     }
     environment.save(update_fields=["probe"])
-    return environment, {deployment["version"]: deployment for deployment in account["objects"]["deployments"]}
+    deployments = account["objects"]["deployments"]
+    return HostedEnvironment(environment, {deployment["version"]: deployment for deployment in deployments})
 
 
 def update_public_urls(organisation: Organisation, site_base_url: str) -> None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django import template
 
 from apps.demo import access
@@ -19,7 +17,7 @@ register = template.Library()
 
 
 @register.inclusion_tag("demo/_sign_in.html", takes_context=True)
-def demo_sign_in(context: template.RequestContext) -> dict[str, Any]:
+def demo_sign_in(context: template.RequestContext) -> dict[str, object]:
     """Render the "Sign in as" buttons for a visitor on this machine, and a hint for any other."""
     password = access.get_password_for(context.request)
     accounts = access.list_accounts() if password else []

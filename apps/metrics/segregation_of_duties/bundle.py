@@ -7,7 +7,7 @@ import io
 import json
 from collections.abc import Iterable, Iterator
 from datetime import timedelta
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from zipfile import ZIP_DEFLATED, ZipFile
 
 from django.http import HttpResponse
@@ -118,7 +118,7 @@ def _iter_log_lines(rollback: Rollback) -> Iterator[bytes]:
         yield f"{line.number} {format_timestamp(line.at)} step {line.position} {line.direction} {line.text}\n".encode()
 
 
-def _iter_access_reviews(selection: Selection) -> Iterator[dict[str, Any]]:
+def _iter_access_reviews(selection: Selection) -> Iterator[dict[str, object]]:
     start, end = selection.bounds
     reviews = AccessReview.objects.filter(
         organisation=selection.organisation, confirmed_at__gte=start, confirmed_at__lt=end

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from django import forms
 from django.http import HttpResponse
@@ -58,7 +57,7 @@ def create_bundle(request: Request) -> HttpResponse:
     return response
 
 
-def _parse_selection(request: Request, params: Mapping[str, Any]) -> Selection:
+def _parse_selection(request: Request, params: Mapping[str, object]) -> Selection:
     form = PeriodForm(params)
     if not form.is_valid():
         raise InvalidInputError("Enter both dates in YYYY-MM-DD format. No export was created.", field="since")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from typing import Any
 
 from apps.playbooks.commands.shell import Command, find_commands, parse
 from apps.playbooks.definition.placeholders import escape_braces
@@ -113,7 +112,7 @@ class Assessment:
     rolls_back: bool = False
     unsure: bool = False
 
-    def to_step_fields(self, step_name: str) -> dict[str, Any]:
+    def to_step_fields(self, step_name: str) -> dict[str, object]:
         """Return the playbook fields that declare this risk on a manual step."""
         fields = {
             "risk": self.destructive and "destructive",

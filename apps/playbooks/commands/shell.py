@@ -173,9 +173,16 @@ def _find_in_prose(line: str) -> Iterator[str]:
     bare = INSTRUCTION_PREFIX_RE.sub("", line).strip()
     if "`" not in line and is_command(bare) and (re.search(r" -|[/<|=;$]", bare) or line.startswith("    ")):
         yield PROMPT_RE.sub("", bare)
-    end, is_prohibited = 0, False
+    yield from _find_in_code_spans(line)
+
+
+def _find_in_code_spans(line: str) -> Iterator[str]:
+    previous_end = 0
+    is_prohibited = False
     for span in INLINE_CODE_RE.finditer(line):
-        before, end, code = line[end : span.start()], span.end(), PROMPT_RE.sub("", span[1]).strip()
+        before = line[previous_end : span.start()]
+        previous_end = span.end()
+        code = PROMPT_RE.sub("", span[1]).strip()
         is_listed = is_prohibited and before.strip(" ,") in {"", "or", "and", "nor"}
         is_prohibited = is_listed or bool(PROHIBITION_RE.search(before[-80:]))
         is_name = " " not in code and not code.startswith(("./", "FLUSH"))  # of a program or a file
@@ -189,20 +196,21 @@ def _find_in_block(body: str, language: str, intro: str) -> Iterator[str]:
     is_session = any(line.startswith("$ ") for line in lines)  # the lines without a prompt are output
     is_script = bool(SHELL_LANGUAGE_RE.fullmatch(language))
     is_unlabelled = language in {"", "console"} and not OUTPUT_INTRO_RE.search(intro)
-    terminator, is_data = "", False
+    terminator = ""  # of the open here-document
+    is_data = False
     for line in filter(None, lines):
-        if terminator and (is_data or line == terminator):
-            terminator = "" if line == terminator else terminator
+        if line == terminator:
+            terminator = ""
+            continue
+        if terminator and is_data:
             continue
         is_unknown_command = UNKNOWN_COMMAND_RE.match(line) or ASSIGNMENT_RE.match(line)
         is_runnable = is_script or is_command(line) or (is_unlabelled and is_unknown_command)
         if terminator or PROMPT_RE.match(line) or (is_runnable and not is_session):
             yield PROMPT_RE.sub("", line)
             if heredoc := HEREDOC_RE.search(line):  # a here-document is a script only for a shell or a database
-                terminator, is_data = (
-                    heredoc[1],
-                    not re.search(r"\b(?:\w{0,4}sql\w{0,4}|mongo\w*|redis|\w{0,2}sh)\b", line),
-                )
+                terminator = heredoc[1]
+                is_data = not re.search(r"\b(?:\w{0,4}sql\w{0,4}|mongo\w*|redis|\w{0,2}sh)\b", line)
 
 
 def parse(line: str, stdin: str = "", depth: int = 0) -> Iterator[Command]:
@@ -212,13 +220,15 @@ def parse(line: str, stdin: str = "", depth: int = 0) -> Iterator[Command]:
         yield Command(line, stdin)
         return
     for script in SUBSTITUTION_RE.findall(line):
-        yield from parse(script, "", depth + 1) if not script.startswith("(") else ()  # $((...)) is arithmetic
+        if not script.startswith("("):  # $((...)) is arithmetic
+            yield from parse(script, "", depth + 1)
     words: list[str] = []
     source, redirection, writes_file = stdin, "", False
     for token in TOKEN_RE.finditer(SUBSTITUTION_RE.sub("OUTPUT", line) + "\n"):
         operator, word = token["operator"], token["word"]
         if word and redirection:
-            source = f"< {word}" if redirection == "<" and word != "/dev/null" else source
+            if redirection == "<" and word != "/dev/null":
+                source = f"< {word}"
             writes_file |= redirection.endswith(">") and not word.startswith("/dev/std") and word != "/dev/null"
             redirection = ""
         elif word:
@@ -228,7 +238,8 @@ def parse(line: str, stdin: str = "", depth: int = 0) -> Iterator[Command]:
         elif operator:
             commands = list(_unwrap(words, source, depth))
             yield from commands
-            yield from [Command("tee")] if writes_file else []
+            if writes_file:
+                yield Command("tee")
             source = commands[-1].text if commands and operator in {"|", "|&"} else stdin
             words, redirection, writes_file = [], "", False
 

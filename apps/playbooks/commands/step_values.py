@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from apps.playbooks.commands.invocations import BLANK_RE
 from apps.playbooks.commands.matching import Match
@@ -12,7 +11,7 @@ from apps.playbooks.definition.placeholders import PLACEHOLDER_TYPES
 from rollback_portal.sdk.command_lines import FIELD_RE
 from rollback_portal.sdk.contract import Parameter
 
-Fields = dict[str, Any]
+Fields = dict[str, object]
 TARGET_PARAMETER = "deployment"
 TARGET_WORDS = frozenset({"previous", "prev", "good", "stable", "target", "rollback", "old"})
 TARGET_PLACEHOLDERS = {"version": "{target.version}", "commit": "{target.commit}", "sha": "{target.commit}"}
@@ -45,7 +44,10 @@ def build_steps(match: Match, inputs: dict[str, Fields]) -> list[Fields]:
     command = declaration.command
     values = {parameter.name: _build_value(match, parameter, inputs) for parameter in declaration.action.parameters}
     parameters = {name: value for name, value in values.items() if value is not None}
-    steps = [{"name": format_title(match), "use": declaration.use} | ({"with": parameters} if parameters else {})]
+    step: Fields = {"name": format_title(match), "use": declaration.use}
+    if parameters:
+        step["with"] = parameters
+    steps = [step]
     if command.next_action:
         title = next(action.title for action in declaration.provider.actions if action.name == command.next_action)
         next_parameters = {name: value.format_map(parameters) for name, value in command.next_values.items()}
@@ -53,7 +55,7 @@ def build_steps(match: Match, inputs: dict[str, Fields]) -> list[Fields]:
     return steps
 
 
-def _build_value(match: Match, parameter: Parameter, inputs: dict[str, Fields]) -> Any:
+def _build_value(match: Match, parameter: Parameter, inputs: dict[str, Fields]) -> object:
     """Return the parameter's value, or None to leave it out."""
     name, declaration = parameter.name, match.declaration
     words = match.values.get(name, [])
@@ -70,7 +72,7 @@ def _build_value(match: Match, parameter: Parameter, inputs: dict[str, Fields]) 
     return _convert_words(parameter, words, inputs)
 
 
-def _convert_words(parameter: Parameter, words: Sequence[str], inputs: dict[str, Fields]) -> Any:
+def _convert_words(parameter: Parameter, words: Sequence[str], inputs: dict[str, Fields]) -> object:
     if parameter.kind == "number" and re.fullmatch(r"[0-9]{1,9}", words[0]):
         return int(words[0])
     if parameter.kind in ("number", "time") or parameter.is_backup:  # a time or backup in a runbook is an example
@@ -109,6 +111,6 @@ def _add_parameter_input(parameter: Parameter, inputs: dict[str, Fields]) -> str
     return _add_input(parameter.name, {"title": parameter.title, **kind}, inputs)
 
 
-def _add_input(name: str, fields: Mapping[str, Any], inputs: dict[str, Fields]) -> str:
+def _add_input(name: str, fields: Mapping[str, object], inputs: dict[str, Fields]) -> str:
     inputs.setdefault(name, {**fields, "required": True})
     return f"{{inputs.{name}}}"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 from urllib.parse import urlsplit
 
 from apps.playbooks.commands.invocations import BLANK_RE, Invocation
@@ -16,7 +15,7 @@ OUTPUT_OPTION_RE = re.compile(r"-[fsSiILv]+|--(?:fail|silent|show-error|include|
 CHECK_SECONDS = 180
 
 
-def build_url_check(invocation: Invocation) -> dict[str, Any] | None:
+def build_url_check(invocation: Invocation) -> dict[str, object] | None:
     """Return the equivalent check, or None unless the invocation only requests a URL that the portal can reach."""
     words = invocation.pipeline[0] if len(invocation.pipeline) == 1 else ()
     operands = [word for word in words if not OUTPUT_OPTION_RE.fullmatch(word)]

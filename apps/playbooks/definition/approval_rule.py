@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from typing import Any
 
 from apps.approvals.rules.evaluation import SubjectPolicy
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms
@@ -44,7 +43,7 @@ def build_rule(approvals: Approvals, name: str, *, fallback: bool = False) -> Su
     )
 
 
-def get_step_impacts(steps: Iterable[Mapping[str, Any]], losses: Iterable[str]) -> frozenset[str]:
+def get_step_impacts(steps: Iterable[Mapping[str, object]], losses: Iterable[str]) -> frozenset[str]:
     """Return what planned steps do: each is a mapping with optional `role`, `action`, `risk` and `restores`."""
     impacts = {DATA_LOSS} if any(True for _ in losses) else set()
     for step in steps:
@@ -58,7 +57,7 @@ def get_step_impacts(steps: Iterable[Mapping[str, Any]], losses: Iterable[str]) 
 
 def get_playbook_impacts(definition: Definition, catalogue: Catalogue) -> frozenset[str]:
     """Return a playbook's worst-case impacts across all providers, before any plan exists."""
-    possible_steps: list[dict[str, Any]] = [
+    possible_steps: list[dict[str, object]] = [
         {"role": step.role, "action": step.action, "risk": provider_action.action.risk}
         for step in definition.steps
         if isinstance(step, ActionStep)

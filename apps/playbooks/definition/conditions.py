@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from typing import Any
 
 FACT_DESCRIPTIONS: Mapping[str, str] = {
     "release.flags": "the release enabled feature flags",
@@ -47,7 +46,7 @@ class Condition:
         """Return the condition in playbook syntax."""
         return f"{'not ' if self.negated else ''}{self.fact}{f' is {self.value}' if self.value else ''}"
 
-    def evaluate(self, facts: Mapping[str, Any]) -> bool:
+    def evaluate(self, facts: Mapping[str, object]) -> bool:
         """Evaluate against `facts`, which has every known fact and `inputs.<name>`. "no" counts as false."""
         actual = facts.get(self.fact)
         if self.value:

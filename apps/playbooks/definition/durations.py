@@ -7,7 +7,6 @@ from statistics import median_high
 
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Step
-from rollback_portal.sdk.contract import Action
 
 DEFAULT_CHECK_SECONDS = 10
 DEFAULT_MANUAL_SECONDS = 300  # also for approval gates
@@ -24,8 +23,8 @@ def estimate_step_seconds(step: Step, catalogue: Catalogue, hosts: Collection[st
         return min(DEFAULT_CHECK_SECONDS, step.check.within_seconds) + step.check.holds_minutes * 60
     if not isinstance(step, ActionStep):
         return DEFAULT_MANUAL_SECONDS
-    actions, is_host_unknown = _list_candidate_actions(step, catalogue, hosts)
-    return (median_high if is_host_unknown else max)([action.usual_seconds for action in actions] or [0.0])
+    durations = [candidate.action.usual_seconds for candidate in catalogue.get_actions_on(step.use, hosts)] or [0.0]
+    return median_high(durations) if _is_host_unknown(step, catalogue, hosts) else max(durations)
 
 
 def get_step_timeout_seconds(step: Step, catalogue: Catalogue, hosts: Collection[str] = ()) -> float:
@@ -36,17 +35,14 @@ def get_step_timeout_seconds(step: Step, catalogue: Catalogue, hosts: Collection
         return step.check.within_seconds
     if not isinstance(step, ActionStep):
         return 0.0
-    actions, is_host_unknown = _list_candidate_actions(step, catalogue, hosts)
-    return (min if is_host_unknown else max)([action.timeout_seconds for action in actions] or [0.0])
+    timeouts = [candidate.action.timeout_seconds for candidate in catalogue.get_actions_on(step.use, hosts)] or [0.0]
+    return min(timeouts) if _is_host_unknown(step, catalogue, hosts) else max(timeouts)
 
 
-def _list_candidate_actions(
-    step: ActionStep, catalogue: Catalogue, hosts: Collection[str]
-) -> tuple[list[Action], bool]:
-    """Return the implementations that may run the step, and whether it is a hosting step whose provider is unknown.
+def _is_host_unknown(step: ActionStep, catalogue: Catalogue, hosts: Collection[str]) -> bool:
+    """Return True for a hosting step that none of `hosts` implements.
 
     Hosting providers differ tenfold in speed, so the slowest of them all would be wrong for most teams.
     """
     candidates = catalogue.get_actions_on(step.use, hosts)
-    is_host_unknown = step.role == "hosting" and not any(candidate.provider in hosts for candidate in candidates)
-    return [candidate.action for candidate in candidates], is_host_unknown
+    return step.role == "hosting" and not any(candidate.provider in hosts for candidate in candidates)

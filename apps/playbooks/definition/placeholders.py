@@ -106,7 +106,7 @@ def escape_braces(text: str) -> str:
     return _replace(text, lambda match: f"{{{match[0]}}}")
 
 
-def iter_nested_names(value: Any) -> Iterator[str]:
+def iter_nested_names(value: object) -> Iterator[str]:
     """Yield every placeholder name in the strings of a nested structure of mappings, lists and scalars."""
     if isinstance(value, str):
         yield from iter_names(value)
@@ -131,7 +131,7 @@ def get_name_error(name: str, inputs: Collection[str]) -> str:
     return f"Unknown placeholder {{{name}}}.{hint} Use double braces for literal text."
 
 
-def substitute(template: Any, values: Mapping[str, Any]) -> Any:
+def substitute(template: object, values: Mapping[str, object]) -> Any:
     """Return the template with its placeholders replaced from `values`, keyed by full name (`release.flags`).
 
     A string that consists of a single placeholder becomes the value itself, so a list stays a list and is spliced into
@@ -179,7 +179,7 @@ def _replace(template: str, render: Callable[[re.Match[str]], str]) -> str:
     return "".join(parts) + template[end:]
 
 
-def _fill(template: Any, values: Mapping[str, Any]) -> Any:
+def _fill(template: object, values: Mapping[str, object]) -> object:
     if isinstance(template, str):
         first = next(_scan(template), None)
         if first and first["name"] and first[0] == template:
@@ -193,7 +193,7 @@ def _fill(template: Any, values: Mapping[str, Any]) -> Any:
     return template
 
 
-def _fill_and_splice(elements: Collection[Any], values: Mapping[str, Any]) -> Iterator[Any]:
+def _fill_and_splice(elements: Collection[object], values: Mapping[str, object]) -> Iterator[object]:
     for element in elements:
         filled = _fill(element, values)
         if isinstance(element, str) and isinstance(filled, list):
@@ -202,7 +202,7 @@ def _fill_and_splice(elements: Collection[Any], values: Mapping[str, Any]) -> It
             yield filled
 
 
-def _render_match(match: re.Match[str], values: Mapping[str, Any]) -> str:
+def _render_match(match: re.Match[str], values: Mapping[str, object]) -> str:
     if match["escaped"]:
         return match[0][1:-1]
     value = values[match["name"]]

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields, replace
 from enum import StrEnum
-from typing import Any
+from typing import Any, TypedDict, Unpack
 
 METADATA_KEY = "plain field"
 
@@ -40,47 +40,54 @@ class PlainField:
         return self.kind in ("texts", "slugs")
 
 
-def line_field(label: str, hint: str = "", **options: Any) -> Any:
+class FieldOptions(TypedDict, total=False):
+    page: str
+    changed: str
+
+
+def line_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
     """Declare a single-line text field."""
     return _to_dataclass_field(PlainField("line", "", label, hint, **options))
 
 
-def text_field(label: str, hint: str = "", **options: Any) -> Any:
+def text_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
     """Declare a text field of any length."""
     return _to_dataclass_field(PlainField("text", "", label, hint, **options))
 
 
-def text_list_field(label: str, hint: str = "", **options: Any) -> Any:
+def text_list_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
     """Declare a list of strings."""
     return _to_dataclass_field(PlainField("texts", (), label, hint, **options))
 
 
-def slug_field(label: str, hint: str = "", **options: Any) -> Any:
+def slug_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
     """Declare a slug field."""
     return _to_dataclass_field(PlainField("slug", "", label, hint, **options))
 
 
-def slug_list_field(label: str, hint: str = "", **options: Any) -> Any:
+def slug_list_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
     """Declare a list of slugs."""
     return _to_dataclass_field(PlainField("slugs", (), label, hint, **options))
 
 
-def integer_field(label: str, hint: str = "", *, maximum: int, minimum: int = 1, **options: Any) -> Any:
+def integer_field(
+    label: str, hint: str = "", *, maximum: int, minimum: int = 1, **options: Unpack[FieldOptions]
+) -> Any:
     """Declare an optional integer field."""
     return _to_dataclass_field(PlainField("whole", None, label, hint, minimum=minimum, maximum=maximum, **options))
 
 
-def boolean_field(label: str, hint: str = "", **options: Any) -> Any:
+def boolean_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
     """Declare a boolean field that defaults to False."""
     return _to_dataclass_field(PlainField("yes_no", False, label, hint, **options))
 
 
-def choice_field(default: StrEnum, label: str, hint: str = "", **options: Any) -> Any:
+def choice_field(default: StrEnum, label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
     """Declare a choice from the enum that `default` belongs to."""
     return _to_dataclass_field(PlainField("choice", default, label, hint, **options))
 
 
-def get_declared_fields(dataclass_type: Any) -> Mapping[str, PlainField]:
+def get_declared_fields(dataclass_type: type) -> Mapping[str, PlainField]:
     """Return a dataclass's declared fields by name, in declaration order."""
     return {
         dataclass_field.name: _with_change_label(dataclass_field.metadata[METADATA_KEY], dataclass_field.name)

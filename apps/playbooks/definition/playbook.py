@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from functools import cached_property
-from typing import Any
+from typing import Any, TypeVar
 
 from apps.deployments.connection_roles import ROLES
 from apps.playbooks.definition.conditions import CONNECTED_PREFIX, Condition
@@ -50,6 +50,7 @@ CHECK_WITHIN_SECONDS = 60
 MAX_TARGET_MINUTES = 7 * 24 * 60
 MAX_INTERVAL_DAYS = 3 * 366
 FIELD_ALIASES = {"summary": "description"}  # field name → alternative key in the source
+Value = TypeVar("Value")
 
 
 @dataclass(frozen=True)
@@ -128,7 +129,7 @@ class Check:
     status: int | None = None
     contains: str = ""
     header: Mapping[str, str] = field(default_factory=dict)
-    json: Mapping[str, Any] | None = None
+    json: Mapping[str, object] | None = None
     within_seconds: int = CHECK_WITHIN_SECONDS
     holds_minutes: int = 0
     role: str = ""
@@ -336,14 +337,13 @@ class Definition:
         A step that is conditional on its own connection does not require it.
         """
         steps = (*self.steps, *(check for stage in self.verification for check in stage.checks))
-        step_roles = (
-            (step, step.role if isinstance(step, ActionStep) else step.check.role)
-            for step in steps
-            if isinstance(step, ActionStep | CheckStep)
-        )
-        return frozenset(
-            role for step, role in step_roles if role and Condition(CONNECTED_PREFIX + role) not in step.only_if
-        )
+        roles = set()
+        for step in steps:
+            if isinstance(step, ActionStep | CheckStep):
+                role = step.role if isinstance(step, ActionStep) else step.check.role
+                if role and Condition(CONNECTED_PREFIX + role) not in step.only_if:
+                    roles.add(role)
+        return frozenset(roles)
 
     @property
     def resumes_gitops(self) -> bool:
@@ -369,7 +369,7 @@ def get_plain_fields() -> Mapping[str, PlainField]:
     return get_declared_fields(Definition)
 
 
-def order_by_field(values: Mapping[str, Any]) -> dict[str, Any]:
+def order_by_field(values: Mapping[str, Value]) -> dict[str, Value]:
     """Return the given field values in the order of `Definition`."""
     return {
         definition_field.name: values[definition_field.name]

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import pairwise
+from typing import NamedTuple
 
 from markdown_it.tree import SyntaxTreeNode
 
@@ -126,7 +127,7 @@ class _BlockReader:
 
     def _iter_list_items(self, node: SyntaxTreeNode) -> Iterator[Block]:
         """Yield the items of a list. A numbered list of several items in a bullet is treated as a separate list."""
-        group = _get_line_range(node)[0]
+        group = _get_line_range(node).first
         for item in node.children:
             first_line, last_line = _get_line_range(item)
             number = max(1, int(item.info)) if node.type == "ordered_list" else 0
@@ -134,16 +135,16 @@ class _BlockReader:
             if number or steps is None or len(steps.children) < 2:
                 yield from self._iter_text_blocks(BlockKind.ITEM, first_line, last_line, number=number, group=group)
             else:
-                steps_line = _get_line_range(steps)[0]
+                steps_line = _get_line_range(steps).first
                 yield from self._iter_text_blocks(BlockKind.ITEM, first_line, steps_line - 1, group=group)
                 yield from self.iter_blocks(item.children[item.children.index(steps) :])
 
     def _iter_table_rows(self, table: SyntaxTreeNode) -> Iterator[Block]:
-        group = _get_line_range(table)[0]
+        group = _get_line_range(table).first
         headers: tuple[str, ...] = ()
         for row in (row for part in table.children for row in part.children):
             cells = tuple(cell.children[0].content.strip() for cell in row.children)
-            first_line = _get_line_range(row)[0]
+            first_line = _get_line_range(row).first
             last_line = first_line if headers else first_line + 1  # include the delimiter row
             text = "\n".join(map(str.strip, self.source[first_line - 1 : last_line]))
             kind, headers = (BlockKind.ROW, headers) if headers else (BlockKind.HEAD, cells)
@@ -253,6 +254,13 @@ def _fence_commands(text: str) -> str:
     return "\n".join([*output_lines, "```"] if in_fence else output_lines)
 
 
-def _get_line_range(node: SyntaxTreeNode) -> tuple[int, int]:
+class _LineRange(NamedTuple):
+    """1-based, inclusive line numbers."""
+
+    first: int
+    last: int
+
+
+def _get_line_range(node: SyntaxTreeNode) -> _LineRange:
     start, end = node.map or (0, 1)
-    return start + 1, max(start + 1, end)
+    return _LineRange(start + 1, max(start + 1, end))

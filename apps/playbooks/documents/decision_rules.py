@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any
+from typing import NamedTuple
 
 from apps.playbooks.documents.blocks import Block
 from apps.playbooks.documents.measures import (
@@ -18,7 +19,7 @@ from apps.playbooks.documents.measures import (
 from apps.playbooks.documents.plain_text import THRESHOLD_HEADER_RE, cache_per_block, strip_markdown
 from apps.playbooks.documents.topics import NEGATION_RE, ROLLBACK_RE
 
-Fields = dict[str, Any]
+Fields = dict[str, object]
 COLUMN_PATTERNS = (  # any other column is a condition
     ("severity", r"severity|priority|schwere|gravit|重要度|심각도"),
     ("note", r"approv|downtime|note|rationale|example|owner|who\b|notif"),
@@ -51,76 +52,142 @@ HOTFIX_RE = re.compile(r"hot ?fix|fix forward|forward fix|patch", re.IGNORECASE)
 STOP_WORDS = frozenset(["immediate", "deployment", "procedure", "option", "switch", "from", "with", "instant", "steps"])
 
 
-@cache_per_block
-def parse_row(block: Block, severity_from_zero: bool, draft_names: tuple[str, ...]) -> tuple[Fields, str, str]:
-    """Return the row's rule or else why it has none, and the name of the draft that it belongs to, if known.
+@dataclass(frozen=True)
+class ParsedRow:
+    """A row's rule, or else the `problem` with it. A row without a severity has neither.
 
-    A row without a severity is not a rule, and has no such problem.
+    `draft_name` names the draft that the row belongs to, if that is known.
     """
+
+    draft_name: str
+    rule: Fields | None = None
+    problem: str = ""
+
+
+class _Cell(NamedTuple):
+    header: str
+    text: str
+
+
+class _Action(NamedTuple):
+    """A row's recommendation and the name of the draft that holds the rule. Each is empty if it is unclear."""
+
+    recommendation: str = ""
+    draft_name: str = ""
+
+
+@cache_per_block
+def parse_row(block: Block, severity_from_zero: bool, draft_names: tuple[str, ...]) -> ParsedRow:
+    """Convert a row of a decision table."""
     columns: dict[str, str] = {}
-    conditions: list[tuple[str, str]] = []
+    conditions: list[_Cell] = []
     for header, cell in zip(map(strip_markdown, block.headers), map(strip_markdown, block.cells), strict=False):
         column = next((name for name, pattern in COLUMN_PATTERNS if re.search(pattern, header.lower())), "")
+        is_latency = column == "time" and re.match(r">|.{0,20}[0-9] ?(?:x|ms)\b", cell)
         if THRESHOLD_HEADER_RE.fullmatch(header) and conditions:
-            conditions[-1] = (conditions[-1][0], f"{conditions[-1][1]} {cell}")
-        elif column and not (column == "time" and re.match(r">|.{0,20}[0-9] ?(?:x|ms)\b", cell)):  # that is latency
+            previous = conditions.pop()
+            conditions.append(_Cell(previous.header, f"{previous.text} {cell}"))
+        elif column and not is_latency:
             columns.setdefault(column, header if column == "action" and cell.lower() == "yes" else cell)
         elif cell:
-            conditions.append((header, cell))
-    choice, draft_name = _parse_action(columns.get("action", ""), draft_names)
-    if not (severity := parse_severity(columns.get("severity", ""), from_zero=severity_from_zero, is_cell=True)):
-        return {}, "", draft_name
-    if not (rule := _parse_conditions(conditions)):
-        return {}, "The portal cannot evaluate this condition.", draft_name
-    if not choice:
-        return {}, "Could not determine which playbook this row recommends.", draft_name
-    rule |= {"severity": severity} | ({} if choice == "this" else {"choose": choice})
+            conditions.append(_Cell(header, cell))
+    action = _parse_action(columns.get("action", ""), draft_names)
+    severity = parse_severity(columns.get("severity", ""), from_zero=severity_from_zero, is_cell=True)
+    if not severity:
+        return ParsedRow(action.draft_name)
+    rule = _parse_conditions(conditions)
+    if not rule:
+        return ParsedRow(action.draft_name, problem="The portal cannot evaluate this condition.")
+    if not action.recommendation:
+        return ParsedRow(action.draft_name, problem="Could not determine which playbook this row recommends.")
+    rule["severity"] = severity
+    if action.recommendation != "this":
+        rule["choose"] = action.recommendation
     response_time = columns.get("time", "")
     minutes = 0 if re.match("immediate|at once", response_time, re.IGNORECASE) else parse_max_minutes(response_time)
-    return rule | ({} if minutes is None else {"respond_minutes": minutes}), "", draft_name
+    if minutes is not None:
+        rule["respond_minutes"] = minutes
+    return ParsedRow(action.draft_name, rule)
 
 
-def _parse_conditions(conditions: list[tuple[str, str]]) -> Fields:
-    """Return the rule's issue and conditions for `(header, cell)` pairs, or {} if any cell is not fully understood."""
+def _parse_conditions(cells: list[_Cell]) -> Fields:
+    """Return the rule's issue and conditions, or {} if any cell is not fully understood."""
     bounds: Fields = {}
     symptoms: list[str] = []
     descriptions = []
-    for header, cell in conditions:
-        rest = BOUND_RE.sub("", cell)
-        cell_symptoms = [name for name, pattern in SYMPTOM_PATTERNS if re.search(pattern, cell, re.IGNORECASE)]
-        has_threshold = re.search(r"\d", rest.replace("5xx", "")) or RELATIVE_RE.search(cell)
-        if has_threshold or not (cell_symptoms or not USER_WORDS_RE.sub("", rest)):
+    for cell in cells:
+        cell_symptoms = [name for name, pattern in SYMPTOM_PATTERNS if re.search(pattern, cell.text, re.IGNORECASE)]
+        cell_bounds = _parse_bounds(cell, cell_symptoms)
+        if cell_bounds is None or _has_unknown_condition(cell.text, cell_symptoms):
             return {}
-        subject = SUBJECT_RE.search(cell) or SUBJECT_RE.search(header)
-        for bound in BOUND_RE.finditer(cell):
-            if subject is None or (subject[1] and set(cell_symptoms) - {"errors"}):  # such as payment errors
-                return {}
-            limits = {"above_percent": bound[3], "up_to_percent": bound[4]}
-            limits |= {"above_percent" if bound[1] else "up_to_percent": bound[2]} if bound[2] else {}
-            for name, limit in limits.items():
-                if limit:
-                    bounds[f"error_rate_{name}" if subject[1] else name] = round_amount(parse_number(limit))
+        bounds |= cell_bounds
         symptoms += cell_symptoms
-        is_about_users = rest != cell and not cell_symptoms and re.search(r"users?$", cell)
-        descriptions.append(f"{cell} affected" if is_about_users else cell if rest.strip() else f"{header} {cell}")
+        descriptions.append(_describe_condition(cell, cell_symptoms))
+    if not symptoms and not bounds:
+        return {}
     if any(name.startswith("error_rate") for name in bounds) and set(symptoms) <= {"errors"}:
         symptoms = ["errors"] if "error_rate_up_to_percent" in bounds else ["errors", "outage"]
-    wrong = {"wrong": list(dict.fromkeys(symptoms))} if symptoms else {}
-    return {"issue": ", ".join(descriptions)} | wrong | bounds if symptoms or bounds else {}
+    rule: Fields = {"issue": ", ".join(descriptions)}
+    if symptoms:
+        rule["wrong"] = list(dict.fromkeys(symptoms))
+    return rule | bounds
 
 
-def _parse_action(action: str, draft_names: tuple[str, ...]) -> tuple[str, str]:
-    """Return the recommendation, or "" if it is unclear, and the name of the draft that holds the rule."""
-    hotfix, rollback = HOTFIX_RE.search(action), ROLLBACK_RE.search(action)
-    if (hotfix and not (rollback and rollback.start() < hotfix.start())) or (not rollback and DEFER_RE.search(action)):
-        return "hotfix" if hotfix else "later", next(iter(draft_names), "")
-    if NEGATION_RE.search(action):
-        return "", ""
-    action_stems = _get_keyword_stems(action)
-    overlaps = sorted((len(action_stems & _get_keyword_stems(name)), name) for name in draft_names)
-    if overlaps and overlaps[-1][0] > (overlaps[-2][0] if len(overlaps) > 1 else 0):
-        return "this", overlaps[-1][1]
-    return "this" if rollback and len(draft_names) < 2 else "", ""
+def _has_unknown_condition(text: str, symptoms: list[str]) -> bool:
+    """Return True if the text has a threshold other than a percentage, or words that name no symptom."""
+    rest = BOUND_RE.sub("", text)
+    if re.search(r"\d", rest.replace("5xx", "")) or RELATIVE_RE.search(text):
+        return True
+    return not symptoms and bool(USER_WORDS_RE.sub("", rest))
+
+
+def _parse_bounds(cell: _Cell, symptoms: list[str]) -> Fields | None:
+    """Return the cell's bounds on the affected users or the error rate. Return None if it bounds anything else."""
+    matches = list(BOUND_RE.finditer(cell.text))
+    if not matches:
+        return {}
+    subject = SUBJECT_RE.search(cell.text) or SUBJECT_RE.search(cell.header)
+    if subject is None:
+        return None
+    is_error_rate = bool(subject[1])
+    if is_error_rate and set(symptoms) - {"errors"}:  # such as payment errors
+        return None
+    limits = {}
+    for match in matches:
+        is_lower_bound, limit, range_start, range_end = match.groups()
+        if limit:
+            limits["above_percent" if is_lower_bound else "up_to_percent"] = limit
+        else:
+            limits |= {"above_percent": range_start, "up_to_percent": range_end}
+    prefix = "error_rate_" if is_error_rate else ""
+    return {prefix + name: round_amount(parse_number(limit)) for name, limit in limits.items()}
+
+
+def _describe_condition(cell: _Cell, symptoms: list[str]) -> str:
+    if not symptoms and BOUND_RE.search(cell.text) and re.search(r"users?$", cell.text):
+        return f"{cell.text} affected"
+    is_only_a_bound = not BOUND_RE.sub("", cell.text).strip()
+    return f"{cell.header} {cell.text}" if is_only_a_bound else cell.text
+
+
+def _parse_action(text: str, draft_names: tuple[str, ...]) -> _Action:
+    hotfix, rollback = HOTFIX_RE.search(text), ROLLBACK_RE.search(text)
+    is_hotfix_first = hotfix and not (rollback and rollback.start() < hotfix.start())
+    is_deferred = not rollback and DEFER_RE.search(text)
+    if is_hotfix_first or is_deferred:
+        return _Action("hotfix" if hotfix else "later", next(iter(draft_names), ""))
+    if NEGATION_RE.search(text):
+        return _Action()
+    if draft_name := _find_named_draft(text, draft_names):
+        return _Action("this", draft_name)
+    return _Action("this") if rollback and len(draft_names) < 2 else _Action()
+
+
+def _find_named_draft(text: str, draft_names: tuple[str, ...]) -> str:
+    """Return the draft name that shares the most keywords with the text, or "" if there is no single one."""
+    overlaps = [len(_get_keyword_stems(text) & _get_keyword_stems(name)) for name in draft_names]
+    best = max(overlaps, default=0)
+    return draft_names[overlaps.index(best)] if best and overlaps.count(best) == 1 else ""
 
 
 @lru_cache(maxsize=64)

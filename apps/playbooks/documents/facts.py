@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 from apps.playbooks.documents.measures import parse_max_minutes
 
@@ -20,7 +19,7 @@ FIELD_LABEL_PATTERNS = (
 )
 
 
-def parse_fact(line: str) -> dict[str, Any]:
+def parse_fact(line: str) -> dict[str, object]:
     """Return the `recovery` field that the line sets, or an empty dict."""
     match = FACT_RE.match(line.strip())
     if not match:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from apps.playbooks.definition.placeholders import escape_braces
 from apps.playbooks.documents import people
@@ -183,7 +183,7 @@ class GuidanceExtractor:
 
     def _needed(self, entry: _Entry) -> None:
         """Add a prerequisite or warning as a safeguard, and extract any losses and required approvers from it."""
-        self._required_roles += people.find_required_roles(entry.block)
+        self._required_roles += people.find_required_roles(entry.block, "")
         for line in entry.block.text.split("\n"):
             if DATA_LOSS_RE.search(line) and not NO_LOSS_RE.match(loss := strip_markdown(line)):
                 self._add(entry, "losses", escape_braces(loss))
@@ -215,8 +215,10 @@ class GuidanceExtractor:
             return
         if checklist is None:
             phase = CHECKLIST_PHASE_RE.search(title)
-            when = "after" if phase is None else "before" if phase[1] else "during"
-            checklists.append(checklist := {"title": title, "when": when, "items": []})
+            checklist = {"title": title, "when": "after", "items": []}
+            if phase:
+                checklist["when"] = "before" if phase[1] else "during"
+            checklists.append(checklist)
         if len(text) > MAX_ITEM_LENGTH:
             text = text[: MAX_ITEM_LENGTH - 1] + "…"
             self._copy_to_background(entry)
@@ -236,39 +238,39 @@ class GuidanceExtractor:
 
     def _rule(self, entry: _Entry) -> None:
         """Add a table row's wording to `when_to_use`, and a decision rule if the portal can evaluate the row."""
-        rule, problem, draft_name = parse_row(entry.block, self.severity_from_zero, self.draft_names)
+        row = parse_row(entry.block, self.severity_from_zero, self.draft_names)
         line = entry.block.first_line
-        if draft_name and draft_name != self.name:
+        if row.draft_name and row.draft_name != self.name:
             self.skipped_lines.add(line)
             return
         self._note_approvers(entry)
-        if rule:
-            self._add(entry, "decisions", rule)
+        if row.rule:
+            self._add(entry, "decisions", row.rule)
         else:
             self.line_notes[line] = CATEGORY_DESCRIPTIONS[BlockCategory.WHEN]
-        if problem:
-            self.open_decisions[line] = f"{problem} The row is kept under “When to use” and does not affect advice."
+        if row.problem:
+            self.open_decisions[line] = f"{row.problem} The row is kept under “When to use” and does not affect advice."
         self._add(entry, "when_to_use", entry.text)
 
     def _message(self, entry: _Entry) -> None:
         """Add a message template. A list item that is not quoted is a task, such as “Send a summary”."""
-        name, message, inputs, cadence_minutes = _parse_message(entry.block)
-        all_inputs = inputs | self.fields.get("inputs", {})
-        if not message and entry.block.kind is BlockKind.ITEM:
+        message = _parse_message(entry.block)
+        all_inputs = message.inputs | self.fields.get("inputs", {})
+        if not message.fields and entry.block.kind is BlockKind.ITEM:
             self.line_notes[entry.block.first_line] = CATEGORY_DESCRIPTIONS[BlockCategory.AFTER]
             self._after(entry)
             return
-        if not message or len(all_inputs) > MAX_MESSAGE_INPUTS:
+        if not message.fields or len(all_inputs) > MAX_MESSAGE_INPUTS:
             self._to_background(entry)
             return
-        titles = (name, entry.label, *entry.context)
+        titles = (message.name, entry.label, *entry.context)
         audiences = (audience for title in titles for audience, pattern in AUDIENCE_PATTERNS if pattern.search(title))
-        name = re.sub(r"(?i) templates?$", "", name or entry.label)[: MAX_NAME_LENGTH - 10] or "Message"
+        name = re.sub(r"(?i) templates?$", "", message.name or entry.label)[: MAX_NAME_LENGTH - 10] or "Message"
         if any(existing["name"] == name for existing in self.fields.get("messages", [])):
             name += f" ({len(self.fields['messages']) + 1})"
-        self._add(entry, "messages", {"name": name, "audience": next(audiences, "internal")} | message)
+        self._add(entry, "messages", {"name": name, "audience": next(audiences, "internal")} | message.fields)
         self.fields["inputs"] = all_inputs
-        self.fields["update_cadence_minutes"] = self.fields.get("update_cadence_minutes") or cadence_minutes
+        self.fields["update_cadence_minutes"] = self.fields.get("update_cadence_minutes") or message.cadence_minutes
 
     def _note_approvers(self, entry: _Entry) -> bool:
         """Remember the roles whose approval a criterion demands, and return True if there are any."""
@@ -390,15 +392,28 @@ def _find_deadline(block: Block, title: str) -> dict[str, int]:
     return parse_due_fields(block_to_text(block), title)
 
 
+class _ParsedMessage(NamedTuple):
+    """A message's own name, its playbook fields, its inputs and the update interval that it promises."""
+
+    name: str
+    fields: Fields
+    inputs: Fields
+    cadence_minutes: int
+
+
 @cache_per_block
-def _parse_message(block: Block) -> tuple[str, Fields, Fields, int]:
-    """Return a quoted or fenced message's own name, its fields, its inputs and the update interval that it promises."""
+def _parse_message(block: Block) -> _ParsedMessage:
+    """Parse a quoted or fenced message. The result for any other block is empty."""
     match = FENCED_MESSAGE_RE.fullmatch(block.text) or QUOTED_MESSAGE_RE.fullmatch(block_to_text(block))
     if match is None or len(match[2]) > MAX_TEXT_LENGTH:
-        return "", {}, {}, 0
-    blanks, subject, interval = BlankConverter(), SUBJECT_RE.match(match[2]), UPDATE_INTERVAL_RE.search(match[2])
-    text = blanks.to_template(SUBJECT_RE.sub("", match[2]))
-    if cadence_minutes := int(interval[2]) if interval else 0:
-        text = UPDATE_INTERVAL_RE.sub(r"\1{playbook.update_cadence_minutes}\3", text)
-    message = {"text": text} | ({"subject": blanks.to_template(subject[1])} if subject else {})
-    return strip_markdown(match[1] or "").rstrip(":"), message, blanks.inputs, cadence_minutes
+        return _ParsedMessage("", {}, {}, 0)
+    name, body = match[1] or "", match[2]
+    blanks = BlankConverter()
+    fields = {"text": blanks.to_template(SUBJECT_RE.sub("", body))}
+    interval = UPDATE_INTERVAL_RE.search(body)
+    cadence_minutes = int(interval[2]) if interval else 0
+    if cadence_minutes:
+        fields["text"] = UPDATE_INTERVAL_RE.sub(r"\1{playbook.update_cadence_minutes}\3", fields["text"])
+    if subject := SUBJECT_RE.match(body):
+        fields["subject"] = blanks.to_template(subject[1])
+    return _ParsedMessage(strip_markdown(name).rstrip(":"), fields, blanks.inputs, cadence_minutes)

@@ -6,7 +6,6 @@ A threshold is accepted only if its unit matches its signal. Ambiguous text is l
 from __future__ import annotations
 
 import re
-from typing import Any
 
 TIME_UNIT_PATTERNS = {
     "s": r"s|secs?|seconds?|sekunden?|secondes?|segundos?|secondi|seconden|秒|초",
@@ -110,7 +109,7 @@ def parse_severity(text: str, *, from_zero: bool = False, is_cell: bool = False)
     return next(levels, "") if is_cell else ""
 
 
-def parse_trigger(text: str) -> dict[str, Any]:
+def parse_trigger(text: str) -> dict[str, object]:
     """Return the metric trigger (signal, threshold and window) in a sentence, or an empty dict."""
     # Remove durations first, so that “for more than 5 minutes” is not read as a threshold.
     thresholds = list(THRESHOLD_RE.finditer(SUSTAINED_RE.sub(" ", WINDOW_RE.sub(" ", text))))
@@ -120,15 +119,17 @@ def parse_trigger(text: str) -> dict[str, Any]:
     signal, signal_unit = signals[0]
     amount, unit = parse_number(thresholds[0][1]), (thresholds[0][2] or "").lower()
     is_relative = unit == "%" and (signal_unit == TIME or RELATIVE_RE.search(text))
-    threshold = (
-        {"above_usual_percent": round_amount(amount)} if is_relative else _convert_threshold(amount, unit, signal_unit)
-    )
+    threshold = _convert_threshold(amount, unit, signal_unit)
+    if is_relative:
+        threshold = {"above_usual_percent": round_amount(amount)}
+    if not threshold:
+        return {}
     periods = {"for_minutes": SUSTAINED_RE.search(text), "within_minutes": WINDOW_RE.search(text)}
     minutes = {name: to_minutes(period[1], period[2]) for name, period in periods.items() if period}
-    return {"text": text, "signal": signal} | threshold | minutes if threshold else {}
+    return {"text": text, "signal": signal, **threshold, **minutes}
 
 
-def _convert_threshold(amount: float, unit: str, signal_unit: str) -> dict[str, Any]:
+def _convert_threshold(amount: float, unit: str, signal_unit: str) -> dict[str, object]:
     """Convert a threshold to the signal's unit. Return an empty dict if the units are incompatible."""
     if unit in ("x", "times"):
         return {"above_usual_percent": round_amount((amount - 1) * 100)} if amount > 1 else {}

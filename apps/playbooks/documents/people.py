@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from apps.playbooks.documents.blocks import Block
 from apps.playbooks.documents.measures import parse_max_minutes, parse_severity
@@ -98,7 +98,7 @@ def slugify_role(name: str) -> str:
 
 
 @cache_per_block
-def find_required_roles(block: Block, label: str = "") -> list[str]:
+def find_required_roles(block: Block, label: str) -> list[str]:
     """Return the roles whose approval a line of the block, or its label, demands."""
     lines = [block_to_text(block)] if block.cells else block.text.split("\n")
     demands = [line for line in (label, *lines) if DEMAND_RE.search(line) and not NEGATION_RE.search(line)]
@@ -112,8 +112,15 @@ def names_only_approvers(block: Block) -> bool:
     return bool(ROLE_RE.search(block.text)) and all(APPROVAL_RE.match(word) for word in words)
 
 
-def parse_approvals(labelled_blocks: Sequence[tuple[Block, str]]) -> tuple[Fields, str]:
-    """Return the approval rule for `(block, label)` pairs, and a review prompt if the rule is uncertain.
+class ParsedApprovals(NamedTuple):
+    """An approval rule, and a prompt to review it if it is uncertain."""
+
+    rule: Fields
+    review_prompt: str = ""
+
+
+def parse_approvals(labelled_blocks: Sequence[tuple[Block, str]]) -> ParsedApprovals:
+    """Return the approval rule for `(block, label)` pairs.
 
     Roles become approvers only where the text or its label speaks of approval, so an escalation path yields none.
     """
@@ -123,10 +130,10 @@ def parse_approvals(labelled_blocks: Sequence[tuple[Block, str]]) -> tuple[Field
         target = rule.setdefault("by_severity", {}).setdefault(match[1], {}) if match[1] else rule
         target |= _parse_printed_rule(match)
     if rule:
-        return rule, ""
+        return ParsedApprovals(rule)
     if severity_rules := _parse_severity_rules(passages):
         review_prompt = "Some severities may have no approvers listed. The draft uses the default approvers for those."
-        return {"by_severity": severity_rules}, review_prompt
+        return ParsedApprovals({"by_severity": severity_rules}, review_prompt)
     role_passages = [passage for passage in passages if passage.roles]
     approval_passages = [passage for passage in role_passages if APPROVAL_RE.search(passage.text)] or [
         passage for passage in role_passages if APPROVAL_RE.search(passage.label)
@@ -135,7 +142,7 @@ def parse_approvals(labelled_blocks: Sequence[tuple[Block, str]]) -> tuple[Field
         return _infer_approval_rule(approval_passages)
     roles = dict.fromkeys(role for passage in role_passages for role in passage.roles)
     problem = f"This does not say that {', '.join(roles)} must approve." if roles else "No role is named."
-    return {}, f"{problem} The draft uses the default approvers."
+    return ParsedApprovals({}, f"{problem} The draft uses the default approvers.")
 
 
 @cache_per_block
@@ -151,13 +158,15 @@ def _read_passage(block: Block, label: str) -> _Passage:
     return _Passage(label, text, (*find_roles(role_text), *map(slugify_role, unknown_roles)), unknown_roles, severity)
 
 
-def _infer_approval_rule(passages: Sequence[_Passage]) -> tuple[Fields, str]:
+def _infer_approval_rule(passages: Sequence[_Passage]) -> ParsedApprovals:
     texts = dict.fromkeys(text for passage in passages for text in (passage.label, passage.text))
     text = CRITERIA_MET_RE.sub("", "\n".join(texts))
     roles = list(dict.fromkeys(role for passage in passages for role in passage.roles))
     is_conditional = CONDITIONAL_RE.search(text)
     if NEGATION_RE.search(text) or (is_conditional and len(roles) > 1):
-        return {}, f"Approval by {', '.join(roles)} depends on conditions. The draft uses the default approvers."
+        return ParsedApprovals(
+            {}, f"Approval by {', '.join(roles)} depends on conditions. The draft uses the default approvers."
+        )
     is_any = len(roles) > 1 and ANY_OF_RE.search(text)
     mode = "any_of" if is_any and not re.search(r"\b(?:both|all of|must)\b", text, re.IGNORECASE) else "all_of"
     review_prompt = ""
@@ -167,8 +176,10 @@ def _infer_approval_rule(passages: Sequence[_Passage]) -> tuple[Fields, str]:
         review_prompt = f"Approval by {roles[0]} is needed only in some cases. The draft always requires it."
     elif len(roles) > 1 and mode == "all_of" and (is_any or not ALL_OF_RE.search(text)):
         review_prompt = "Could not determine whether one or all of these roles must approve. The draft requires all."
-    due_minutes = parse_max_minutes(text)
-    return {mode: roles} | ({"due_minutes": min(due_minutes, MAX_WAIT_MINUTES)} if due_minutes else {}), review_prompt
+    rule: Fields = {mode: roles}
+    if due_minutes := parse_max_minutes(text):
+        rule["due_minutes"] = min(due_minutes, MAX_WAIT_MINUTES)
+    return ParsedApprovals(rule, review_prompt)
 
 
 def _parse_severity_rules(passages: Sequence[_Passage]) -> Fields:

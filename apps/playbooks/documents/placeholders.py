@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
-from typing import Any
 
 from apps.playbooks.definition.placeholders import PLACEHOLDER_LABELS, escape_braces
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH
@@ -61,7 +60,7 @@ GENERIC_LABEL_RE = re.compile(r"date/time|time|name|summary|text|value", re.IGNO
 class BlankConverter:
     """Replaces blanks with placeholders and collects the `inputs` that they need."""
 
-    inputs: dict[str, dict[str, Any]] = field(default_factory=dict)
+    inputs: dict[str, dict[str, object]] = field(default_factory=dict)
 
     def to_template(self, text: str) -> str:
         """Return a message as a template: blanks become placeholders and other braces are escaped."""
@@ -107,7 +106,7 @@ class BlankConverter:
     def _convert_message_blank(self, blank: re.Match[str]) -> str:
         """Return the placeholder for a blank. An unrecognised blank is declared as a new input."""
         label = next(filter(None, blank.groups()))
-        before, after = _get_context(blank)
+        before, after = _get_text_before(blank), _get_text_after(blank)
         if label.lower() == "time" and before.rstrip().lower().endswith(" at"):
             return "{time.now}"
         for pattern, placeholder in PLACEHOLDER_PATTERNS:
@@ -123,9 +122,12 @@ class BlankConverter:
         return f"{{inputs.{name}}}"
 
 
-def _get_context(blank: re.Match[str]) -> tuple[str, str]:
-    """Return the text just before and just after a blank."""
-    return blank.string[max(0, blank.start() - 80) : blank.start()], blank.string[blank.end() : blank.end() + 40]
+def _get_text_before(blank: re.Match[str]) -> str:
+    return blank.string[max(0, blank.start() - 80) : blank.start()]
+
+
+def _get_text_after(blank: re.Match[str]) -> str:
+    return blank.string[blank.end() : blank.end() + 40]
 
 
 def _derive_input_title(label: str, before: str, after: str) -> str:
@@ -147,19 +149,28 @@ def _find_release_placeholder(label: str, blank: re.Match[str]) -> str:
     for name, printed_label in PLACEHOLDER_LABELS.items():
         if label == printed_label and name.startswith(("target.", "release.")):
             return name
-    words, (before, after) = set(label.split()), _get_context(blank)
+    words = set(label.split())
+    before, after = _get_text_before(blank), _get_text_after(blank)
     is_good, is_bad = bool(words & GOOD_WORDS), bool(words & BAD_WORDS)
-    if words - GOOD_WORDS - BAD_WORDS - NEUTRAL_WORDS or (is_good and is_bad) or before.endswith(("v", "-", "_")):
+    is_ambiguous = words - GOOD_WORDS - BAD_WORDS - NEUTRAL_WORDS or (is_good and is_bad)
+    is_part_of_word = before.endswith(("v", "-", "_"))
+    if is_ambiguous or is_part_of_word:
         return ""
     if REFERENCE_COMMAND_RE.search(before):
         return "" if is_bad or re.match(r"=(?!100\b)|[-.\w]", after) else "target.reference"
     if not words & COMMIT_WORDS:
         return ""
-    subcommand = command[1] if (command := GIT_COMMAND_RE.search(before)) else ""
-    if subcommand == "revert":  # a range starts at the last good commit, which is not itself reverted
-        if after.startswith((".", "^", "~")) and after[1:2].strip():
-            return "target.commit" if is_good and after.startswith("..") else ""
-        return "" if is_good else "release.commit"
+    git_command = GIT_COMMAND_RE.search(before)
+    if git_command and git_command[1] == "revert":
+        return _find_revert_placeholder(after, is_good=is_good)
     if is_bad:
         return "release.commit"
-    return "target.commit" if is_good or (subcommand and not after.startswith(("^", "~"))) else ""
+    is_checked_out = git_command and not after.startswith(("^", "~"))
+    return "target.commit" if is_good or is_checked_out else ""
+
+
+def _find_revert_placeholder(after: str, *, is_good: bool) -> str:
+    """Return the placeholder for the commit in `git revert`. A range starts at the last good commit."""
+    if after.startswith((".", "^", "~")) and after[1:2].strip():
+        return "target.commit" if is_good and after.startswith("..") else ""
+    return "" if is_good else "release.commit"

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import wraps
-from typing import Any, TypeVar, cast
+from typing import NamedTuple, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
 
 from apps.playbooks.documents.blocks import Block
 from apps.playbooks.documents.topics import LEADING_SYMBOLS_RE
 
-Function = TypeVar("Function", bound=Callable[..., Any])
+Arguments = TypeVarTuple("Arguments")
+Result = TypeVar("Result")
 LIST_MARKER_RE = re.compile(r"(?:(?:[-*+]|\d{1,9}[.)])\s+)?(?:\[[ xX]\]\s*)?")
 MARKUP_RE = re.compile(  # the groups are kept: code, a link's text, and its URL
     r"`([^`]{1,2000})`|!?\[([^\]]{0,300})\](\([^()]{0,2000}\))|\*\*|(?<!\w)[*_]{1,2}(?=\S)|(?<=\S)[*_]{1,2}(?!\w)"
@@ -19,18 +20,18 @@ MARKUP_RE = re.compile(  # the groups are kept: code, a link's text, and its URL
 THRESHOLD_HEADER_RE = re.compile(r"\W*(?:threshold|limit|value)s?\W*", re.IGNORECASE)
 
 
-def cache_per_block(function: Function) -> Function:
+def cache_per_block(function: Callable[[Block, *Arguments], Result]) -> Callable[[Block, *Arguments], Result]:
     """Cache a pure function for as long as its first argument, a block, exists. Drafts share most of their blocks."""
-    cache: WeakKeyDictionary[Block, dict[tuple[Any, ...], Any]] = WeakKeyDictionary()
+    cache: WeakKeyDictionary[Block, dict[tuple[*Arguments], Result]] = WeakKeyDictionary()
 
     @wraps(function)
-    def cached_function(block: Block, *args: Any) -> Any:
+    def cached_function(block: Block, *args: *Arguments) -> Result:
         results = cache.setdefault(block, {})
         if args not in results:
             results[args] = function(block, *args)
         return results[args]
 
-    return cast(Function, cached_function)
+    return cached_function
 
 
 @cache_per_block
@@ -49,23 +50,37 @@ def block_to_text(block: Block) -> str:
 def strip_markdown(text: str) -> str:
     """Flatten Markdown to one line. Nested items follow their parent, and code is kept verbatim without comments."""
     parts: list[str] = []
-    in_list = in_code = False
+    in_list = False
+    for line in _iter_content_lines(text):
+        is_listed = line.is_code or (line.is_item and bool(parts))
+        if parts and line.is_code and parts[-1].endswith("\\"):
+            parts[-1] = parts[-1].removesuffix("\\").rstrip()
+        elif parts and is_listed and not parts[-1].endswith((":", ".", ",", "?")):
+            separator = ";" if line.is_code else ","
+            parts[-1] += separator if in_list else ":"
+        in_list = in_list or is_listed
+        parts.append(line.text)
+    return " ".join(parts)
+
+
+class _Line(NamedTuple):
+    text: str
+    is_code: bool = False
+    is_item: bool = False
+
+
+def _iter_content_lines(text: str) -> Iterator[_Line]:
+    """Yield the lines without their markup, leaving out blank lines, fences and code comments."""
+    in_code = False
     for line in filter(None, map(str.strip, text.split("\n"))):
         if line.startswith(("```", "~~~")):
             in_code = not in_code
-            continue
-        marker_length = 0 if in_code or not (marker := LIST_MARKER_RE.match(line)) else marker.end()
-        content = line if in_code else _strip_markup(line[marker_length:])
-        if not content or (in_code and content.startswith("#")):
-            continue
-        is_listed = in_code or marker_length > 0
-        if parts and in_code and parts[-1].endswith("\\"):
-            parts[-1] = parts[-1][:-1].rstrip()
-        elif parts and is_listed and not parts[-1].endswith((":", ".", ",", "?")):
-            parts[-1] += (";" if in_code else ",") if in_list else ":"
-        in_list = in_list or (is_listed and (in_code or bool(parts)))
-        parts.append(content)
-    return " ".join(parts)
+        elif not in_code:
+            unmarked = LIST_MARKER_RE.sub("", line, count=1)
+            if content := _strip_markup(unmarked):
+                yield _Line(content, is_item=unmarked != line)
+        elif not line.startswith("#"):
+            yield _Line(line, is_code=True)
 
 
 def _strip_markup(line: str) -> str:

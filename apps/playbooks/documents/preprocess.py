@@ -10,6 +10,7 @@ import unicodedata
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from html import unescape
+from typing import NamedTuple
 
 from apps.playbooks.commands.shell import FENCE_RE
 from apps.playbooks.documents.line_report import LAYOUT_MESSAGE
@@ -95,8 +96,15 @@ def _lengthen_outer_fences(lines: list[str]) -> None:
             lines[index] = line.replace(fence[2], marker, 1)
 
 
-def _transform_non_code_lines(document: PreprocessedDocument, transform: Callable[[int, str], tuple[str, str]]) -> None:
-    """Apply `transform` in place to each line outside code fences. It returns the new line and any skip reason."""
+class _Line(NamedTuple):
+    """A transformed line, and the reason if its content was removed."""
+
+    text: str
+    skip_reason: str = ""
+
+
+def _transform_non_code_lines(document: PreprocessedDocument, transform: Callable[[int, str], _Line]) -> None:
+    """Apply `transform` in place to each line outside code fences."""
     fence = ""
     for index, line in enumerate(document.lines):
         if fence:
@@ -106,7 +114,8 @@ def _transform_non_code_lines(document: PreprocessedDocument, transform: Callabl
         document.lines[index], reason = transform(index + 1, line)
         if reason and line.strip():
             document.skip_reasons.setdefault(index + 1, reason)
-        fence = opening[2] if (opening := FENCE_RE.fullmatch(document.lines[index])) else ""
+        if opening := FENCE_RE.fullmatch(document.lines[index]):
+            fence = opening[2]
 
 
 class _CommentStripper:
@@ -114,11 +123,11 @@ class _CommentStripper:
 
     in_comment = False
 
-    def __call__(self, line_number: int, line: str) -> tuple[str, str]:
+    def __call__(self, line_number: int, line: str) -> _Line:
         if not self.in_comment and not line.lstrip().startswith("<!--"):
-            return line, ""
+            return _Line(line)
         self.in_comment = "-->" not in line
-        return line.partition("-->")[2], "HTML comment."
+        return _Line(line.partition("-->")[2], "HTML comment.")
 
 
 class _WrapperTagStripper:
@@ -126,11 +135,11 @@ class _WrapperTagStripper:
 
     in_tag = False
 
-    def __call__(self, line_number: int, line: str) -> tuple[str, str]:
+    def __call__(self, line_number: int, line: str) -> _Line:
         if not (self.in_tag or WRAPPER_TAG_RE.match(line)):
-            return line, ""
+            return _Line(line)
         self.in_tag = ">" not in line
-        return "", "Wrapper tag."
+        return _Line("", "Wrapper tag.")
 
 
 class _HtmlConverter:
@@ -141,15 +150,15 @@ class _HtmlConverter:
         self.ordered_stack: list[bool] = []
         self.summary_lines: list[int] = []  # of the open `<details>` elements
 
-    def __call__(self, line_number: int, line: str) -> tuple[str, str]:
+    def __call__(self, line_number: int, line: str) -> _Line:
         if ADMONITION_RE.match(line):
-            return "", LAYOUT_MESSAGE
+            return _Line("", LAYOUT_MESSAGE)
         line = self._normalise_list_marker(line)
         if not HTML_TAG_RE.search(line):
-            return line, ""
+            return _Line(line)
         text = HTML_TAG_RE.sub(lambda tag: self._convert_tag(line_number, tag), line).rstrip()
         text = INVISIBLE_CHARACTER_RE.sub("", re.sub(r"[\r\n]", " ", unescape(text)))  # “&#10;” must not add a line
-        return (text, "") if text.strip() else ("", LAYOUT_MESSAGE)
+        return _Line(text) if text.strip() else _Line("", LAYOUT_MESSAGE)
 
     def _normalise_list_marker(self, line: str) -> str:
         for pattern in (KEYCAP_NUMBER_RE, FULLWIDTH_NUMBER_RE, CIRCLED_NUMBER_RE):

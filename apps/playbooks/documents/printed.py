@@ -85,11 +85,14 @@ def find_origin_lines(lines: tuple[str, ...]) -> range:
 def _report_edits(lines: tuple[str, ...], definition: Definition, text: str, report: LineReport) -> tuple[str, ...]:
     """Record whether each line still matches the embedded playbook, and return a message per missing step."""
     origin = ORIGIN_RE.search(text)
-    connections = load_connections(block[1]) if (block := CONNECTIONS_RE.search(text)) else []
-    expected = to_markdown(definition, origin=(origin[2] or "") if origin else "", connections=connections)
+    origin_text = origin[2] if origin else ""
+    origin_line = origin[0] if origin and origin[1] == definition.slug else None
+    connections_block = CONNECTIONS_RE.search(text)
+    connections = load_connections(connections_block[1]) if connections_block else []
+    expected = to_markdown(definition, origin=origin_text or "", connections=connections)
     expected_lines = {line.strip() for line in expected.split("\n")}
     for line_number, line in enumerate(lines, start=1):
-        if line.strip() in expected_lines or (origin and line == origin[0] and origin[1] == definition.slug):
+        if line.strip() in expected_lines or line == origin_line:
             report.mark_understood("Generated from the embedded YAML.", line_number)
         else:
             report.mark_needs_decision(

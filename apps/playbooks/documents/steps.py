@@ -225,8 +225,10 @@ def _format_opening(opening: ClassifiedBlock) -> str:
 
 def _strip_leading_name(name: str, text: str) -> str:
     """Remove the first paragraph if it repeats the step name and more text follows."""
-    opening, remainder = _split_first_paragraph(text)
-    text = remainder if remainder.strip() and "`" not in opening and _clean_name(opening) == name else text
+    opening = _get_first_paragraph(text)
+    remainder = text.removeprefix(opening).strip("\n")
+    if remainder.strip() and "`" not in opening and _clean_name(" ".join(opening.split())) == name:
+        text = remainder
     return re.sub(r"\A(?:[-*+]|1[.)]) (?=[^\n]+\Z)", "", text)  # unwrap a single-item list
 
 
@@ -246,7 +248,9 @@ def _format_block(block: Block, number: int) -> str:
         return f"**{re.sub(r'[*_]{2}', '', block.text).strip()}**"
     if block.kind is BlockKind.ROW:  # without its header row
         return f"- {_label_cells(zip(block.headers, block.cells, strict=False))}"
-    marker = "" if block.kind is not BlockKind.ITEM else f"{number}. " if block.ordered else "- "
+    if block.kind is not BlockKind.ITEM:
+        return block.text
+    marker = f"{number}. " if block.ordered else "- "
     return marker + block.text.replace("\n", "\n" + " " * len(marker))
 
 
@@ -257,7 +261,12 @@ def _label_cells(cells: Iterable[tuple[str, str]]) -> str:
 def derive_step_name(text: str) -> str:
     """Derive a step name from the first paragraph of `text`, or from its first command."""
     if not text.lstrip().startswith(("```", "~~~")):
-        return truncate_name(_clean_name(_split_first_paragraph(text.strip())[0])) or DEFAULT_NAME
+        opening = _get_first_paragraph(text.strip())
+        return truncate_name(_clean_name(" ".join(opening.split()))) or DEFAULT_NAME
+    return _derive_name_from_code(text)
+
+
+def _derive_name_from_code(text: str) -> str:
     code = FENCED_CODE_RE.search(text)
     code_lines = [code_line.strip() for code_line in (code[2] if code else "").split("\n") if code_line.strip()]
     commands = [code_line for code_line in code_lines if not re.match(r"#|--\s|//|::|REM\b", code_line)]
@@ -269,10 +278,10 @@ def derive_step_name(text: str) -> str:
     return truncate_name(first_command, MAX_NAME_LENGTH - 22) + suffix  # leaves room for any suffix
 
 
-def _split_first_paragraph(text: str) -> tuple[str, str]:
-    """Return the first paragraph as one line, and the rest. A list or a code fence also ends the paragraph."""
-    end = match.start() if (match := PARAGRAPH_END_RE.search(text)) else len(text)
-    return " ".join(text[:end].split()), text[end:].strip("\n")
+def _get_first_paragraph(text: str) -> str:
+    """Return the text up to the end of its first paragraph, which a list or a code fence also ends."""
+    end = PARAGRAPH_END_RE.search(text)
+    return text[: end.start()] if end else text
 
 
 def _clean_name(paragraph: str) -> str:

@@ -82,7 +82,7 @@ def _drop_invalid_fields(fields: Fields, problems: tuple[Problem, ...], omission
         omissions.append(f"{problem.path[:80] or name}: {problem.message} It is kept in the source document.")
 
 
-def _make_step_manual(steps: Any, index: int) -> list[Fields]:
+def _make_step_manual(steps: object, index: int) -> list[Fields]:
     """Replace the step at `index` with a manual step. If that cannot help, return only the fallback step."""
     if not isinstance(steps, list) or not 0 <= index < len(steps) or steps[index].keys() == {"name", "human"}:
         return [FALLBACK_STEP]

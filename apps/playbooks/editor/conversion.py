@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import count
-from typing import Any
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
@@ -114,7 +113,8 @@ def convert(
             f"{replacement.risk} Accept the risk to convert the step.", code="confirmation_required", field="confirm"
         )
     document = to_standard_names(read_document(content))
-    new_steps, action_index = _build_steps(document["steps"][position - 1], replacement, name)
+    new_steps = _build_steps(document["steps"][position - 1], replacement, name)
+    action_index = _find_action(new_steps)
     affected = [*absorbed, *(position + covered.offset for covered in replacement.covered_steps)]
     positions = range(min(affected), max(affected) + 1)
     before = _keep_steps(document["steps"], range(positions.start, absorbed.start), position, replacement)
@@ -135,7 +135,7 @@ def convert(
         original_name=step.name,
         original_lines=step_order.get_lines(content, positions),
         original_instructions="\n\n".join(get_manual_step(steps, number).instructions for number in positions),
-        step_names=[fields["name"] for fields in new_steps],
+        step_names=[str(fields["name"]) for fields in new_steps],
         added_inputs=list(added_inputs),
         note=replacement.note if replacement.commands else "",
     )
@@ -173,29 +173,33 @@ def _get_replaced_positions(steps: Sequence[Step], position: int, absorb: Collec
     return positions
 
 
-def _build_steps(original: Mapping[str, Any], replacement: Replacement, name: str) -> tuple[list[dict[str, Any]], int]:
-    """Return the replacement's steps with the fields that they inherit from `original`, and the index of the action."""
+def _build_steps(original: Mapping[str, object], replacement: Replacement, name: str) -> list[dict[str, object]]:
+    """Return the replacement's steps with the fields that they inherit from `original`."""
 
-    def pick(names: Sequence[str]) -> dict[str, Any]:
+    def pick(names: Sequence[str]) -> dict[str, object]:
         return {field_name: original[field_name] for field_name in names if field_name in original}
 
     steps = [{**fields, **pick(SHARED_FIELDS)} for fields in replacement.steps]
     for fields in steps:
         if "manual" in fields:
             fields |= pick([field_name for field_name in MANUAL_STEP_FIELDS if field_name not in fields])
-    action_index = next(index for index, fields in enumerate(steps) if "manual" not in fields)
     steps[0] |= pick(FIRST_STEP_FIELDS)
     steps[-1] |= pick(LAST_STEP_FIELDS)
-    steps[action_index] |= pick(["data_loss"]) | ({"name": name} if name else {})
-    return steps, action_index
+    steps[_find_action(steps)] |= pick(["data_loss"]) | ({"name": name} if name else {})
+    return steps
+
+
+def _find_action(steps: Sequence[Mapping[str, object]]) -> int:
+    """Return the index of the first step that is not manual."""
+    return next(index for index, fields in enumerate(steps) if "manual" not in fields)
 
 
 def _keep_steps(
-    steps: Sequence[Mapping[str, Any]], positions: range, converted_position: int, replacement: Replacement
-) -> list[dict[str, Any]]:
+    steps: Sequence[Mapping[str, object]], positions: range, converted_position: int, replacement: Replacement
+) -> list[dict[str, object]]:
     """Return the steps at `positions` without the commands that the replacement covers."""
     covered_steps = {converted_position + covered.offset: covered for covered in replacement.covered_steps}
-    kept_steps: list[dict[str, Any]] = []
+    kept_steps: list[dict[str, object]] = []
     for position in positions:
         original = dict(steps[position - 1])
         if position in covered_steps:
@@ -207,11 +211,13 @@ def _keep_steps(
     return kept_steps
 
 
-def _make_names_unique(new_steps: Sequence[dict[str, Any]], other_names: Collection[str]) -> None:
+def _make_names_unique(new_steps: Sequence[dict[str, object]], other_names: Collection[str]) -> None:
     used_names = {name.casefold() for name in other_names}
     for fields in new_steps:
-        name, numbers = fields["name"], count(2)
-        while fields["name"].casefold() in used_names:
+        name = original_name = str(fields["name"])
+        numbers = count(2)
+        while name.casefold() in used_names:
             suffix = f" ({next(numbers)})"
-            fields["name"] = name[: MAX_NAME_LENGTH - len(suffix)] + suffix
-        used_names.add(fields["name"].casefold())
+            name = original_name[: MAX_NAME_LENGTH - len(suffix)] + suffix
+        fields["name"] = name
+        used_names.add(name.casefold())

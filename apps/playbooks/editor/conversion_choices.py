@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from apps.deployments.connection_roles import ROLES
 from apps.playbooks.commands.apply import apply_offer, remove_covered
@@ -51,8 +50,8 @@ class Replacement:
     key: str
     title: str
     note: str
-    steps: Sequence[Mapping[str, Any]]
-    inputs: Mapping[str, Any] = field(default_factory=dict)
+    steps: Sequence[Mapping[str, object]]
+    inputs: Mapping[str, object] = field(default_factory=dict)
     commands: Sequence[str] = ()
     is_destructive: bool = False
     risk: str = ""
@@ -93,7 +92,7 @@ def shares_safeguards(step: Step, other: Step) -> bool:
     )
 
 
-def build_remainder(covered: CoveredStep) -> list[dict[str, Any]]:
+def build_remainder(covered: CoveredStep) -> list[dict[str, object]]:
     """Return what remains of a covered step, under the standard field names."""
     return list(to_standard_names(remove_covered(covered), "step"))
 
@@ -167,13 +166,13 @@ def _build_http_check(step: HumanStep) -> Replacement:
     return Replacement("check", title, "Requests the environment's public URL", [fields], risk=risk)
 
 
-def _iter_destructive_actions(steps: Sequence[Mapping[str, Any]]) -> Iterator[ProviderAction]:
+def _iter_destructive_actions(steps: Sequence[Mapping[str, object]]) -> Iterator[ProviderAction]:
     for fields in steps:
-        implementations = get_installed_catalogue().get_actions(fields.get("use", ""))
+        implementations = get_installed_catalogue().get_actions(str(fields.get("use", "")))
         yield from (candidate for candidate in implementations if candidate.action.risk is Risk.DESTRUCTIVE)
 
 
-def _describe_risk(step: HumanStep, title: str, steps: Sequence[Mapping[str, Any]], *, is_destructive: bool) -> str:
+def _describe_risk(step: HumanStep, title: str, steps: Sequence[Mapping[str, object]], *, is_destructive: bool) -> str:
     """State what the action can destroy, and which of the manual step's safeguards it does not inherit."""
     destructive_actions = [candidate.action for candidate in _iter_destructive_actions(steps)]
     sentences = []
@@ -184,7 +183,7 @@ def _describe_risk(step: HumanStep, title: str, steps: Sequence[Mapping[str, Any
         sentences.append(
             "The action is not marked as destructive, so approval rules for destructive steps will not cover it."
         )
-    if step.restores and not any(_is_restore(fields.get("use", "")) for fields in steps):
+    if step.restores and not any(_is_restore(str(fields.get("use", ""))) for fields in steps):
         sentences.append("The action is not marked as a restore, so approval rules for restores will not cover it.")
     return " ".join(sentences)
 

@@ -29,7 +29,7 @@ class LineRange:
     end: int
 
 
-def set_fields(content: str, fields: Mapping[str, Any]) -> str:
+def set_fields(content: str, fields: Mapping[str, object]) -> str:
     """Return `content` with the given top-level fields set. None or an empty value removes a field.
 
     `content` must be valid YAML. A document that is a single flow mapping is re-emitted in full. `fields` may use
@@ -73,7 +73,7 @@ def _trim_trailing_comments(lines: list[str], start: int, end: int) -> int:
     return end
 
 
-def _set_field(content: str, document: dict[str, Any], name: str, value: Any) -> str:
+def _set_field(content: str, document: dict[str, object], name: str, value: object) -> str:
     ranges = find_field_ranges(content)
     if ranges is None:
         updated = {**document, name: value}
@@ -97,16 +97,17 @@ def _find_insert_line(name: str, ranges: Mapping[str, LineRange]) -> int:
     return max(preceding_ends[-1:] or [min(field_range.start for field_range in ranges.values())])
 
 
-def _emit_field(name: str, value: Any) -> list[str]:
+def _emit_field(name: str, value: object) -> list[str]:
     return emit({name: value}).removesuffix("\n").split("\n")
 
 
-def _merge_field(old_text: str, name: str, value: Any) -> list[str]:
+def _merge_field(old_text: str, name: str, value: object) -> list[str]:
     """Return the field's lines with `value` merged into the existing YAML, or an empty list if that fails."""
     yaml = YAML(typ="rt", pure=True)
     yaml.preserve_quotes, yaml.width = True, 1_000_000
     # Match the list indentation that the author used.
-    offset = len(first_item[1]) if (first_item := LIST_ITEM_RE.search(old_text)) else 2
+    first_item = LIST_ITEM_RE.search(old_text)
+    offset = len(first_item[1]) if first_item else 2
     yaml.indent(mapping=2, sequence=offset + 2, offset=offset)
     buffer = StringIO()
     try:
@@ -120,7 +121,7 @@ def _merge_field(old_text: str, name: str, value: Any) -> list[str]:
     return text.rstrip("\n").split("\n") if round_trips else []
 
 
-def merge(old: Any, new: Any) -> Any:
+def merge(old: object, new: object) -> object:
     """Return `new`, reusing the unchanged nodes of `old` so that their comments are preserved."""
     # Booleans are excluded because True == 1 and False == 0.
     if old == new and type(old) is not bool:
@@ -136,7 +137,7 @@ def merge(old: Any, new: Any) -> Any:
     return to_yaml_value(new)
 
 
-def to_yaml_value(value: Any) -> Any:
+def to_yaml_value(value: object) -> object:
     """Apply YAML styles to a new value: multi-line text as a block, other strings quoted only if necessary."""
     if isinstance(value, dict):
         return {name: to_yaml_value(child) for name, child in value.items()}
@@ -150,7 +151,7 @@ def to_yaml_value(value: Any) -> Any:
     return LiteralScalarString(value) if fits_literal_block else DoubleQuotedScalarString(value)
 
 
-def _merge_list(old: CommentedSeq, new: list[Any]) -> CommentedSeq:
+def _merge_list(old: CommentedSeq, new: list[object]) -> CommentedSeq:
     """Merge lists by reusing equal entries and updating changed entries in place."""
     unmatched = list(range(len(old)))
     origins: list[int | None] = []
@@ -173,7 +174,7 @@ def _merge_list(old: CommentedSeq, new: list[Any]) -> CommentedSeq:
     return merged
 
 
-def update_step(content: str, position: int, fields: dict[str, Any]) -> str:
+def update_step(content: str, position: int, fields: dict[str, object]) -> str:
     """Return `content` with `fields` set on the step at `position` (1-based). None removes a field.
 
     Mappings are merged recursively. `content` must be a valid playbook.
@@ -183,13 +184,13 @@ def update_step(content: str, position: int, fields: dict[str, Any]) -> str:
     return set_fields(content, {"steps": steps})
 
 
-def _deep_update(original: dict[str, Any], fields: dict[str, Any]) -> dict[str, Any]:
-    updated = dict(original)
+def _deep_update(original: object, fields: dict[str, object]) -> dict[str, object]:
+    updated = dict(original) if isinstance(original, dict) else {}
     for name, value in fields.items():
         if value is None:
             updated.pop(name, None)
         elif isinstance(value, dict):
-            updated[name] = _deep_update(updated[name] if isinstance(updated.get(name), dict) else {}, value)
+            updated[name] = _deep_update(updated.get(name), value)
         else:
             updated[name] = value.replace("\r\n", "\n") if isinstance(value, str) else value
     return updated

@@ -93,12 +93,6 @@ class DraftForm(VersionedForm):
         return str(self["content"].value() or "")
 
 
-class RetirementForm(forms.Form):
-    """The reason for retiring a playbook, which `upkeep.retire` validates."""
-
-    reason = forms.CharField(required=False)
-
-
 class PublicationForm(forms.Form):
     """A change description, which also justifies each new warning that has no justification of its own."""
 

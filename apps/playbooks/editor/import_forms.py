@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 from django import forms
+from django.http import QueryDict
 
 from apps.playbooks.document_import import ChoiceChanges
 from apps.playbooks.documents.roles import Role
@@ -39,25 +39,28 @@ class DocumentForm(forms.Form):
         widget=forms.Textarea(attrs={"class": "code", "rows": 16, "spellcheck": "false", **SIZE_LIMIT_ATTRIBUTES}),
     )
 
-    def clean(self) -> dict[str, Any]:
+    def clean(self) -> None:
         """Require a file or text, and reject an oversized file without reading it."""
-        cleaned_data = super().clean() or {}
-        file = cleaned_data.get("file")
-        if file is None and not (cleaned_data.get("text") or "").strip() and not self.errors:
+        file = self.cleaned_data.get("file")
+        if file is None and not (self.cleaned_data.get("text") or "").strip() and not self.errors:
             raise forms.ValidationError("Choose a file or paste the document text.")
         if file is not None and file.size > MAX_DOCUMENT_BYTES:
             raise forms.ValidationError(
                 f"“{file.name[:80]}” exceeds the 256 KB limit. Nothing was saved. Split the document into smaller "
                 "files."
             )
-        return cleaned_data
 
-    def get_document(self) -> dict[str, Any]:
-        """Return the submitted bytes and the file name."""
+    @property
+    def file_name(self) -> str:
+        file = self.cleaned_data.get("file")
+        return "" if file is None else file.name
+
+    def read(self) -> bytes:
+        """Return the uploaded or pasted document."""
         file = self.cleaned_data.get("file")
         if file is None:  # browsers submit line breaks as CRLF, which must not count towards the size limit
-            return {"data": self.cleaned_data["text"].replace("\r\n", "\n").encode(), "name": ""}
-        return {"data": file.read(), "name": file.name}
+            return self.cleaned_data["text"].replace("\r\n", "\n").encode()
+        return file.read()
 
 
 class CorrectionForm(forms.Form):
@@ -82,7 +85,7 @@ class ChoicesForm(forms.Form):
     discard = forms.RegexField(DRAFT_KEYS_PATTERN, required=False)
     restore = forms.RegexField(DRAFT_KEYS_PATTERN, required=False)
 
-    def __init__(self, data: Any) -> None:
+    def __init__(self, data: QueryDict) -> None:
         super().__init__(data)
         self.role_lines = {
             name: int(match[1])

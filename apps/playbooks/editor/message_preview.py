@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Any
 
 from django.conf import settings
 
@@ -18,7 +17,7 @@ from apps.playbooks.definition import placeholders
 from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.playbook import Definition, Input
 
-SAMPLE_VALUES: dict[str, Any] = {
+SAMPLE_VALUES: dict[str, object] = {
     "release.version": "v2.31.0",
     "release.reference": "dpl_sample31",
     "release.commit": "9f3c2ab",
@@ -71,7 +70,7 @@ class Rendering:
     note: str
     subject: str = ""
     text: str = ""
-    entries: Sequence[Any] = ()
+    entries: Sequence[object] = ()
 
 
 @dataclass(frozen=True)
@@ -135,7 +134,7 @@ def preview_step(
     return MessagePreview([Rendering(*STEP_CHANNELS[role], Delivery.ENABLED, note, subject, text)])
 
 
-def _to_text(value: Any) -> str:
+def _to_text(value: object) -> str:
     return ", ".join(value) if isinstance(value, list) else str(value)
 
 
@@ -148,7 +147,7 @@ def _reject_unusable(definition: Definition, text: str, subject: str) -> Message
     return None if text.strip() else MessagePreview()
 
 
-def build_sample_values(organisation: Organisation, definition: Definition) -> dict[str, Any]:
+def build_sample_values(organisation: Organisation, definition: Definition) -> dict[str, object]:
     """Return a value for every placeholder: the real one if the playbook determines it, otherwise a sample."""
     return {
         **SAMPLE_VALUES,
@@ -161,7 +160,7 @@ def build_sample_values(organisation: Organisation, definition: Definition) -> d
     }
 
 
-def _get_sample_input(playbook_input: Input) -> Any:
+def _get_sample_input(playbook_input: Input) -> object:
     return playbook_input.default or next(iter(playbook_input.choices), f"(sample {playbook_input.title})")
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from difflib import SequenceMatcher
-from typing import Any
 
 from apps.playbooks.definition import playbook
 from apps.playbooks.definition.playbook import Approvals, Definition
@@ -149,20 +148,20 @@ def format_approvers(rule: Approvals) -> str:
     return f"{rule.needed} of {', '.join(rule.any_of)}"
 
 
-def _describe_list_changes(label: str, old: list[Any], new: list[Any]) -> Iterator[str]:
+def _describe_list_changes(label: str, old: list[object], new: list[object]) -> Iterator[str]:
     yield from (f"{label}: removed {format_value(entry)}." for entry in old if entry not in new)
     yield from (f"{label}: added {format_value(entry)}." for entry in new if entry not in old)
     if old != new and sorted(map(repr, old)) == sorted(map(repr, new)):
         yield f"{label}: reordered."
 
 
-def _describe_field_changes(label: str, old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
+def _describe_field_changes(label: str, old: dict[str, object], new: dict[str, object]) -> Iterator[str]:
     for name in dict.fromkeys([*old, *new]):
         if old.get(name) != new.get(name):
             yield format_change(f"{label} ({name.replace('_', ' ')})", old.get(name), new.get(name))
 
 
-def _describe_keyed_changes(noun: str, old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
+def _describe_keyed_changes(noun: str, old: dict[str, object], new: dict[str, object]) -> Iterator[str]:
     yield from (f"Removed {noun} “{name}”." for name in old if name not in new)
     yield from (f"Added {noun} “{name}”." for name in new if name not in old)
     yield from (f"Changed {noun} “{name}”." for name in old if name in new and old[name] != new[name])

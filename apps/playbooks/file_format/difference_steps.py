@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from typing import Any
 
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, GateStep, HumanStep, Step
 from apps.playbooks.file_format.writer import serialize_step
@@ -173,7 +172,7 @@ def _describe_check_changes(position: int, old: CheckStep, new: CheckStep) -> It
             yield f"Step {position} check updated: {change}."
 
 
-def _flatten_check(step: CheckStep) -> dict[str, Any]:
+def _flatten_check(step: CheckStep) -> dict[str, object]:
     """Return a check's fields, with a provider check's parameters merged in."""
     fields = serialize_step(step)["check"]
     return {**fields.pop("with", {}), **fields}
@@ -209,12 +208,12 @@ def _format_step(step: Step) -> str:
 MAX_VALUE_LENGTH = 80
 
 
-def format_change(label: str, old: Any, new: Any) -> str:
+def format_change(label: str, old: object, new: object) -> str:
     """Return “<label> changed from <old> to <new>.”. An absent value is shown as “none”."""
     return f"{label} changed from {format_value(old)} to {format_value(new)}."
 
 
-def format_value(value: Any) -> str:
+def format_value(value: object) -> str:
     """Format a value for use in a sentence, truncating it if necessary."""
     if value is None or value in ("", [], {}):
         return "none"

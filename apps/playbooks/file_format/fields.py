@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from difflib import get_close_matches
 from enum import StrEnum
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from apps.core.parsing import ParseError
 from apps.core.parsing.durations import parse_duration
@@ -117,7 +117,7 @@ class FieldReader:
             return None
         return node.value
 
-    def read_mapping(self, name: str) -> dict[str, Any]:
+    def read_mapping(self, name: str) -> dict[str, object]:
         """Return a mapping as plain Python values, or an empty dict if absent."""
         node = self.get(name)
         if node is None:
@@ -190,7 +190,7 @@ class FieldReader:
                 self.context.problems.append(Problem(message, node.path, node.key_line, None))
 
 
-def _parse_integer(value: Any, unit: str) -> int | None:
+def _parse_integer(value: object, unit: str) -> int | None:
     """Return an integer, quoted integer or duration string as an int, otherwise None."""
     if isinstance(value, str):
         if unit not in DURATION_UNITS:

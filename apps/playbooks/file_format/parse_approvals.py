@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import NamedTuple
 
 from apps.approvals.rules.vocabulary import normalise_severity
 from apps.playbooks.definition.playbook import DEFAULT_APPROVALS, SEVERITIES, Approvals, EscalationLevel
@@ -12,16 +13,21 @@ from apps.playbooks.yaml_text.nodes import Node
 MAX_WAIT_MINUTES = 7 * 24 * 60
 
 
-def parse_playbook_rules(fields: FieldReader) -> tuple[Approvals, dict[str, Approvals]]:
+class PlaybookRules(NamedTuple):
+    default: Approvals
+    by_severity: dict[str, Approvals]
+
+
+def parse_playbook_rules(fields: FieldReader) -> PlaybookRules:
     """Return the playbook's rule and its per-severity overrides. A safe default applies if the field is absent."""
     node = fields.get("approvals")
     if node is None:
-        return DEFAULT_APPROVALS, {}
+        return PlaybookRules(DEFAULT_APPROVALS, {})
     rule_fields = FieldReader(node, fields.context, "“approvals”")
     rule = _parse_rule(rule_fields, DEFAULT_APPROVALS)
     by_severity = _parse_severity_overrides(rule_fields, rule)
     rule_fields.finish()
-    return rule, by_severity
+    return PlaybookRules(rule, by_severity)
 
 
 def parse_step_rule(fields: FieldReader) -> Approvals | None:

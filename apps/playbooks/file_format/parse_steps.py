@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from typing import Any
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from apps.playbooks.definition.conditions import Condition, parse_condition
@@ -80,27 +80,27 @@ def parse_step(node: Node, position: int, context: ParseContext) -> Step:
     return step
 
 
-def _parse_gate_step(fields: FieldReader, common: dict[str, Any]) -> Step:
-    return GateStep(**common)
+def _parse_gate_step(fields: FieldReader, common: Step) -> Step:
+    return GateStep(**vars(common))
 
 
-def _parse_common_fields(fields: FieldReader, kinds: list[str]) -> dict[str, Any]:
+def _parse_common_fields(fields: FieldReader, kinds: list[str]) -> Step:
     use = fields.nodes.get("use")
     is_message = use is not None and str(use.value).partition(".")[0] in MESSAGE_ROLES and "use" in kinds
-    return {
-        "name": fields.read_text("name", required=True),
-        "on_failure": fields.read_choice("on_failure", OnFailure, OnFailure.CONTINUE if is_message else OnFailure.HALT),
-        "usual_seconds": fields.read_integer("expected_seconds", 0, MAX_STEP_SECONDS),
-        "gives_up_seconds": fields.read_integer("timeout_seconds", 1, MAX_STEP_SECONDS),
-        "losses": parse_losses(fields),
-        "approvals": parse_approvals.parse_step_rule(fields),
-        "only_if": _parse_conditions(fields),
-        "if_it_fails": fields.read_slug("fallback_playbook"),
-        "turns_on": fields.read_slug("enables"),
-        "turns_off": fields.read_slug("disables"),
-        "replaces": fields.read_text("replaces", max_length=MAX_TEXT_LENGTH),
-        "line": fields.node.line,
-    }
+    return Step(
+        name=fields.read_text("name", required=True),
+        on_failure=fields.read_choice("on_failure", OnFailure, OnFailure.CONTINUE if is_message else OnFailure.HALT),
+        usual_seconds=fields.read_integer("expected_seconds", 0, MAX_STEP_SECONDS),
+        gives_up_seconds=fields.read_integer("timeout_seconds", 1, MAX_STEP_SECONDS),
+        losses=parse_losses(fields),
+        approvals=parse_approvals.parse_step_rule(fields),
+        only_if=_parse_conditions(fields),
+        if_it_fails=fields.read_slug("fallback_playbook"),
+        turns_on=fields.read_slug("enables"),
+        turns_off=fields.read_slug("disables"),
+        replaces=fields.read_text("replaces", max_length=MAX_TEXT_LENGTH),
+        line=fields.node.line,
+    )
 
 
 def _parse_conditions(fields: FieldReader) -> tuple[Condition, ...]:
@@ -121,33 +121,42 @@ def _parse_conditions(fields: FieldReader) -> tuple[Condition, ...]:
     return tuple(conditions)
 
 
-def _parse_action_step(fields: FieldReader, common: dict[str, Any]) -> Step:
+def _parse_action_step(fields: FieldReader, common: Step) -> Step:
     role, action = _parse_use(fields, "<connection role>.<action>, for example hosting.rollback")
-    return ActionStep(**common, role=role, action=action, parameters=_parse_parameters(fields))
+    return ActionStep(**vars(common), role=role, action=action, parameters=_parse_parameters(fields))
 
 
-def _parse_use(fields: FieldReader, expected_format: str) -> tuple[str, str]:
+class Use(NamedTuple):
+    role: str = ""
+    name: str = ""
+
+
+def _parse_use(fields: FieldReader, expected_format: str) -> Use:
     """Split `use` into the connection role and the action or check name. Both are empty if it is malformed."""
     use = fields.get("use", required=True)
-    match = USE_RE.fullmatch(use.value) if use is not None and isinstance(use.value, str) else None
-    if use is not None and match is None:
+    if use is None:
+        return Use()
+    match = USE_RE.fullmatch(use.value) if isinstance(use.value, str) else None
+    if match is None:
         fields.context.report(use, f"“use” must be {expected_format}.")
-    elif use is not None and match is not None and match[1] not in CONNECTION_ROLES:
+        return Use()
+    role, name = match.groups()
+    if role not in CONNECTION_ROLES:
         known_roles = ", ".join(CONNECTION_ROLES)
-        fields.context.report(use, f"Unknown connection role “{match[1]}”. Expected one of: {known_roles}.")
-    return (match[1], match[2]) if match else ("", "")
+        fields.context.report(use, f"Unknown connection role “{role}”. Expected one of: {known_roles}.")
+    return Use(role, name)
 
 
-def _parse_parameters(fields: FieldReader) -> dict[str, Any]:
+def _parse_parameters(fields: FieldReader) -> dict[str, object]:
     parameters = fields.read_mapping("with")
     if parameters:
         fields.context.check_template(fields.nodes["with"])
     return parameters
 
 
-def _parse_check_step(fields: FieldReader, common: dict[str, Any]) -> Step:
+def _parse_check_step(fields: FieldReader, common: Step) -> Step:
     node = fields.get("check", required=True)
-    return CheckStep(**common, check=_parse_check(node, fields.context) if node is not None else Check())
+    return CheckStep(**vars(common), check=_parse_check(node, fields.context) if node is not None else Check())
 
 
 def _parse_check(node: Node, context: ParseContext) -> Check:
@@ -234,7 +243,7 @@ def _parse_expected_headers(fields: FieldReader) -> dict[str, str]:
     }
 
 
-def _parse_expected_json(fields: FieldReader) -> dict[str, Any] | None:
+def _parse_expected_json(fields: FieldReader) -> dict[str, object] | None:
     node = fields.get("json")
     if node is None:
         return None
@@ -245,13 +254,13 @@ def _parse_expected_json(fields: FieldReader) -> dict[str, Any] | None:
     return dict(node.to_python())
 
 
-def _parse_manual_step(fields: FieldReader, common: dict[str, Any]) -> Step:
+def _parse_manual_step(fields: FieldReader, common: Step) -> Step:
     has_instructions = "manual" in fields.nodes
     instructions = (
         fields.read_text("manual", required=True, max_length=MAX_TEXT_LENGTH, template=True) if has_instructions else ""
     )
     return HumanStep(
-        **common,
+        **vars(common),
         instructions=instructions,
         evidence=fields.read_boolean("evidence"),
         risk=fields.read_choice("risk", Risk, Risk.SAFE),

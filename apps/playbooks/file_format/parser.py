@@ -17,7 +17,7 @@ from apps.playbooks.yaml_text.nodes import Node, build_source_map, from_python
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 
 # The reader for each kind of plain field.
-PLAIN_FIELD_READERS: Mapping[str, Callable[[FieldReader, str, PlainField], Any]] = {
+PLAIN_FIELD_READERS: Mapping[str, Callable[[FieldReader, str, PlainField], object]] = {
     "line": lambda fields, name, spec: fields.read_text(name),
     "text": lambda fields, name, spec: fields.read_text(name, max_length=MAX_TEXT_LENGTH),
     "texts": lambda fields, name, spec: fields.read_texts(name),
@@ -34,7 +34,7 @@ def parse(text: str) -> Definition:
     return _parse_definition(reader.parse_yaml(text))
 
 
-def parse_json(document: Any) -> Definition:
+def parse_json(document: object) -> Definition:
     """Parse a playbook from decoded JSON. Only a playbook validation error is raised, without line numbers."""
     return _parse_definition(from_python(document))
 
@@ -51,8 +51,8 @@ def parse_json_text(text: str | bytes) -> Definition:
     return parse_json(document)
 
 
-def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    mapping: dict[str, Any] = {}
+def _reject_duplicate_keys(pairs: list[tuple[str, object]]) -> dict[str, object]:
+    mapping: dict[str, object] = {}
     for name, value in pairs:
         if name in mapping:
             raise InvalidPlaybookError([Problem(f"Duplicate key “{name[:60]}”.")])

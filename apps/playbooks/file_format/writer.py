@@ -226,11 +226,11 @@ def _serialize_items(items: tuple[ChecklistItem, ...]) -> list[Document]:
     return [_omit_empty(vars(item)) for item in items]
 
 
-def _omit_default(value: Any, default: Any) -> Any:
+def _omit_default(value: object, default: object) -> object:
     return None if value == default else value
 
 
-def _omit_empty(fields: Mapping[str, Any]) -> Document:
+def _omit_empty(fields: Mapping[str, object]) -> Document:
     """Drop empty values, and convert tuples to lists and enum members to strings."""
     return {
         name: _to_builtin_types(value)
@@ -239,7 +239,7 @@ def _omit_empty(fields: Mapping[str, Any]) -> Document:
     }
 
 
-def _to_builtin_types(value: Any) -> Any:
+def _to_builtin_types(value: object) -> object:
     if isinstance(value, str):
         return str(value)
     if isinstance(value, Mapping):

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import Any
+from uuid import UUID
 
 from django.db.models import QuerySet
 
@@ -89,27 +89,35 @@ def refresh(comparisons: Sequence[Comparison], checkout: Checkout, *, by: Princi
     latest_revisions = find_latest_revisions(playbooks.values())
     pusher_id = by.pk if isinstance(by, Person) else None
     for comparison in comparisons:
-        comparison.external_draft = None
-        playbook = comparison.playbook = playbooks.get(comparison.slug or "")
-        latest = comparison.latest = latest_revisions.get(playbook.pk) if playbook else None
-        if playbook and latest and sources.is_same_text(latest.content, comparison.file.content):
-            is_linking = _needs_link(playbook, comparison.file, checkout)
-            comparison.status, comparison.conflict = FileStatus.LINKED if is_linking else FileStatus.UNCHANGED, None
-            if latest.state == RevisionState.DRAFT and not playbook.retired_at:
-                comparison.external_draft = find_external_draft(latest, comparison.file, pusher_id)
-            continue
-        comparison.conflict = find_conflict(playbook, latest, comparison.file, checkout) if playbook else None
-        comparison.status = (
-            FileStatus.CONFLICT if comparison.conflict else FileStatus.UPDATED if latest else FileStatus.CREATED
-        )
+        playbook = playbooks.get(comparison.slug or "")
+        comparison.playbook = playbook
+        comparison.latest = latest_revisions.get(playbook.pk) if playbook else None
+        _set_status(comparison, checkout, pusher_id)
 
 
-def get_playbooks(organisation_id: Any) -> QuerySet[Playbook]:
+def _set_status(comparison: Comparison, checkout: Checkout, pusher_id: UUID | None) -> None:
+    playbook, latest, file = comparison.playbook, comparison.latest, comparison.file
+    comparison.external_draft = None
+    comparison.conflict = None
+    if playbook is None:
+        comparison.status = FileStatus.CREATED
+    elif latest and sources.is_same_text(latest.content, file.content):
+        comparison.status = FileStatus.LINKED if _needs_link(playbook, file, checkout) else FileStatus.UNCHANGED
+        if latest.state == RevisionState.DRAFT and not playbook.retired_at:
+            comparison.external_draft = find_external_draft(latest, file, pusher_id)
+    elif conflict := find_conflict(playbook, latest, file, checkout):
+        comparison.conflict = conflict
+        comparison.status = FileStatus.CONFLICT
+    else:
+        comparison.status = FileStatus.UPDATED if latest else FileStatus.CREATED
+
+
+def get_playbooks(organisation_id: UUID) -> QuerySet[Playbook]:
     """Return the organisation's playbooks with their published revision and source."""
     return Playbook.objects.filter(organisation_id=organisation_id).select_related("published", "git_source__pushed_by")
 
 
-def find_latest_revisions(playbooks: Iterable[Playbook]) -> dict[Any, Revision]:
+def find_latest_revisions(playbooks: Iterable[Playbook]) -> dict[UUID, Revision]:
     """Return the latest draft, or else the published revision, by id of each playbook that has either."""
     playbooks = list(playbooks)
     published = {playbook.pk: playbook.published for playbook in playbooks if playbook.published}
@@ -162,7 +170,7 @@ def _needs_link(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> b
     return is_better_known or source.has_uncommitted_changes or source.path != file.path
 
 
-def _lint_together(organisation_id: Any, comparisons: Sequence[Comparison]) -> None:
+def _lint_together(organisation_id: UUID, comparisons: Sequence[Comparison]) -> None:
     catalogue = library.build_catalogue(organisation_id)
     playbooks = dict(catalogue.context.playbooks or {})
     for comparison in comparisons:

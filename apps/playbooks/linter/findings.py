@@ -47,7 +47,7 @@ class Finding:
         """Return the finding as it appears in API responses."""
         return {name: value for name, value in vars(self).items() if name != "subject"}
 
-    def with_location(self, source_map: SourceMap, document: Mapping[str, Any]) -> Finding:
+    def with_location(self, source_map: SourceMap, document: Mapping[str, object]) -> Finding:
         """Return a copy with its step, line, column and key set. `document` is the serialized playbook."""
         line, column = source_map.locate(self.path)
         step_match = STEP_PATH_RE.match(self.path)
@@ -56,7 +56,7 @@ class Finding:
         return replace(self, step=int(step_match[1]) + 1 if step_match else None, line=line, column=column, key=key)
 
 
-def resolve_path(document: Any, path: str) -> Any:
+def resolve_path(document: object, path: str) -> object:
     """Return the value at `path`, or at its deepest ancestor that exists."""
     for segment in PATH_SEGMENT_RE.findall(path):
         if isinstance(document, list) and segment.isdecimal() and int(segment) < len(document):

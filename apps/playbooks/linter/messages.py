@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.placeholders import get_name_error, iter_escapes, iter_nested_names
@@ -71,12 +72,19 @@ def _iter_step_messages(definition: Definition) -> Iterator[tuple[int, str, str]
             yield from ((index, path, text) for path, text in iter_strings(parameters, f"steps[{index}].with"))
 
 
+def _parse_promised_minutes(text: str) -> int | None:
+    """Return the time within which a message promises the next update, or None."""
+    match = NEXT_UPDATE_RE.search(text)
+    if match is None:
+        return None
+    return int(match[1]) * (60 if match[2].lower() == "h" else 1)
+
+
 def check_update_cadence(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report messages that announce a next update which does not match `update_cadence_minutes`."""
     cadence = definition.update_cadence_minutes
     for path, text in iter_message_texts(definition):
-        match = NEXT_UPDATE_RE.search(text)
-        minutes = int(match[1]) * (60 if match[2].lower() == "h" else 1) if match else None
+        minutes = _parse_promised_minutes(text)
         advice = f"Set update_cadence_minutes and use {CADENCE_PLACEHOLDER} in the text."
         if CADENCE_PLACEHOLDER in text and cadence is None:
             level = ERROR if path.startswith("steps") else WARNING  # planning needs this value
@@ -108,29 +116,35 @@ def check_commitments_have_follow_up(definition: Definition, catalogue: Catalogu
 
 def check_data_loss_claims(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a message claims that no data was lost although the playbook can lose data."""
-    loss_reason, loss_source = _get_data_loss_reason(definition, catalogue)
+    loss_reason = _find_loss_reason(definition, catalogue)
     for path, text in iter_message_texts(definition):
         if loss_reason and (match := NO_DATA_LOSS_RE.search(text)):
-            message = f"“{match[0]}” may be inaccurate: {loss_reason}."
+            message = f"“{match[0]}” may be inaccurate: {loss_reason.text}."
             yield warning(
                 "denies_loss",
                 path,
                 message,
                 "State which data may be missing and from what time.",
-                subject=[loss_source],
+                subject=[loss_reason.code],
             )
 
 
-def _get_data_loss_reason(definition: Definition, catalogue: Catalogue) -> tuple[str, str]:
-    """Return a clause that explains why the run may lose data, and a stable code for it. Both are "" if it cannot."""
+class _LossReason(NamedTuple):
+    """A clause that explains why a run may lose data, and a stable code for the finding's key."""
+
+    text: str
+    code: str
+
+
+def _find_loss_reason(definition: Definition, catalogue: Catalogue) -> _LossReason | None:
     if definition.recovery and definition.recovery.data_loss is not DataLoss.NEVER:
-        return "recovery.data_loss allows data loss", "recovery"
+        return _LossReason("recovery.data_loss allows data loss", "recovery")
     for position, step in enumerate(definition.steps, start=1):
         if is_data_restore(step, catalogue):
-            return f"step {position} overwrites user data", "restore"
+            return _LossReason(f"step {position} overwrites user data", "restore")
         if step.losses and getattr(step, "role", "") not in NO_USER_DATA_ROLES:
-            return f"step {position} declares data loss", "step"
-    return ("the playbook declares data loss", "playbook") if definition.losses else ("", "")
+            return _LossReason(f"step {position} declares data loss", "step")
+    return _LossReason("the playbook declares data loss", "playbook") if definition.losses else None
 
 
 def check_resolution_after_verification(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:

@@ -111,7 +111,7 @@ def check_approvals_consistent(definition: Definition, catalogue: Catalogue) -> 
                 if own_rule.needs_no_approval != peer_rule.needs_no_approval
                 else None
             )
-            if shared_case or (same_actions and _get_approver_key(own_rule) != _get_approver_key(peer_rule)):
+            if shared_case or (same_actions and not _have_same_approvers(own_rule, peer_rule)):
                 context = f"For “{shared_case.issue}”" if shared_case else "For the same steps"
                 message = (
                     f"{context} at {severity}, {_format_approvers(own_rule)} here, "
@@ -129,10 +129,7 @@ def check_approvals_consistent(definition: Definition, catalogue: Catalogue) -> 
 
 def _uses_default_approvals(definition: Definition) -> bool:
     """Return True if the playbook has only the default approval rule, as generic playbooks do."""
-    return (
-        _get_approver_key(definition.approvals) == _get_approver_key(DEFAULT_APPROVALS)
-        and not definition.approvals_by_severity
-    )
+    return _have_same_approvers(definition.approvals, DEFAULT_APPROVALS) and not definition.approvals_by_severity
 
 
 def _get_risky_actions(definition: Definition, catalogue: Catalogue) -> set[str]:
@@ -162,8 +159,9 @@ def _find_shared_case(definition: Definition, peer: Definition, severity: str) -
     )
 
 
-def _get_approver_key(rule: Approvals) -> tuple[frozenset[str], frozenset[str], int]:
-    return frozenset(rule.all_of), frozenset(rule.any_of), rule.needed
+def _have_same_approvers(rule: Approvals, other: Approvals) -> bool:
+    has_same_roles = set(rule.all_of) == set(other.all_of) and set(rule.any_of) == set(other.any_of)
+    return has_same_roles and rule.needed == other.needed
 
 
 def _format_approvers(rule: Approvals) -> str:
@@ -221,5 +219,6 @@ def _format_deadline(item: ChecklistItem) -> str:
     """Return the item's deadline as text, or "" if it has none."""
     if item.due_business_days:
         return f"{item.due_business_days} business day{'s' if item.due_business_days > 1 else ''}"
-    minutes = item.due_minutes or 0
-    return f"{minutes // 60} h" if minutes and minutes % 60 == 0 else f"{minutes} min" if minutes else ""
+    if not item.due_minutes:
+        return ""
+    return f"{item.due_minutes} min" if item.due_minutes % 60 else f"{item.due_minutes // 60} h"

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
-from typing import Any
 
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.placeholders import MEASURED_PLACEHOLDERS, SEND_TIME_PLACEHOLDERS, iter_nested_names
@@ -13,7 +12,7 @@ from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.playbooks.linter.approvals import iter_checklist_items
 from apps.playbooks.linter.findings import Finding, error, warning
-from rollback_portal.sdk.contract import Risk
+from rollback_portal.sdk.contract import Parameter, Risk
 
 WILDCARDS = "*?%. "
 MIN_SUGGESTION_SIMILARITY = 0.9  # the shared role prefix already makes unrelated actions similar
@@ -61,7 +60,7 @@ def check_action_parameters(definition: Definition, catalogue: Catalogue) -> Ite
             )
 
 
-def _get_parameter_error(step: ActionStep, parameters: Any) -> str:
+def _get_parameter_error(step: ActionStep, parameters: Sequence[Parameter]) -> str:
     names = {parameter.name for parameter in parameters}
     for name in step.parameters:
         if name not in names:
@@ -161,7 +160,7 @@ def check_no_volatile_placeholders(definition: Definition, catalogue: Catalogue)
             )
 
 
-def _get_approved_parameters(step: Step) -> Any:
+def _get_approved_parameters(step: Step) -> Mapping[str, object]:
     """Return the parameters that are fixed at approval, as opposed to filled in at send time."""
     if isinstance(step, ActionStep):
         return {} if step.is_message else step.parameters

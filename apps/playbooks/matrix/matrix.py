@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import combinations
+from typing import NamedTuple
 
 from apps.playbooks.definition.guidance import DecisionRule
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.definition.vocabulary import Recommendation, Symptom
 
-PercentRange = tuple[float, float]  # exclusive lower bound, inclusive upper bound
 DEFAULT_PERCENT_BOUNDARIES = (1.0, 10.0, 50.0)  # used if no rule has a percentage
 
 
@@ -248,7 +248,7 @@ def is_exception(rule: DecisionRule, other: DecisionRule) -> bool:
     return (
         is_subset(rule, other)
         and not is_subset(other, rule)
-        and all(own[0] == others[0] for own, others in _pair_ranges(rule, other))
+        and all(own.above == others.above for own, others in _pair_ranges(rule, other))
     )
 
 
@@ -271,7 +271,9 @@ def rules_overlap(rule: DecisionRule, other: DecisionRule) -> bool:
         return False
     own_symptoms, other_symptoms = set(rule.wrong), set(other.wrong)
     symptoms_intersect = (not own_symptoms and not other_symptoms) or bool(own_symptoms & other_symptoms)
-    ranges_intersect = all(max(own[0], others[0]) < min(own[1], others[1]) for own, others in _pair_ranges(rule, other))
+    ranges_intersect = all(
+        max(own.above, others.above) < min(own.up_to, others.up_to) for own, others in _pair_ranges(rule, other)
+    )
     if not symptoms_intersect or not ranges_intersect:
         return False
     narrower = own_symptoms <= other_symptoms and _has_ranges_within(rule, other)
@@ -279,20 +281,20 @@ def rules_overlap(rule: DecisionRule, other: DecisionRule) -> bool:
     return narrower == wider  # identical, or neither contains the other
 
 
+class _PercentRange(NamedTuple):
+    above: float
+    up_to: float
+
+
 def _has_ranges_within(rule: DecisionRule, other: DecisionRule) -> bool:
-    return all(own[0] >= others[0] and own[1] <= others[1] for own, others in _pair_ranges(rule, other))
+    return all(own.above >= others.above and own.up_to <= others.up_to for own, others in _pair_ranges(rule, other))
 
 
-def _pair_ranges(rule: DecisionRule, other: DecisionRule) -> Iterable[tuple[PercentRange, PercentRange]]:
+def _pair_ranges(rule: DecisionRule, other: DecisionRule) -> Iterable[tuple[_PercentRange, _PercentRange]]:
     return zip(_get_ranges(rule), _get_ranges(other), strict=True)
 
 
-def _get_ranges(rule: DecisionRule) -> tuple[PercentRange, PercentRange]:
+def _get_ranges(rule: DecisionRule) -> list[_PercentRange]:
     """Return the rule's ranges of affected users and of the error rate."""
-    return (
-        (rule.above_percent or 0, 100 if rule.up_to_percent is None else rule.up_to_percent),
-        (
-            rule.error_rate_above_percent or 0,
-            100 if rule.error_rate_up_to_percent is None else rule.error_rate_up_to_percent,
-        ),
-    )
+    bounds = [(rule.above_percent, rule.up_to_percent), (rule.error_rate_above_percent, rule.error_rate_up_to_percent)]
+    return [_PercentRange(above or 0, 100 if up_to is None else up_to) for above, up_to in bounds]

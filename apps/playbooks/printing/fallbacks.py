@@ -8,7 +8,6 @@ import shlex
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from apps.playbooks.commands.matching import is_allowed, match_pattern
 from apps.playbooks.definition.catalogue import ProviderAction, get_installed_catalogue
@@ -66,7 +65,7 @@ def _get_declared_actions(use: str) -> dict[str, ProviderAction]:
     return {action.provider: action for action in actions if is_declared}
 
 
-def format_fallbacks(use: str, parameters: Mapping[str, Any], connections: Sequence[PrintedConnection]) -> list[str]:
+def format_fallbacks(use: str, parameters: Mapping[str, object], connections: Sequence[PrintedConnection]) -> list[str]:
     """Return the instructions for performing an action manually: for each connection, or else for each provider."""
     actions = _get_declared_actions(use)
     if not actions:
@@ -84,22 +83,31 @@ def format_fallbacks(use: str, parameters: Mapping[str, Any], connections: Seque
     return [text if text.startswith(f"In {label}:") else f"{label}: {text}" for label, text in labelled]
 
 
-def _format_fallback(action: ProviderAction, parameters: Mapping[str, Any], settings: Mapping[str, str] | None) -> str:
+def _format_fallback(
+    action: ProviderAction, parameters: Mapping[str, object], settings: Mapping[str, str] | None
+) -> str:
     known = {**(settings or {}), **parameters}
     for command in action.action.commands:
         values = _resolve_fields(command, known)
         if command.instructions and values is not None:
-            lists = [name for name in FIELD_RE.findall(command.template) if isinstance(values.get(name), list | tuple)]
-            variants = [{**values, lists[0]: element} for element in values[lists[0]]] if lists else [values]
             blank_names = [setting.name for setting in get_provider(action.provider).settings if settings is None]
-            lines = [f"`{format_command(command, variant, blank_names)}`" for variant in variants or [{}]]
+            lines = [f"`{format_command(command, variant, blank_names)}`" for variant in _expand_list(command, values)]
             return _fill_text(command.instructions, {**values, "command": " and ".join(lines)})
     details = ", ".join(f"{name}: {_format_value(value)}" for name, value in parameters.items())
     generic_text = f"In {action.name}: {action.action.title}{f' ({details})' if details else ''}."
     return _fill_text(action.action.manual_instructions, known) or generic_text
 
 
-def _resolve_fields(command: CommandLine, known: Mapping[str, Any]) -> dict[str, Any] | None:
+def _expand_list(command: CommandLine, values: dict[str, object]) -> list[dict[str, object]]:
+    """Return the values for each run of the command: one run per element of its first list field, if it has one."""
+    for name in FIELD_RE.findall(command.template):
+        value = values.get(name)
+        if isinstance(value, list | tuple):
+            return [{**values, name: element} for element in value] or [{}]
+    return [values]
+
+
+def _resolve_fields(command: CommandLine, known: Mapping[str, object]) -> dict[str, object] | None:
     """Add the fields that settings and parameters are built from. Return None if the command does not apply to them."""
     values = dict(known)
     for name, pattern in command.values.items():
@@ -112,7 +120,7 @@ def _resolve_fields(command: CommandLine, known: Mapping[str, Any]) -> dict[str,
     return values if is_allowed(command, literals) else None
 
 
-def format_command(command: CommandLine, values: Mapping[str, Any], blank_names: Sequence[str] = ()) -> str:
+def format_command(command: CommandLine, values: Mapping[str, object], blank_names: Sequence[str] = ()) -> str:
     """Return the command line, with blanks for unknown values.
 
     An optional argument whose value is unknown is left out, unless it is one of `blank_names`.
@@ -123,7 +131,7 @@ def format_command(command: CommandLine, values: Mapping[str, Any], blank_names:
     )
 
 
-def _iter_words(argument: Argument, values: Mapping[str, Any], blank_names: Sequence[str]) -> Iterator[str]:
+def _iter_words(argument: Argument, values: Mapping[str, object], blank_names: Sequence[str]) -> Iterator[str]:
     option = argument.names[:1]
     if not argument.fields:
         yield from option or ([] if argument.is_optional else [argument.pattern.partition("|")[0]])
@@ -135,7 +143,7 @@ def _iter_words(argument: Argument, values: Mapping[str, Any], blank_names: Sequ
         yield from (*option, _fill_word(argument.pattern, values))
 
 
-def _fill_word(pattern: str, values: Mapping[str, Any]) -> str:
+def _fill_word(pattern: str, values: Mapping[str, object]) -> str:
     """Fill in one word of a command, quoted if the shell needs it. A value that would break the Markdown is blank."""
     printable = {name: value for name, value in values.items() if not set(_format_value(value)) & set("`\n")}
     word = _fill_text(pattern, printable)
@@ -143,13 +151,13 @@ def _fill_word(pattern: str, values: Mapping[str, Any]) -> str:
     return word if shlex.quote(without_blanks) == without_blanks else shlex.quote(word)
 
 
-def _fill_text(text: str, values: Mapping[str, Any]) -> str:
+def _fill_text(text: str, values: Mapping[str, object]) -> str:
     return FIELD_RE.sub(
         lambda match: _format_value(values.get(match[1], "")) or f"<{match[1].replace('_', ' ')}>", text
     )
 
 
-def _format_value(value: Any) -> str:
+def _format_value(value: object) -> str:
     if isinstance(value, list | tuple):
         return ", ".join(map(_format_value, value))
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, default=dict)

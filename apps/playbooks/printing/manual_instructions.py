@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from typing import Any
 
 # `{parameter}` is replaced with the step's parameter. Text in backticks is typed verbatim.
 MANUAL_INSTRUCTIONS: Mapping[str, str] = {
@@ -110,7 +109,7 @@ PARAMETER_RE = re.compile(r"\{([a-z_]+)\}")
 HTTP_ACTIONS = ("request", "send", "set")
 
 
-def format_manual_instruction(use: str, parameters: Mapping[str, Any], *, verb: str = "Perform") -> str:
+def format_manual_instruction(use: str, parameters: Mapping[str, object], *, verb: str = "Perform") -> str:
     """Return manual instructions for the action or check `use`. Placeholders in `parameters` are already rendered.
 
     `verb` begins the generic sentence that is used when there are no specific instructions.
@@ -130,7 +129,7 @@ def format_manual_instruction(use: str, parameters: Mapping[str, Any], *, verb: 
     )
 
 
-def _format_parameter(value: Any) -> str:
+def _format_parameter(value: object) -> str:
     if isinstance(value, str):
         return value
     if isinstance(value, (list, tuple)):

@@ -101,7 +101,7 @@ class _MarkdownRenderer:
             **{f"inputs.{playbook_input.name}": f"<{playbook_input.title}>" for playbook_input in definition.inputs},
         }
 
-    def fill_placeholders(self, template: Any) -> Any:
+    def fill_placeholders(self, template: object) -> Any:
         """Replace placeholders with their labels in a string or in nested mappings and lists."""
         return substitute(template, self.placeholder_labels)
 
@@ -274,7 +274,7 @@ def _join_roles(roles: Sequence[str]) -> str:
 
 
 def _format_trigger(trigger: Trigger) -> str:
-    thresholds: Mapping[str, Any] = {
+    thresholds: Mapping[str, object] = {
         "above {}": trigger.above,
         "{}% above baseline": trigger.above_usual_percent,
         "for {} minutes": trigger.for_minutes,
@@ -314,9 +314,12 @@ def _render_checklist(checklist: Checklist) -> Iterator[str]:
 
 def _format_checklist_item(item: ChecklistItem) -> str:
     minutes = item.due_minutes or 0
-    due = f"within {minutes} minutes" if minutes else ""
-    due = f"within {minutes // 60} hours" if minutes > 60 and minutes % 60 == 0 else due
-    due = due or (f"within {item.due_business_days} business days" if item.due_business_days else "")
+    if minutes > 60 and minutes % 60 == 0:
+        due = f"within {minutes // 60} hours"
+    elif minutes:
+        due = f"within {minutes} minutes"
+    else:
+        due = f"within {item.due_business_days} business days" if item.due_business_days else ""
     automation_note = f"skip if step “{item.proven_by}” succeeded in the portal" if item.proven_by else ""
     details = ", ".join(filter(None, (item.role and format_role(item.role), due, automation_note)))
     return f"{item.text} ({details})" if details else item.text

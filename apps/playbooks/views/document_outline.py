@@ -6,7 +6,6 @@ import re
 import textwrap
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from apps.playbooks import document_import
 from apps.playbooks.documents.import_document import Outline
@@ -66,7 +65,7 @@ class OutlineNode:
         return self.section.role in STEP_ROLES
 
 
-def build_outline_context(document: Document, outline: Outline, focus_line: int | None) -> dict[str, Any]:
+def build_outline_context(document: Document, outline: Outline, focus_line: int | None) -> dict[str, object]:
     """Return the tree, and its nodes in document order. The section at `focus_line` is revealed and has a select."""
     chosen_lines = document_import.load_choices(document).roles
     nodes = {section: OutlineNode(section, section.line in chosen_lines) for section in outline.root.walk()}

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Any
 from urllib.parse import urlencode
+
+from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.playbooks import document_import, permissions
@@ -41,14 +42,18 @@ class PageState:
     change: int | None = None
 
     @classmethod
-    def from_query(cls, query: Mapping[str, Any], default_tab: Tab = Tab.OUTLINE) -> PageState:
+    def from_query(cls, query: QueryDict, default_tab: Tab = Tab.OUTLINE) -> PageState:
         """Read the query string, ignoring invalid values."""
-        tab = Tab.LINES if "show" in query else Tab.PLAYBOOKS if "draft" in query else default_tab
+        if "show" in query:
+            default_tab = Tab.LINES
+        elif "draft" in query:
+            default_tab = Tab.PLAYBOOKS
+        tab, show, change = (query.get(name, "") for name in ("tab", "show", "change"))
         return cls(
-            tab=Tab(query["tab"]) if query.get("tab") in set(Tab) else tab,
+            tab=Tab(tab) if tab in set(Tab) else default_tab,
             draft=query.get("draft", ""),
-            show=query["show"] if query.get("show") in set(LineOutcome) else "",
-            change=int(query["change"]) if re.fullmatch(r"[0-9]{1,5}", query.get("change", "")) else None,
+            show=show if show in set(LineOutcome) else "",
+            change=int(change) if re.fullmatch(r"[0-9]{1,5}", change) else None,
         )
 
     @property
@@ -59,14 +64,14 @@ class PageState:
         return urlencode({name: value for name, value in values.items() if value})
 
 
-def build_page_context(document: Document, person: Person, state: PageState) -> dict[str, Any]:
+def build_page_context(document: Document, person: Person, state: PageState) -> dict[str, object]:
     """Return the context of the header and of the current tab. A document without an outline has only a line report."""
     outline = document_import.get_outline(document)
     questions = document_import.list_questions(document, outline, person) if outline else []
     draft_rows = list_draft_rows(document, outline)
     may_edit = bool(permissions.may_edit(person, document))
     counts = document_import.count_line_outcomes(document)
-    context: dict[str, Any] = {
+    context: dict[str, object] = {
         "document": document,
         "has_outline": outline is not None,
         "tab": state.tab if outline else Tab.LINES,
@@ -98,7 +103,7 @@ def build_page_context(document: Document, person: Person, state: PageState) -> 
     return context | _build_questions_context(own_questions, outline) | playbooks_context | {"state": selected_state}
 
 
-def _build_questions_context(questions: Sequence[ImportQuestion], outline: Outline) -> dict[str, Any]:
+def _build_questions_context(questions: Sequence[ImportQuestion], outline: Outline) -> dict[str, object]:
     """Return the questions to show. If there are too many, open ones take the place of answered ones."""
     shown_ids = {
         question.id

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
 
 from apps.playbooks import document_drafts
 from apps.playbooks.commands.offers import Offer
@@ -72,12 +71,24 @@ class OfferRow:
 
 
 @dataclass(frozen=True)
+class PartRow:
+    """One of the playbook steps that a step of the document becomes."""
+
+    position: int
+    name: str
+    is_manual: bool
+    instructions: str
+    is_destructive: bool
+    details: Sequence[tuple[str, str]] = ()  # none, but the template of a step expects them
+
+
+@dataclass(frozen=True)
 class StepRow:
     """A step of the document. `parts` are the playbook steps that it becomes, numbered from `position`."""
 
     step: DraftStep
     position: int
-    parts: Sequence[dict[str, Any]]
+    parts: Sequence[PartRow]
     is_shared: bool
     accepted: OfferRow | None
     offers: Sequence[OfferRow]
@@ -86,7 +97,7 @@ class StepRow:
     @property
     def offer_position(self) -> int:
         """The position of the part that shows the offers: the first automated one, or else the first."""
-        return next((part["position"] for part in self.parts if not part["is_manual"]), self.position)
+        return next((part.position for part in self.parts if not part.is_manual), self.position)
 
 
 def list_draft_rows(document: Document, outline: Outline | None) -> list[DraftRow]:
@@ -112,9 +123,9 @@ def select_draft_row(rows: Sequence[DraftRow], slug: str) -> DraftRow | None:
 
 def build_playbooks_context(
     document: Document, outline: Outline, rows: Sequence[DraftRow], selected: DraftRow | None
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Return the selected draft's steps. If the document no longer describes them, they are those of the revision."""
-    context: dict[str, Any] = {"selected": selected, "discarded_drafts": outline.discarded_drafts}
+    context: dict[str, object] = {"selected": selected, "discarded_drafts": outline.discarded_drafts}
     if selected is None:
         return context
     if selected.draft is None:
@@ -134,7 +145,8 @@ def _iter_step_rows(row: DraftRow, outline: Outline, connections: Connections) -
     has_no_offer = not (row.is_rollback_automated or row.automatable_step)
     position = 1
     for step in row.draft.steps:
-        parts = [_describe_part(fields) for fields in step.build_fields(BlankConverter({}))]
+        playbook_steps = step.build_fields(BlankConverter({}))
+        parts = [_build_part_row(number, fields) for number, fields in enumerate(playbook_steps, start=position)]
         accepted = step.accepted_offer
         suggests_console = (
             has_no_offer and not accepted and not step.script.matches and _reads_as_release_rollback(step)
@@ -142,7 +154,7 @@ def _iter_step_rows(row: DraftRow, outline: Outline, connections: Connections) -
         yield StepRow(
             step=step,
             position=position,
-            parts=[part | {"position": number} for number, part in enumerate(parts, start=position)],
+            parts=parts,
             is_shared=step.line in shared_lines,
             accepted=_build_offer_row(accepted, connections) if accepted else None,
             offers=[] if accepted else [_build_offer_row(offer, connections) for offer in step.offers],
@@ -151,15 +163,16 @@ def _iter_step_rows(row: DraftRow, outline: Outline, connections: Connections) -
         position += len(parts)
 
 
-def _describe_part(fields: dict[str, Any]) -> dict[str, Any]:
-    instructions = presenters.format_template(fields.get("human", ""))
-    return {
-        "name": fields["name"],
-        "is_manual": "human" in fields,
-        "instructions": "" if instructions.rstrip(".") == fields["name"] else instructions,
-        "details": (),
-        "is_destructive": fields.get("risk") == "destructive",
-    }
+def _build_part_row(position: int, fields: Mapping[str, object]) -> PartRow:
+    name = str(fields["name"])
+    instructions = presenters.format_template(str(fields.get("human", "")))
+    return PartRow(
+        position=position,
+        name=name,
+        is_manual="human" in fields,
+        instructions="" if instructions.rstrip(".") == name else instructions,
+        is_destructive=fields.get("risk") == "destructive",
+    )
 
 
 def _reads_as_release_rollback(step: DraftStep) -> bool:

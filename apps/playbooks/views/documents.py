@@ -38,7 +38,9 @@ def create_document(request: Request) -> HttpResponse:
     if not form.is_valid():
         return render(request, "playbooks/new_document.html", {"form": form}, status=422)
     try:
-        document = document_import.create_from_upload(request.organisation, by=request.person, **form.get_document())
+        document = document_import.create_from_upload(
+            request.organisation, by=request.person, data=form.read(), name=form.file_name
+        )
     except ApplicationError as error:
         if error.status not in SHOWN_IN_PLACE:
             raise

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.http import HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET
@@ -27,7 +25,7 @@ def decision_matrix(request: Request) -> HttpResponse:
     groups = [
         (severity, [line for line in lines if line.row.rule.severity == severity]) for severity in (*SEVERITIES, "")
     ]
-    context: dict[str, Any] = {
+    context: dict[str, object] = {
         "groups": [group for group in groups if group[1]],
         "has_conflicts": bool(conflicts),
     }

@@ -13,8 +13,9 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.approvals.views.approval_requests import build_decision_context, may_view_request
 from apps.core.exceptions import ApplicationError
+from apps.core.forms import ReasonForm
 from apps.playbooks import lifecycle, permissions, publication, review, upkeep
-from apps.playbooks.editor.forms import PublicationForm, RetirementForm
+from apps.playbooks.editor.forms import PublicationForm
 from apps.playbooks.linter.linter import LintReport
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import contexts, publishing
@@ -104,8 +105,7 @@ def confirm_review(request: Request, slug: str) -> HttpResponse:
 @require_POST
 def retire_playbook(request: Request, slug: str) -> HttpResponse:
     """Retire the playbook, so that it is no longer offered for new runs."""
-    form = RetirementForm(request.POST)
-    reason = form.cleaned_data["reason"] if form.is_valid() else ""
+    reason = ReasonForm(request.POST).get_reason()
     playbook = upkeep.retire(get_or_404(Playbook.objects.all(), request, slug=slug), by=request.person, reason=reason)
     messages.success(request, f"{playbook.name} retired. Runs in progress are not affected.")
     return redirect("playbooks:playbook", slug)

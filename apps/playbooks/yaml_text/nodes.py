@@ -6,7 +6,7 @@ import math
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 
@@ -87,7 +87,7 @@ def get_field_name_error(name: str) -> str:
     return get_scalar_error(name)
 
 
-def from_python(value: Any) -> Node:
+def from_python(value: object) -> Node:
     """Convert decoded JSON to nodes. Raises a validation error for non-JSON types or if a size limit is exceeded."""
     return _NodeConverter().convert(value, "", 1)
 
@@ -99,7 +99,7 @@ class _NodeConverter:
         self.value_count = 0
         self.character_count = 0
 
-    def convert(self, value: Any, path: str, depth: int) -> Node:
+    def convert(self, value: object, path: str, depth: int) -> Node:
         self._enforce_limits(value, path, depth)
         if isinstance(value, dict):
             return Node(
@@ -121,15 +121,15 @@ class _NodeConverter:
             raise InvalidPlaybookError([Problem(reason, path)])
         return Node(value, path)
 
-    def _convert_member(self, key: Any, child: Any, path: str, depth: int) -> Node:
+    def _convert_member(self, key: object, child: object, path: str, depth: int) -> Node:
         return self.convert(child, join_path(path, str(key)[:MAX_FIELD_NAME_LENGTH]), depth + 1)
 
-    def _validate_key(self, key: Any, path: str) -> str:
+    def _validate_key(self, key: object, path: str) -> str:
         if not isinstance(key, str) or get_field_name_error(key):
             raise InvalidPlaybookError([Problem("has an invalid field name; names must be short, plain strings", path)])
         return key
 
-    def _enforce_limits(self, value: Any, path: str, depth: int) -> None:
+    def _enforce_limits(self, value: object, path: str, depth: int) -> None:
         self.value_count += 1
         self.character_count += len(value) if isinstance(value, (str, dict)) else 0
         if depth > MAX_DEPTH:
@@ -140,7 +140,11 @@ class _NodeConverter:
             )
 
 
-SourcePosition = tuple[int, int]  # 1-based line and column
+class SourcePosition(NamedTuple):
+    """A 1-based line and column, or None if unknown."""
+
+    line: int | None = None
+    column: int | None = None
 
 
 LAST_SEGMENT_RE = re.compile(r"(\.[^.\[\]]*|\[\d+\]|^[^.\[\]]+)$")
@@ -155,11 +159,11 @@ class SourceMap:
     def __init__(self, positions: Mapping[str, SourcePosition] | None = None) -> None:
         self.positions = positions or {}
 
-    def locate(self, path: str) -> tuple[int | None, int | None]:
+    def locate(self, path: str) -> SourcePosition:
         """Return the line and column of `path`, or of its nearest ancestor in the source."""
         while path not in self.positions and path:
             path = get_parent_path(path)
-        return self.positions.get(path, (None, None))
+        return self.positions.get(path, SourcePosition())
 
 
 EMPTY_SOURCE_MAP = SourceMap()
@@ -181,13 +185,13 @@ def build_source_map(root: Node) -> SourceMap:
 def _iter_positions(node: Node, indent: int = 1) -> Iterator[tuple[str, SourcePosition]]:
     """Yield the path and position of each node. A block that starts below its key gets the key's position."""
     line, column = node.line or 1, node.column or 1
-    position = (node.key_line, indent) if node.key_line and node.key_line != line else (line, column)
-    yield node.path, position
+    starts_below_key = node.key_line and node.key_line != line
+    yield node.path, SourcePosition(node.key_line, indent) if starts_below_key else SourcePosition(line, column)
     if isinstance(node.value, dict):
         for name, child in node.value.items():
             yield from _iter_positions(child, column)
             if not node.path and name in FIELD_ALIASES:
-                yield FIELD_ALIASES[name], (child.key_line or line, column)
+                yield FIELD_ALIASES[name], SourcePosition(child.key_line or line, column)
     elif isinstance(node.value, list):
         for child in node.value:
             yield from _iter_positions(child, column)

@@ -10,13 +10,13 @@ import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import lru_cache
-from typing import Any
 
 from ruamel.yaml import YAML
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.events import (
     AliasEvent,
     DocumentStartEvent,
+    Event,
     MappingEndEvent,
     MappingStartEvent,
     ScalarEvent,
@@ -33,6 +33,7 @@ from apps.playbooks.yaml_text.nodes import (
     MAX_VALUES,
     Node,
     Scalar,
+    SourcePosition,
     get_field_name_error,
     get_scalar_error,
     join_path,
@@ -111,7 +112,7 @@ def _is_broken_by_spaces(root: Node) -> bool:
     return not isinstance(root.value, dict)
 
 
-def _iter_events(text: str) -> Iterator[Any]:
+def _iter_events(text: str) -> Iterator[Event]:
     """Yield the parser's events. Any parser exception becomes an `InvalidPlaybookError` with a line number."""
     try:
         yield from YAML(typ="safe", pure=True).parse(text)
@@ -149,17 +150,17 @@ def _describe_syntax_error(error: MarkedYAMLError, text: str) -> Problem:
     return Problem(message, "", mark.line + 1, mark.column + 1)
 
 
-def _locate_error(error: Exception, text: str) -> tuple[int | None, int | None]:
+def _locate_error(error: Exception, text: str) -> SourcePosition:
     position = getattr(error, "position", None)
     if not isinstance(position, int) or position > len(text):
-        return None, None
-    return text.count("\n", 0, position) + 1, position - text.rfind("\n", 0, position)
+        return SourcePosition()
+    return SourcePosition(text.count("\n", 0, position) + 1, position - text.rfind("\n", 0, position))
 
 
 class _NodeBuilder:
     """Builds nodes from YAML events by recursive descent."""
 
-    def __init__(self, events: Iterator[Any]) -> None:
+    def __init__(self, events: Iterator[Event]) -> None:
         self.events = events
         self.value_count = 0
 
@@ -178,15 +179,16 @@ class _NodeBuilder:
             raise InvalidPlaybookError([Problem("The playbook is empty.", line=1, column=1)])
         return root
 
-    def _build_node(self, event: Any, path: str, depth: int, key_line: int | None = None) -> Node:
+    def _build_node(self, event: Event, path: str, depth: int, key_line: int | None = None) -> Node:
         self._validate_event(event, path, depth)
         line, column = event.start_mark.line + 1, event.start_mark.column + 1
-        value: Any
+        value: Scalar | list[Node] | dict[str, Node]
         if isinstance(event, MappingStartEvent):
             value = self._build_mapping(path, depth)
         elif isinstance(event, SequenceStartEvent):
             value = self._build_sequence(path, depth)
         else:
+            assert isinstance(event, ScalarEvent)
             value = self._build_scalar(event, path)
         return Node(value, path, line, column, key_line)
 
@@ -223,7 +225,7 @@ class _NodeBuilder:
             raise self._make_error(event, f"The value {reason}.", path)
         return value
 
-    def _validate_event(self, event: Any, path: str, depth: int) -> None:
+    def _validate_event(self, event: Event, path: str, depth: int) -> None:
         """Reject anchors, aliases and tags, and enforce the depth and size limits."""
         self.value_count += 1
         if isinstance(event, AliasEvent) or getattr(event, "anchor", None):
@@ -238,7 +240,7 @@ class _NodeBuilder:
             raise self._make_error(event, "The playbook contains too many values.", "")
 
     @staticmethod
-    def _make_error(event: Any, message: str, path: str = "") -> InvalidPlaybookError:
+    def _make_error(event: Event, message: str, path: str = "") -> InvalidPlaybookError:
         return InvalidPlaybookError([Problem(message, path, event.start_mark.line + 1, event.start_mark.column + 1)])
 
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Iterator, Mapping
 
 from apps.playbooks.yaml_text.pasted import UNICODE_SPACE_RE
 from apps.playbooks.yaml_text.reader import resolve_scalar
@@ -17,7 +16,7 @@ PLAIN_KEY_RE = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")
 AMBIGUOUS_WORDS = frozenset({"yes", "no", "on", "off", "y", "n"})
 
 
-def emit(document: dict[str, Any]) -> str:
+def emit(document: Mapping[str, object]) -> str:
     """Return the document as YAML, indented by two spaces, with short mappings in flow style."""
     return "".join(f"{line}\n" for line in _emit_mapping(document, 0))
 
@@ -28,12 +27,12 @@ def is_plain_scalar(text: str) -> bool:
     return bool(is_safe) and text.lower() not in AMBIGUOUS_WORDS
 
 
-def _emit_mapping(fields: dict[str, Any], depth: int) -> Iterator[str]:
+def _emit_mapping(fields: Mapping[str, object], depth: int) -> Iterator[str]:
     for name, value in fields.items():
         yield from _emit_field(_format_key(name), value, depth)
 
 
-def _emit_field(key: str, value: Any, depth: int) -> Iterator[str]:
+def _emit_field(key: str, value: object, depth: int) -> Iterator[str]:
     indent = "  " * depth
     line = f"{indent}{key}: {_format_inline(value)}"
     if depth and _suits_flow_style(value) and len(line) <= MAX_LINE_LENGTH:
@@ -54,7 +53,7 @@ def _emit_field(key: str, value: Any, depth: int) -> Iterator[str]:
         yield line
 
 
-def _emit_list(items: list[Any], depth: int) -> Iterator[str]:
+def _emit_list(items: list[object], depth: int) -> Iterator[str]:
     indent = "  " * depth
     for item in items:
         line = f"{indent}- {_format_inline(item)}"
@@ -71,7 +70,7 @@ def _emit_list(items: list[Any], depth: int) -> Iterator[str]:
             yield line
 
 
-def _suits_flow_style(value: Any) -> bool:
+def _suits_flow_style(value: object) -> bool:
     """Return True if the value reads well on one line: no deep nesting and no multi-line strings."""
     if isinstance(value, dict):
         return all(_suits_flow_style(child) and not isinstance(child, dict) for child in value.values())
@@ -80,7 +79,7 @@ def _suits_flow_style(value: Any) -> bool:
     return not isinstance(value, str) or not _fits_literal_block(value)
 
 
-def _format_inline(value: Any) -> str:
+def _format_inline(value: object) -> str:
     if isinstance(value, dict):
         return "{" + ", ".join(f"{_format_key(name)}: {_format_inline(child)}" for name, child in value.items()) + "}"
     if isinstance(value, list):

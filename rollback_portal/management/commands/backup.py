@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from argparse import ArgumentParser
 from pathlib import Path
-from typing import Any
 
 from django.core.management.base import BaseCommand
 
@@ -22,12 +21,12 @@ class Command(BaseCommand):
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("file", type=Path, help="backup file to create (store it encrypted)")
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, file: Path, **options: object) -> None:
         """Write the backup and print how to test restoring it."""
-        path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / options["file"].expanduser()).resolve()
+        path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / file.expanduser()).resolve()
         backup.create(path)
         self.stderr.write(
             f"Backup written to {path} ({path.stat().st_size / 1e6:.1f} MB). The file contains the encryption "
             f"keys, so store it encrypted. To test a restore, run: {format_command('portal restore')} --dry-run "
-            f"{options['file']}"
+            f"{file}"
         )

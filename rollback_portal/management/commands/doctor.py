@@ -30,7 +30,7 @@ class Command(BaseCommand):
         )
         parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, **options: Any) -> None:
         if options["audit"]:
             self._audit()
         findings = list(check_workers(load_engine_status()) if options["worker"] else run_checks())

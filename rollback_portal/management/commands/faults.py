@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from argparse import ArgumentParser, Namespace
 from importlib import import_module
-from typing import Any
+from types import ModuleType
 
 from django.core.management.base import BaseCommand, CommandError
 
@@ -23,10 +23,10 @@ class Command(BaseCommand):
     def add_arguments(self, parser: ArgumentParser) -> None:
         self._import_campaign().add_arguments(parser)
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, **options: object) -> None:
         sys.exit(self._import_campaign().run_command(Namespace(**options)))
 
-    def _import_campaign(self) -> Any:
+    def _import_campaign(self) -> ModuleType:
         try:
             return import_module("tests.faults.command")
         except ModuleNotFoundError as error:

@@ -26,7 +26,7 @@ class Command(migrate.Command):
             "--skip-baseline", action="store_true", help="Replay every migration, even on an empty database."
         )
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, **options: Any) -> None:
         """Check the server version, load the baseline into an empty database, then apply the remaining migrations."""
         require_supported_version(options["database"])
         use_baseline = not any(options[name] for name in SKIP_BASELINE_OPTIONS)

@@ -46,7 +46,7 @@ class Command(BaseCommand):
         parser.add_argument("--alone", action="store_true", dest="single_node", help="deprecated; use --single-node")
         parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, **options: Any) -> None:
         """Check the preconditions and prepare the database, under an advisory lock."""
         owner_alias = "owner" if "owner" in settings.DATABASES else "default"
         single_node, new_keys = options["single_node"], options["single_node"] or options["new_keys"]

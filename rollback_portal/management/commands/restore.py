@@ -40,7 +40,7 @@ class Command(BaseCommand):
         )
         parser.add_argument("--aside", action="store_true", dest="dry_run", help="deprecated; use --dry-run")
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: str, **options: Any) -> None:
         """Restore the backup, migrate it, freeze rollbacks and print the next steps."""
         if options["dry_run"]:
             raise CommandError(

@@ -134,7 +134,7 @@ def test_rollback_step_is_automated_with_one_click(rae, document, key, line):
     assert (page.context["selected"].key, page.context["selected"].is_rollback_automated) == (key, True)
     stored_steps = parse(get_revisions(document)[key].content).steps
     assert stored_steps[-1].use == "hosting.rollback"
-    shown_names = [part["name"] for row in page.context["step_rows"] for part in row.parts]
+    shown_names = [part.name for row in page.context["step_rows"] for part in row.parts]
     assert shown_names == [step.name for step in stored_steps]
 
 

@@ -141,7 +141,7 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
     group = fleet.propose([web], [eu, lossy])
     url, member, browser = group.get_absolute_url(), get_member(group, fleet.eu), sign_in(fleet.ava)
     context = get_page(browser, url).context
-    assert [item["title"] for item in context["pending_items"]] == [group.title]
+    assert [item.title for item in context["pending_items"]] == [group.title]
     assert (len(context["approval_sections"]), len(context["review"]["plans"]), len(context["code_changes"])) == (
         1,
         2,

@@ -1,7 +1,5 @@
 """Converts a demo that is now in real use into an installation, after revoking all demo credentials."""
 
-from typing import Any
-
 from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 
@@ -17,16 +15,16 @@ class Command(BaseCommand):
     help = "Permanently disable all demo accounts and tokens, keeping the data that users added."
     requires_system_checks = []  # they load every URL pattern, which is slow
 
-    def handle(self, *args: Any, **options: Any) -> None:
+    def handle(self, *args: object, **options: object) -> None:
         """Revoke the demo's access first, and only then mark the data directory as an installation."""
         credential_files = [settings.DATA_DIR / name for name in (PASSWORD_FILE, SIGN_INS_FILE)]
         if not people.is_demo() and not any(path.exists() for path in credential_files):
             raise CommandError("No demo found. Nothing was changed.")
-        people_count, token_count = people.retire_demo_accounts()
+        retired = people.retire_demo_accounts()
         for path in credential_files:
             path.unlink(missing_ok=True)
         (settings.DATA_DIR / "was-set-up").touch()
-        self.stdout.write(f"Deactivated {people_count} demo users and revoked {token_count} tokens.")
+        self.stdout.write(f"Deactivated {retired.people} demo users and revoked {retired.tokens} tokens.")
         administrators = Person.objects.filter(active=True, roles__permission_codes__contains=[ADMINISTER])
         for organisation in Organisation.objects.exclude(pk__in=administrators.values("organisation")):
             self.stdout.write(
