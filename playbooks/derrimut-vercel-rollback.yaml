@@ -46,9 +46,9 @@ decisions:                                          # the team's decision matrix
   - {issue: Complete payment failure, symptoms: [payments], severity: P0}
   - {issue: Sign-in outage, symptoms: [sign-in], severity: P0}
   - {issue: Error rate above 10%, symptoms: [errors], severity: P1}
-  - {issue: Major feature broken, symptoms: [feature], above_percent: 10, severity: P1}
+  - {issue: Major feature broken, symptoms: [feature], affected_users_above_percent: 10, severity: P1}
   - {issue: Performance degradation, symptoms: [slow], severity: P1}
-  - {issue: Minor feature broken, symptoms: [feature], up_to_percent: 10, severity: P2, recommendation: hotfix}
+  - {issue: Minor feature broken, symptoms: [feature], affected_users_up_to_percent: 10, severity: P2, recommendation: hotfix}
   - {issue: Cosmetic issue, symptoms: [appearance], severity: P2, recommendation: later}
 preconditions:
   - The target deployment succeeded, predates the issue, has served production traffic, and passed preview review.

@@ -19,6 +19,6 @@ steps:
     with: {deployment: "{target.reference}"}
   - name: Turn auto-promotion off again             # promoting turns it on
     use: hosting.hold_releases
-    only_if: releases.by_hand                       # the hosting provider's setting before the rollback
+    only_if: releases.manual_promotion              # the hosting provider's setting before the rollback
   - name: Check the public URL
     check: {path: /, status: 200, within_seconds: 180}

@@ -64,7 +64,7 @@ steps:
     use: hosting.promote_build
   - name: Turn auto-promotion off again
     use: hosting.hold_releases
-    only_if: releases.by_hand
+    only_if: releases.manual_promotion
   - name: Check that the hotfix is live
     check: {use: hosting.replaced, with: {deployment: "{previous.reference}"}, within_seconds: 180}
   - name: Check the health endpoint

@@ -51,7 +51,7 @@ triggers:
   - Share links, milestones, tasks, assets or notifications are significantly degraded.
 decisions:                                          # the commander decides with both leads
   - {issue: Release blocks agency work, symptoms: [outage, sign-in, payments], severity: P0, respond_minutes: 5}
-  - {issue: Release broke a core feature, symptoms: [feature, errors, slow], above_percent: 10, severity: P1, respond_minutes: 5}
+  - {issue: Release broke a core feature, symptoms: [feature, errors, slow], affected_users_above_percent: 10, severity: P1, respond_minutes: 5}
   - {issue: Privacy or access control regression, symptoms: [security], severity: P1, respond_minutes: 5}
 preconditions:
   - The previous deployment is identified, still available, and passes its smoke checks.

@@ -25,7 +25,7 @@ when_to_use:
 when_not_to_use:
   - A database change is incompatible with the previous version.
 decisions:
-  - {issue: More than 50% of users affected, above_percent: 50, severity: P0, respond_minutes: 1}
+  - {issue: More than 50% of users affected, affected_users_above_percent: 50, severity: P0, respond_minutes: 1}
 
 targets: {detect_minutes: 10, decide_minutes: 2, recover_minutes: 5, close_minutes: 30}
 target_minutes: 15

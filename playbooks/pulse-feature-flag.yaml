@@ -26,9 +26,9 @@ when_to_use:
 when_not_to_use:
   - The issue is widespread.
 decisions:
-  - {issue: One feature affects many users, symptoms: [feature, errors, slow], above_percent: 10, up_to_percent: 50, severity: P1, respond_minutes: 5}
-  - {issue: One feature affects some users, symptoms: [feature, errors, slow], above_percent: 1, up_to_percent: 10, severity: P2, respond_minutes: 15}
-  - {issue: Very few users affected, symptoms: [feature, errors, slow, appearance], up_to_percent: 1, severity: P3, respond_minutes: 60, recommendation: later}
+  - {issue: One feature affects many users, symptoms: [feature, errors, slow], affected_users_above_percent: 10, affected_users_up_to_percent: 50, severity: P1, respond_minutes: 5}
+  - {issue: One feature affects some users, symptoms: [feature, errors, slow], affected_users_above_percent: 1, affected_users_up_to_percent: 10, severity: P2, respond_minutes: 15}
+  - {issue: Very few users affected, symptoms: [feature, errors, slow, appearance], affected_users_up_to_percent: 1, severity: P3, respond_minutes: 60, recommendation: later}
 
 targets: {detect_minutes: 5, decide_minutes: 2, recover_minutes: 5, close_minutes: 30}
 target_minutes: 15

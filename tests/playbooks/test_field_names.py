@@ -42,6 +42,19 @@ verification:
 checklists: [{title: Review, items: [{text: Review., proven_by: Call}]}]
 records: [The changelog]
 """
+OLD_STEPS_TEXT = """\
+version: 1
+slug: legacy
+name: Legacy
+decisions: [{issue: Outage, above_percent: 5, up_to_percent: 50, fix_above_minutes: 30}]
+steps:
+  - {name: Restore, manual: Restore it., restores: true, changes: The data., only_if: releases.by_hand}
+  - name: Verify
+    check: {path: /, header: {json: a}, json: {header: b}}
+    replaces: Open the page.
+    only_if: [release.flags, "not releases.by_hand"]
+"""
+RELEASED_STEPS_HASH = "7236d7a2d76f8427bfd9808b33b1105702728798c671b9c4c92f102efea69b7d"
 NEW_TEXT = standardise_text(OLD_TEXT)
 RELEASED_HASH = (
     "82b8243dccc4cab85aa60459ac0d6ccd9d5c4de35f36c50dd62ba3431d0b2c2a"  # of OLD_TEXT, before the fields were renamed
@@ -50,8 +63,10 @@ VALIDATOR = jsonschema.Draft202012Validator(json_schema())
 
 
 def test_example_covers_every_renamed_field():
+    old_texts = OLD_TEXT + OLD_STEPS_TEXT
+    new_texts = NEW_TEXT + standardise_text(OLD_STEPS_TEXT)
     for names in STANDARD_NAMES.values():
-        assert all(old in OLD_TEXT and new in NEW_TEXT for old, new in names.items())
+        assert all(old in old_texts and new in new_texts for old, new in names.items())
 
 
 @pytest.mark.parametrize("text", [OLD_TEXT, NEW_TEXT], ids=["deprecated", "standard"])
@@ -62,6 +77,15 @@ def test_both_spellings_have_the_released_hash_and_keys(text):
     # The stored document keeps the deprecated key "ladder", which is on line 14 under either name.
     assert "ladder" in to_document(definition)["approvals"]
     assert definition.source_map.locate("approvals.ladder").line == 14
+
+
+def test_step_fields_and_conditions_have_the_released_hash_under_both_names():
+    exported = to_yaml(parse(OLD_STEPS_TEXT))
+    standardised = standardise_text(OLD_STEPS_TEXT)
+    for text in (OLD_STEPS_TEXT, standardised, exported):
+        VALIDATOR.validate(parse_yaml(text).to_python())
+        assert content_hash(parse(text)) == RELEASED_STEPS_HASH
+    assert "by_hand" not in standardised + exported
 
 
 def test_comments_and_parameters_are_not_renamed():

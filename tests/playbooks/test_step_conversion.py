@@ -44,7 +44,7 @@ steps:
   - name: Restore the database
     manual: Restore last night's backup.
     risk: destructive
-    restores: true
+    restores_database: true
   - name: Verify  # by the on-call engineer
     check: {path: /, status: 200}
 """

@@ -29,6 +29,8 @@ NEGATED_DESCRIPTIONS: Mapping[str, str] = {
     "connected.data": "the environment has no data connection",
     "connected.code": "the environment has no code connection",
 }
+# The stored name → the standard name, for facts whose released name is deprecated.
+STANDARD_FACT_NAMES: Mapping[str, str] = {"releases.by_hand": "releases.manual_promotion"}
 CONNECTED_PREFIX = "connected."  # true if the environment has a connection of that role
 COMPARISON_FACTS = frozenset({"incident.severity"})  # must be compared with a value
 CONDITION_RE = re.compile(r"(?P<negated>not )?(?P<fact>[a-z][a-z0-9_.]{0,60})(?: is (?P<value>\S(?:[^\n]{0,98}\S)?))?")
@@ -43,7 +45,7 @@ class Condition:
     negated: bool = False
 
     def __str__(self) -> str:
-        """Return the condition in playbook syntax."""
+        """Return the condition in playbook syntax, with the fact's stored name."""
         return f"{'not ' if self.negated else ''}{self.fact}{f' is {self.value}' if self.value else ''}"
 
     def evaluate(self, facts: Mapping[str, object]) -> bool:
@@ -68,11 +70,13 @@ def parse_condition(text: str, inputs: Collection[str]) -> Condition | str:
     match = CONDITION_RE.fullmatch(text)
     if match is None:
         return "Invalid condition. Examples: “release.migrations”, “not release.flags”, “inputs.method is reset”."
+    stored_names = {STANDARD_FACT_NAMES.get(name, name): name for name in FACT_DESCRIPTIONS}
     fact, value = match["fact"], match["value"] or ""
-    if fact not in FACT_DESCRIPTIONS and fact.removeprefix("inputs.") not in inputs:
-        return f"Unknown condition “{fact}”. Expected one of: {', '.join(FACT_DESCRIPTIONS)}, inputs.<name>."
+    stored_fact = stored_names.get(fact, fact)
+    if stored_fact not in FACT_DESCRIPTIONS and fact.removeprefix("inputs.") not in inputs:
+        return f"Unknown condition “{fact}”. Expected one of: {', '.join(stored_names)}, inputs.<name>."
     if fact in COMPARISON_FACTS and not value:
         return f"“{fact}” requires a value, for example “{fact} is P0”."
-    if value and fact in FACT_DESCRIPTIONS and fact not in COMPARISON_FACTS:
+    if value and stored_fact in FACT_DESCRIPTIONS and fact not in COMPARISON_FACTS:
         return f"“{fact}” is a boolean and takes no value. Use it alone or prefix it with “not”."
-    return Condition(fact, value, bool(match["negated"]))
+    return Condition(stored_fact, value, bool(match["negated"]))

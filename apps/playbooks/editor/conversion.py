@@ -31,7 +31,7 @@ MAX_ADJACENT_STEPS = 6  # on each side
 SHARED_FIELDS = ("only_if", "on_failure", "fallback_playbook")
 FIRST_STEP_FIELDS = ("approvals", "enables")
 LAST_STEP_FIELDS = ("disables",)
-MANUAL_STEP_FIELDS = ("evidence", "risk", "restores")
+MANUAL_STEP_FIELDS = ("evidence", "risk", "restores_database")
 
 
 @dataclass(frozen=True)

@@ -13,8 +13,10 @@ from typing import Any
 
 from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
-from ruamel.yaml.nodes import MappingNode, SequenceNode
+from ruamel.yaml.nodes import MappingNode, ScalarNode, SequenceNode
+from ruamel.yaml.nodes import Node as YamlNode
 
+from apps.playbooks.definition.conditions import STANDARD_FACT_NAMES
 from apps.playbooks.yaml_text.nodes import Node, SourceMap
 from apps.playbooks.yaml_text.problems import Problem
 
@@ -31,7 +33,13 @@ STANDARD_NAMES: Mapping[str, Mapping[str, str]] = {
     },
     "recovery": {"usual_minutes": "expected_minutes", "reach": "scope"},
     "trigger": {"above_usual_percent": "above_baseline_percent"},
-    "decision": {"wrong": "symptoms", "choose": "recommendation"},
+    "decision": {
+        "wrong": "symptoms",
+        "choose": "recommendation",
+        "above_percent": "affected_users_above_percent",
+        "up_to_percent": "affected_users_up_to_percent",
+        "fix_above_minutes": "time_to_fix_above_minutes",
+    },
     "targets": {"notice_minutes": "detect_minutes"},
     "approvals": {"told_after": "notify_afterwards", "ladder": "escalation_policy"},
     "step": {
@@ -42,9 +50,13 @@ STANDARD_NAMES: Mapping[str, Mapping[str, str]] = {
         "if_it_fails": "fallback_playbook",
         "turns_on": "enables",
         "turns_off": "disables",
+        "replaces": "original_instructions",
+        "changes": "effect",
+        "restores": "restores_database",
     },
-    "check": {"holds_minutes": "stable_minutes"},
+    "check": {"holds_minutes": "stable_minutes", "header": "expected_headers", "json": "expected_json"},
     "item": {"proven_by": "verified_by"},
+    "condition": STANDARD_FACT_NAMES,  # values of `only_if`, not keys
 }
 STORED_NAMES = {scope: {new: old for old, new in names.items()} for scope, names in STANDARD_NAMES.items()}
 # The kind of mapping under each field. Keys anywhere else, such as under `with`, belong to the user and are left alone.
@@ -60,13 +72,14 @@ CHILD_SCOPES: Mapping[str, Mapping[str, str]] = {
         "checklists": "checklist",
     },
     "approvals": {"by_severity": "by_severity"},
-    "step": {"approvals": "approvals", "check": "check"},
+    "step": {"approvals": "approvals", "check": "check", "only_if": "condition"},
     "stage": {"checks": "step", "items": "item"},
     "checklist": {"items": "item"},
 }
 ROOT_SCOPE = "playbook"
 DEPRECATED_NAME_RE = re.compile(
     rf"\b({'|'.join(name for names in STANDARD_NAMES.values() for name in names)})[\"']?\s*:"
+    rf"|{'|'.join(STANDARD_FACT_NAMES)}"
 )
 
 
@@ -80,17 +93,17 @@ def get_child_scope(scope: str, name: str) -> str:
     return "approvals" if scope == "by_severity" else CHILD_SCOPES.get(scope, {}).get(name, "")
 
 
-def to_standard_names(value: Any, scope: str = ROOT_SCOPE) -> Any:
+def to_standard_names(value: object, scope: str = ROOT_SCOPE) -> Any:
     """Return a playbook document, or the part of it that `scope` names, with the standard field names."""
     return _rename_keys(value, scope, STANDARD_NAMES)
 
 
-def to_stored_names(value: Any, scope: str = ROOT_SCOPE) -> Any:
+def to_stored_names(value: object, scope: str = ROOT_SCOPE) -> Any:
     """Return a playbook document, or the part of it that `scope` names, with the stored field names."""
     return _rename_keys(value, scope, STORED_NAMES)
 
 
-def _rename_keys(value: Any, scope: str, names: Mapping[str, Mapping[str, str]]) -> Any:
+def _rename_keys(value: object, scope: str, names: Mapping[str, Mapping[str, str]]) -> object:
     if scope and isinstance(value, list):
         return [_rename_keys(child, scope, names) for child in value]
     if scope and isinstance(value, dict):
@@ -98,6 +111,9 @@ def _rename_keys(value: Any, scope: str, names: Mapping[str, Mapping[str, str]])
             names.get(scope, {}).get(name, name): _rename_keys(child, get_child_scope(scope, name), names)
             for name, child in value.items()
         }
+    if scope == "condition" and isinstance(value, str):
+        fact = value.removeprefix("not ")
+        return value.replace(fact, names[scope].get(fact, fact))
     return value
 
 
@@ -153,19 +169,22 @@ def standardise_text(content: str, only_field: str = "") -> str:
         return content
     if only_field:
         root.value = [pair for pair in root.value if pair[0].value in (only_field, get_standard_name(only_field))]
-    for key, standard_name in reversed(list(_iter_deprecated_keys(root, ROOT_SCOPE))):
-        start, end = key.start_mark.index, key.end_mark.index
-        content = content[:start] + content[start:end].replace(key.value, standard_name) + content[end:]
+    for node, standard_text in reversed(list(_iter_deprecated_scalars(root, ROOT_SCOPE))):
+        start, end = node.start_mark.index, node.end_mark.index
+        content = content[:start] + content[start:end].replace(node.value, standard_text) + content[end:]
     return content
 
 
-def _iter_deprecated_keys(node: Any, scope: str) -> Iterator[tuple[Any, str]]:
-    """Yield each deprecated key under a ruamel.yaml node with its standard name, in source order."""
-    if scope and isinstance(node, SequenceNode):
+def _iter_deprecated_scalars(node: YamlNode, scope: str) -> Iterator[tuple[YamlNode, str]]:
+    """Yield each deprecated key or condition under a node with its standard text, in source order."""
+    if scope == "condition" and isinstance(node, ScalarNode):
+        if (standard_text := to_standard_names(node.value, scope)) != node.value:
+            yield node, standard_text
+    elif scope and isinstance(node, SequenceNode):
         for child in node.value:
-            yield from _iter_deprecated_keys(child, scope)
+            yield from _iter_deprecated_scalars(child, scope)
     elif scope and isinstance(node, MappingNode):
         for key, child in node.value:
             if key.value in STANDARD_NAMES.get(scope, {}):
                 yield key, get_standard_name(key.value, scope)
-            yield from _iter_deprecated_keys(child, get_child_scope(scope, key.value))
+            yield from _iter_deprecated_scalars(child, get_child_scope(scope, key.value))

@@ -146,11 +146,11 @@ def _parse_decision(node: Node, context: ParseContext) -> DecisionRule:
     rule = DecisionRule(
         issue=fields.read_text("issue", required=True, max_length=MAX_TEXT_LENGTH),
         wrong=fields.read_choices("symptoms", Symptom),
-        above_percent=fields.read_number("above_percent"),
-        up_to_percent=fields.read_number("up_to_percent"),
+        above_percent=fields.read_number("affected_users_above_percent"),
+        up_to_percent=fields.read_number("affected_users_up_to_percent"),
         error_rate_above_percent=fields.read_number("error_rate_above_percent"),
         error_rate_up_to_percent=fields.read_number("error_rate_up_to_percent"),
-        fix_above_minutes=fields.read_integer("fix_above_minutes", 1, MAX_TARGET_MINUTES),
+        fix_above_minutes=fields.read_integer("time_to_fix_above_minutes", 1, MAX_TARGET_MINUTES),
         no_workaround=fields.read_boolean("no_workaround"),
         severity=normalise_severity(fields.read_text("severity")) or fields.read_text("severity"),
         choose=fields.read_choice("recommendation", Recommendation, Recommendation.THIS),
@@ -160,17 +160,15 @@ def _parse_decision(node: Node, context: ParseContext) -> DecisionRule:
     fields.finish()
     if rule.severity and rule.severity not in SEVERITIES:
         context.report(fields.nodes["severity"], f"“severity” must be one of: {', '.join(SEVERITIES)}.")
-    _validate_percent_range(fields, rule, node, "above_percent", "up_to_percent")
-    _validate_percent_range(fields, rule, node, "error_rate_above_percent", "error_rate_up_to_percent")
+    _validate_percent_range(fields, "affected_users", rule.above_percent, rule.up_to_percent)
+    _validate_percent_range(fields, "error_rate", rule.error_rate_above_percent, rule.error_rate_up_to_percent)
     return rule
 
 
-def _validate_percent_range(
-    fields: FieldReader, rule: DecisionRule, node: Node, lower_name: str, upper_name: str
-) -> None:
-    lower, upper = getattr(rule, lower_name), getattr(rule, upper_name)
+def _validate_percent_range(fields: FieldReader, prefix: str, lower: float | None, upper: float | None) -> None:
+    lower_name, upper_name = f"{prefix}_above_percent", f"{prefix}_up_to_percent"
     for name, percent in ((lower_name, lower), (upper_name, upper)):
         if percent is not None and not 0 <= percent <= 100:
             fields.context.report(fields.nodes[name], f"“{name}” must be a percentage between 0 and 100.")
     if lower is not None and upper is not None and lower >= upper:
-        fields.context.report(node, f"“{lower_name}” must be less than “{upper_name}”.")
+        fields.context.report(fields.node, f"“{lower_name}” must be less than “{upper_name}”.")

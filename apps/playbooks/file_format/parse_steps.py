@@ -98,7 +98,7 @@ def _parse_common_fields(fields: FieldReader, kinds: list[str]) -> Step:
         if_it_fails=fields.read_slug("fallback_playbook"),
         turns_on=fields.read_slug("enables"),
         turns_off=fields.read_slug("disables"),
-        replaces=fields.read_text("replaces", max_length=MAX_TEXT_LENGTH),
+        replaces=fields.read_text("original_instructions", max_length=MAX_TEXT_LENGTH),
         line=fields.node.line,
     )
 
@@ -228,11 +228,11 @@ def _parse_method(fields: FieldReader) -> str:
 
 
 def _parse_expected_headers(fields: FieldReader) -> dict[str, str]:
-    node = fields.get("header")
+    node = fields.get("expected_headers")
     if node is None:
         return {}
     if not isinstance(node.value, dict) or len(node.value) > MAX_PARAMETERS:
-        fields.context.report(node, "“header” must be a mapping of header names to expected values.")
+        fields.context.report(node, "“expected_headers” must be a mapping of header names to expected values.")
         return {}
     for name, child in node.value.items():
         if not HEADER_NAME_RE.fullmatch(name):
@@ -244,11 +244,11 @@ def _parse_expected_headers(fields: FieldReader) -> dict[str, str]:
 
 
 def _parse_expected_json(fields: FieldReader) -> dict[str, object] | None:
-    node = fields.get("json")
+    node = fields.get("expected_json")
     if node is None:
         return None
     if not isinstance(node.value, dict):
-        fields.context.report(node, "“json” must be a mapping of fields expected in the response.")
+        fields.context.report(node, "“expected_json” must be a mapping of fields expected in the response.")
         return None
     fields.context.check_template(node)
     return dict(node.to_python())
@@ -264,7 +264,7 @@ def _parse_manual_step(fields: FieldReader, common: Step) -> Step:
         instructions=instructions,
         evidence=fields.read_boolean("evidence"),
         risk=fields.read_choice("risk", Risk, Risk.SAFE),
-        restores=fields.read_boolean("restores"),
-        changes=fields.read_text("changes", max_length=MAX_TEXT_LENGTH),
+        restores=fields.read_boolean("restores_database"),
+        changes=fields.read_text("effect", max_length=MAX_TEXT_LENGTH),
         expect=fields.read_text("expect", max_length=MAX_TEXT_LENGTH),
     )
