@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import IntEnum
 from functools import partial
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db import transaction
@@ -61,6 +62,14 @@ class DueCheck:
     account: HostingAccount
     exclusion_key: UUID
     priority: Priority
+
+
+class TurnOrder(NamedTuple):
+    """Sorts checks by priority, then by the organisation and the account that have waited longest for a turn."""
+
+    priority: Priority
+    organisation_turn: int
+    account_turn: int
 
 
 @dataclass(frozen=True)
@@ -165,10 +174,9 @@ class Dispatcher:
             and accounts.count(check.account) < MAX_CONCURRENT_CHECKS_PER_ACCOUNT
         )
 
-    def _get_priority(self, check: DueCheck) -> tuple[Priority, int, int]:
-        """By priority, then the organisation and the account that have waited longest for a turn."""
+    def _get_priority(self, check: DueCheck) -> TurnOrder:
         organisation_turn = self.last_turn_by_organisation.get(check.account.organisation_id, 0)
-        return check.priority, organisation_turn, self.last_turn_by_account.get(check.account, 0)
+        return TurnOrder(check.priority, organisation_turn, self.last_turn_by_account.get(check.account, 0))
 
     def _try_start(self, check: DueCheck) -> bool:
         lease_expires_at = _claim(check)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from typing import NamedTuple
 
 from apps.providers import registry
 from apps.rollbacks.models import Attempt, Rollback, Step
@@ -27,6 +28,14 @@ class InFlightRequest:
     until: datetime | None
 
 
+class EffectFact(NamedTuple):
+    """An outcome and the steps that have it, such as "skipped" and "steps 1, 3–5"."""
+
+    label: str
+    steps: str
+    deadline: datetime | None = None
+
+
 @dataclass(frozen=True)
 class EffectSummary:
     """The positions of a plan's steps, grouped by outcome. Every step is in exactly one group.
@@ -45,10 +54,10 @@ class EffectSummary:
     unverified: Sequence[int] = ()
 
     @property
-    def facts(self) -> list[tuple[str, str, datetime | None]]:
-        """Return (label, steps, deadline) tuples for the one-line summary in pages and messages."""
+    def facts(self) -> list[EffectFact]:
+        """The entries of the one-line summary in pages and messages."""
         running_facts = [
-            ("still running", format_steps([request.position]), request.until)
+            EffectFact("still running", format_steps([request.position]), request.until)
             for request in self.in_flight
             if request.until
         ]
@@ -63,9 +72,9 @@ class EffectSummary:
             ("undone", self.undone),
             ("not completed", self.not_applied),
         )
-        group_facts = [(label, format_steps(positions), None) for label, positions in groups if positions]
+        group_facts = [EffectFact(label, format_steps(positions)) for label, positions in groups if positions]
         verified = [position for position in self.applied if position not in self.unverified]
-        return [("completed", format_steps(verified) if verified else "none", None), *group_facts, *running_facts]
+        return [EffectFact("completed", format_steps(verified) if verified else "none"), *group_facts, *running_facts]
 
 
 GROUPS = ("applied", "partially_applied", "unclear", "skipped", "undo_unverified", "undone", "not_applied")
@@ -152,8 +161,8 @@ def get_uninterruptible_notice(steps: Iterable[Step], plan: PlanDocument) -> str
     """Return a sentence naming the step that cannot be interrupted now, or ""."""
     specs = {spec["position"]: spec for spec in plan["steps"]}
     for step in steps:
-        if notification := describe_uninterruptible_step(step, specs[step.position]):
-            return f"Step {step.position}: {notification}"
+        if notice := describe_uninterruptible_step(step, specs[step.position]):
+            return f"Step {step.position}: {notice}"
     return ""
 
 
@@ -162,7 +171,7 @@ def load_uninterruptible_notice(rollback: Rollback) -> str:
     return get_uninterruptible_notice(rollback.steps.prefetch_related("attempts"), load_plan(rollback))
 
 
-ATTEMPT_DISPLAY_STATES = {
+ATTEMPT_DISPLAY_STATES: dict[str, str] = {
     AttemptState.REJECTED: "failed",
     AttemptState.NOT_SENT: "failed",
     AttemptState.RECONCILED_NOT_APPLIED: "failed",
@@ -193,13 +202,6 @@ def _get_latest_attempts_by_part(step: Step) -> dict[str, Attempt]:
 def _build_part_result(part: str, attempt: Attempt | None) -> dict[str, str]:
     if attempt is None:
         return {"state": "pending", "fact": part, "text": "no request sent"}
-    state = (
-        "passed"
-        if attempt.state in APPLIED_STATES
-        else ATTEMPT_DISPLAY_STATES.get(AttemptState(attempt.state), "unknown")
-    )
-    return {
-        "state": state,
-        "fact": part,
-        "text": attempt.verdict if attempt.verdict and state == "passed" else attempt.message,
-    }
+    if attempt.state in APPLIED_STATES:
+        return {"state": "passed", "fact": part, "text": attempt.verdict or attempt.message}
+    return {"state": ATTEMPT_DISPLAY_STATES.get(attempt.state, "unknown"), "fact": part, "text": attempt.message}

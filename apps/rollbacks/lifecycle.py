@@ -208,7 +208,7 @@ def clear_pause(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
     if rollback.state == RollbackState.PAUSED:
         transition_run(rollback, RollbackState.RUNNING)
         _reset_step_timers(rollback)
-    record_run_event(events.RESUMED, rollback, by=by, title=rollback.approval_request.title, reason=reason)
+    record_run_event(events.RESUMED, rollback, by=by, title=rollback.title, reason=reason)
     wake.wake_on_commit(rollback)
     return rollback
 
@@ -223,7 +223,7 @@ def cancel(rollback: Rollback, *, by: Person | System, reason: str) -> Rollback:
     rollback = lock_with_approval_request(rollback)
     permissions.may_operate(by, rollback).raise_if_denied()
     _require_allowed(permissions.can_cancel(rollback), rollback)
-    title, full_reason = rollback.approval_request.title, clean_reason(reason)
+    title, full_reason = rollback.title, clean_reason(reason)
     if rollback.state == RollbackState.AWAITING_APPROVAL:
         approvals.void(rollback.approval_request, by=by, reason=full_reason)
         transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
@@ -295,9 +295,7 @@ def lock_requested_step(approval_request: ApprovalRequest) -> Step:
 def begin_or_enqueue(rollback: Rollback, by: Person | System) -> None:
     """Begin the run, or record which run it waits for. Only one run may change an environment at a time."""
     if blocking_run := environment_queue.find_blocking_run(rollback):
-        record_run_event(
-            events.QUEUED, rollback, by=by, title=rollback.approval_request.title, ahead=blocking_run.reference
-        )
+        record_run_event(events.QUEUED, rollback, by=by, title=rollback.title, ahead=blocking_run.reference)
         wake.wake_on_commit(rollback)
         return
     begin(rollback, by)
@@ -321,8 +319,8 @@ def _reset_step_timers(rollback: Rollback) -> None:
 
 def _append_uninterruptible_notice(rollback: Rollback, reason: str) -> str:
     """Append a notice to the reason if a step is running at its provider and cannot be interrupted."""
-    notification = effects.load_uninterruptible_notice(rollback)
-    return f"{as_sentence(reason)} {notification}" if notification else reason
+    notice = effects.load_uninterruptible_notice(rollback)
+    return f"{as_sentence(reason)} {notice}" if notice else reason
 
 
 def _require_allowed(permission: PermissionResult, rollback: Rollback) -> None:

@@ -234,7 +234,7 @@ def propose(
 
 
 def _record_proposal(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) -> None:
-    incident, requester, title = proposal_input.incident, proposal_input.requester, rollback.approval_request.title
+    incident, requester, title = proposal_input.incident, proposal_input.requester, rollback.title
     actor = SYSTEM if proposal_input.automatic else requester
     record_event(events.PROPOSED, rollback, by=actor, incident=incident, title=title, plan_hash=rollback.plan_hash)
     if rollback.approved_at:

@@ -23,7 +23,7 @@ from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook
 from apps.rollbacks import causes, commands, events, proposals, recovery
 from apps.rollbacks.changes import describe_failure, get_changes
-from apps.rollbacks.engine import attempts, coordinator, run_end, served_release
+from apps.rollbacks.engine import attempts, coordinator, served_release
 from apps.rollbacks.groups import proposals as group_proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Attempt, Rollback, Step
@@ -119,7 +119,7 @@ def _replay_run(run: Rollback, timestamp: datetime, result: RollbackResult) -> d
         cursor.execute("SELECT set_config('app.fence', %s, true)", [str(run.fence)])
     with backdated(timestamp):
         transition_run(run, RollbackState.RUNNING)
-        _record(events.RUN_STARTED, run, title=run_end.get_title(run))
+        _record(events.RUN_STARTED, run, title=run.title)
     for step in run.steps.all():
         timestamp = _replay_step(run, step, timestamp + timedelta(seconds=1), result)
         if step.state == StepState.FAILED:
@@ -209,7 +209,7 @@ def _complete_step(run: Rollback, step: Step, timestamp: datetime) -> None:
 
 
 def _finish(run: Rollback, *, succeeded: bool) -> None:
-    title = run_end.get_title(run)
+    title = run.title
     if succeeded:
         transition_run(run, RollbackState.SUCCEEDED)
         _record(events.SUCCEEDED, run, title=title)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
+from django.template.defaultfilters import pluralize
 from django.urls import reverse
 
 from apps.deployments.production.host import get_hosting_connection
@@ -57,7 +58,7 @@ def _build_missing_result(context: CheckContext, targets: Sequence[Target]) -> C
 
 def _build_ready_result(target: Target) -> CheckResult:
     days = target.age.days
-    age = f"{days} day{'s' if days > 1 else ''} ago" if days > 0 else "less than a day ago"
+    age = f"{days} day{pluralize(days)} ago" if days > 0 else "less than a day ago"
     message = f"The target is {target.deployment.version}, deployed {age}. {target.eligibility.reason}"
     return CheckResult(CheckName.TARGET, ReadinessState.READY, message)
 

@@ -93,30 +93,27 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
     applicable = [playbook for playbook in published if can_run_in(playbook.definition, incident.environment.kind)]
     runnable = [playbook for playbook in applicable if playbook.definition.required_roles <= connected_roles]
     # Prefer playbooks written for this service; fall back to all that can run here.
-    matching = [
-        playbook for playbook in runnable if playbook.definition.fits.includes_service(incident.service.known_slugs)
-    ] or runnable
-    rollback_offers = _build_rollback_offers(incident, target.deployment, matching) if target else []
+    service_slugs = incident.service.known_slugs
+    matching = [playbook for playbook in runnable if playbook.definition.fits.includes_service(service_slugs)]
+    matching = matching or runnable
+    offers = _build_rollback_offers(incident, target.deployment, matching) if target else []
+    offers += [_build_hotfix_offer(answers, matching), _build_deferral_offer()]
+    unusable = []
+    for definition in definitions:
+        missing_roles = sorted(definition.required_roles - connected_roles)
+        if missing_roles and definition.slug in judgement.playbooks:
+            unusable.append((definition.name, ", ".join(ROLES[role] for role in missing_roles)))
     return IncidentAdvice(
         incident=incident,
         answers=answers,
         matrix=matrix,
         judgement=judgement,
-        advice=rank_options(
-            judgement,
-            [*rollback_offers, _build_hotfix_offer(answers, matching), _build_deferral_offer()],
-            now=now,
-            deadline=deadline,
-        ),
+        advice=rank_options(judgement, offers, now=now, deadline=deadline),
         recovery_deadline=deadline,
         now=now,
         suspect=suspect,
         target=target.deployment if target else None,
-        unusable_playbooks=tuple(
-            (definition.name, ", ".join(ROLES[role] for role in sorted(definition.required_roles - connected_roles)))
-            for definition in definitions
-            if definition.slug in judgement.playbooks and not definition.required_roles <= connected_roles
-        ),
+        unusable_playbooks=tuple(unusable),
     )
 
 

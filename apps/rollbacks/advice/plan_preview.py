@@ -120,12 +120,12 @@ def _get_default_inputs(definition: Definition, incident: Incident) -> Mapping[s
 def _list_decisive_placeholders(definition: Definition) -> set[str]:
     """Return the placeholders that checks and actions use. Messages and manual steps only display theirs."""
     follow_up_checks = [check for stage in definition.verification for check in stage.checks]
-    steps = [
-        step
-        for step in (*definition.steps, *follow_up_checks)
-        if isinstance(step, CheckStep) or (isinstance(step, ActionStep) and not step.is_message)
-    ]
-    return {name for step in steps for name in iter_nested_names(asdict(step))}
+    names: set[str] = set()
+    for step in (*definition.steps, *follow_up_checks):
+        is_change = isinstance(step, ActionStep) and not step.is_message
+        if is_change or isinstance(step, CheckStep):
+            names.update(iter_nested_names(asdict(step)))
+    return names
 
 
 def _is_required(spec: Input) -> bool:

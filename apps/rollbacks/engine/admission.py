@@ -8,7 +8,6 @@ from __future__ import annotations
 from apps.core.clock import database_now
 from apps.rollbacks import events, lifecycle, recovery
 from apps.rollbacks.engine import run_end
-from apps.rollbacks.engine.run_end import get_title
 from apps.rollbacks.environment_queue import is_only_monitoring, list_remaining_steps, list_runs_ahead
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.lease.lease import revoke
@@ -19,7 +18,7 @@ from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new
 from apps.rollbacks.states import RollbackState, StepState
 from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
 from apps.rollbacks.verification import hold_time
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.durations import format_duration
 
@@ -61,9 +60,9 @@ def _start_or_cancel_after_wait(leased_run: LeasedRun) -> bool:
     with leased_run.fenced_if_unchanged() as run:
         if reason := _get_cancellation_reason(run):
             transition_run(run, RollbackState.CANCELLED, reason=reason)
-            record_run_event(events.CANCELLED, run, by=SYSTEM, title=get_title(run), summary=reason)
+            record_run_event(events.CANCELLED, run, by=SYSTEM, title=run.title, summary=reason)
             return False
-        record_run_event(events.DEQUEUED, run, by=SYSTEM, title=get_title(run))
+        record_run_event(events.DEQUEUED, run, by=SYSTEM, title=run.title)
         lifecycle.begin(run, SYSTEM)
     return True
 
@@ -89,25 +88,17 @@ def supersede(earlier_run: Rollback, run: Rollback) -> bool:
     revoke(earlier_run)
     remaining_steps = list_remaining_steps(earlier_run)
     hold_summary = _describe_hold_progress(remaining_steps[0])
-    for step in remaining_steps:
-        transition_step(
-            step,
-            StepState.SKIPPED,
-            message=f"Superseded by {run.reference}. {hold_summary if step is remaining_steps[0] else ''}".strip(),
-        )
+    message = f"Superseded by {run.reference}."
+    transition_step(remaining_steps[0], StepState.SKIPPED, message=f"{message} {hold_summary}")
+    for step in remaining_steps[1:]:
+        transition_step(step, StepState.SKIPPED, message=message)
     transition_run(
         earlier_run,
         RollbackState.SUPERSEDED,
         reason=f"Changes were applied, but {run.reference} started before monitoring finished. {hold_summary}",
     )
-    record_event(
-        events.SUPERSEDED,
-        earlier_run,
-        by=SYSTEM,
-        incident=earlier_run.incident_id,
-        title=get_title(earlier_run),
-        next=run.reference,
-        seen=hold_summary,
+    record_run_event(
+        events.SUPERSEDED, earlier_run, by=SYSTEM, title=earlier_run.title, next=run.reference, seen=hold_summary
     )
     run_end.apply_follow_up(earlier_run)
     if earlier_run.incident_id != run.incident_id:
@@ -122,5 +113,5 @@ def _describe_hold_progress(step: Step) -> str:
         f"“{step.name}” had been passing for {format_duration(progress.passed_for)} of the required "
         f"{format_duration(progress.required)}."
     )
-    latest_readings = " ".join(str(line["text"]) for line in step.proof)
+    latest_readings = " ".join(line["text"] for line in step.proof)
     return f"{summary} {as_sentence(latest_readings)}".strip()

@@ -104,7 +104,7 @@ def cancel_unstarted(members: Iterable[Rollback], reason: str, *, by: Person | S
         approvals.void(member.approval_request, by=by, reason=reason)
         summary = f"Nothing was changed. {reason}"
         transition_run(member, RollbackState.CANCELLED, reason=summary)
-        title = member.approval_request.title
+        title = member.title
         record_run_event(events.CANCELLED, member, by=by, title=title, summary=summary)
 
 

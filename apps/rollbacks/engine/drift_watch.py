@@ -13,7 +13,6 @@ from apps.accounts import attempt_counter
 from apps.core.task_isolation import process_each
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks import events
-from apps.rollbacks.engine import run_end
 from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context, load_planned_steps
@@ -102,7 +101,7 @@ def _record_drift(rollback: Rollback, position: int, part: str, summary: str) ->
         events.DRIFTED,
         rollback,
         by=SYSTEM,
-        title=run_end.get_title(rollback),
+        title=rollback.title,
         position=position,
         part=part,
         message=summary,

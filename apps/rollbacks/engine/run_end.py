@@ -15,18 +15,13 @@ from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import StepSpec, load_plan
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
-from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES, RollbackState, StepState
+from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepState
 from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
 from apps.rollbacks.verification import follow_up_checks
 from apps.timeline.audit.batch import update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import RESUME_GITOPS_ACTION
-
-
-def get_title(rollback: Rollback) -> str:
-    """Return the title of the run's approval request, such as "Roll back portal to v2.30.4 in eu"."""
-    return rollback.approval_request.title
 
 
 def ask_operator(leased_run: LeasedRun, position: int, reason: str, cause: Cause | None = None) -> None:
@@ -37,13 +32,13 @@ def ask_operator(leased_run: LeasedRun, position: int, reason: str, cause: Cause
 
 def mark_needs_operator(run: Rollback, step: Step, reason: str, cause: Cause | None = None) -> None:
     """Move the run to `needs_operator` at this step. Call inside the fenced transaction."""
-    if step.state in {StepState.RUNNING, StepState.VERIFYING} and step.kind != "human":
+    if step.state in STEP_IN_PROGRESS_STATES and step.kind != "human":
         transition_step(step, StepState.UNKNOWN, message=reason, cause=cause)
     elif cause and cause != step.cause:  # its undo is stuck
         step.cause = cause
         update(step, ("cause",))
     transition_run(run, RollbackState.NEEDS_OPERATOR, reason=reason)
-    record_run_event(events.NEEDS_OPERATOR, run, by=SYSTEM, title=get_title(run), reason=reason, position=step.position)
+    record_run_event(events.NEEDS_OPERATOR, run, by=SYSTEM, title=run.title, reason=reason, position=step.position)
 
 
 def get_current_step(run: Rollback) -> Step:
@@ -63,13 +58,12 @@ def record_blocked_by_freeze(leased_run: LeasedRun) -> None:
         if (last_event := run_events.first()) is not None and last_event.kind in freeze_kinds:
             return
         freeze_switch = FreezeSwitch.objects.get(environment_id=run.environment_id)
-        if not freeze_switch.frozen and (
-            frozen_steps := list_frozen_steps(run, leased_run.steps.values(), freeze_switch)
-        ):
+        frozen_steps = [] if freeze_switch.frozen else list_frozen_steps(run, leased_run.steps.values(), freeze_switch)
+        if frozen_steps:
             reason = " ".join(frozen_step.reason for frozen_step in frozen_steps)
-            record_run_event(events.BLOCKED_BY_SHARED_FREEZE, run, by=SYSTEM, title=get_title(run), reason=reason)
+            record_run_event(events.BLOCKED_BY_SHARED_FREEZE, run, by=SYSTEM, title=run.title, reason=reason)
         else:
-            record_run_event(events.BLOCKED_BY_FREEZE, run, by=SYSTEM, title=get_title(run))
+            record_run_event(events.BLOCKED_BY_FREEZE, run, by=SYSTEM, title=run.title)
 
 
 def start_compensation(leased_run: LeasedRun) -> None:
@@ -77,7 +71,7 @@ def start_compensation(leased_run: LeasedRun) -> None:
     with leased_run.fenced() as run:
         run.compensating = True
         run.save(update_fields=["compensating"])
-        record_run_event(events.COMPENSATING, run, by=SYSTEM, title=get_title(run))
+        record_run_event(events.COMPENSATING, run, by=SYSTEM, title=run.title)
 
 
 def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
@@ -103,33 +97,32 @@ def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
         if state in {RollbackState.SUCCEEDED, RollbackState.FAILED}:
             checklists.record_playbook_use(run)
         if state == RollbackState.PAUSED:
-            record_run_event(events.PAUSED, run, by=SYSTEM, title=get_title(run), reason=reason)
+            record_run_event(events.PAUSED, run, by=SYSTEM, title=run.title, reason=reason)
         elif state == RollbackState.SUCCEEDED:
             _handle_success(run)
         elif state == RollbackState.CANCELLED:
-            record_run_event(events.CANCELLED, run, by=SYSTEM, title=get_title(run), summary=effect_summary)
+            record_run_event(events.CANCELLED, run, by=SYSTEM, title=run.title, summary=effect_summary)
             _handle_halt(run, reason)
         else:
-            record_run_event(events.FAILED, run, by=SYSTEM, title=get_title(run), reason=reason)
+            record_run_event(events.FAILED, run, by=SYSTEM, title=run.title, reason=reason)
             _handle_halt(run, reason)
     failpoint("finished")
 
 
 def _close_running_steps(leased_run: LeasedRun) -> None:
     """Fail a running step that had some effect; return one that had none to pending."""
+    applied_positions = {attempt.position for attempt in leased_run.attempts if attempt.state in APPLIED_STATES}
     for step in leased_run.steps.values():
         if step.state != StepState.RUNNING:
             continue
-        if any(
-            attempt.position == step.position and attempt.state in APPLIED_STATES for attempt in leased_run.attempts
-        ):
+        if step.position in applied_positions:
             transition_step(step, StepState.FAILED, message="The run ended with this step partially completed.")
         else:
             transition_step(step, StepState.PENDING, message="The run ended before this step completed.")
 
 
 def _handle_success(run: Rollback) -> None:
-    record_run_event(events.SUCCEEDED, run, by=SYSTEM, title=get_title(run))
+    record_run_event(events.SUCCEEDED, run, by=SYSTEM, title=run.title)
     if not run.is_unattended_drill:  # its target is no longer live
         apply_follow_up(run)
     follow_up_checks.create_stages(run, load_plan(run).get("verification", []))
@@ -184,7 +177,7 @@ def _handle_halt(run: Rollback, reason: str) -> None:
 
 def describe_effects(steps: list[Step]) -> str:
     """Summarise the run's effects: "Completed: steps 1, 2. Outcome unknown: step 4. Not completed: steps 5–7."."""
-    return " ".join(f"{label.capitalize()}: {steps_text}." for label, steps_text, _ in summarise_effects(steps).facts)
+    return " ".join(f"{fact.label.capitalize()}: {fact.steps}." for fact in summarise_effects(steps).facts)
 
 
 def _get_cancellation_reason(run: Rollback) -> str:

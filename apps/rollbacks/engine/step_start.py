@@ -5,7 +5,6 @@ from __future__ import annotations
 from apps.approvals.rules.slots import join_names
 from apps.core.clock import database_now
 from apps.rollbacks import events
-from apps.rollbacks.engine import run_end
 from apps.rollbacks.engine.decisions import BeginStep
 from apps.rollbacks.engine.scheduler import decide
 from apps.rollbacks.lease.leased_run import LeasedRun
@@ -17,7 +16,7 @@ from apps.timeline.audit_log import SYSTEM
 
 def begin_run(leased_run: LeasedRun) -> None:
     """Start the run and its first step, unless it was cancelled concurrently."""
-    title = run_end.get_title(leased_run.rollback)
+    title = leased_run.rollback.title
 
     def write_start(run: Rollback) -> None:
         if run.state != RollbackState.QUEUED:
@@ -62,11 +61,9 @@ def _describe_approvers(step: Step) -> str:
         step.approval_request.votes.filter(decision="approve").select_related("person").order_by("cast_at")
     )
     names = join_names([vote.person.name for vote in approving_votes], "and")
-    return (
-        f"Approved by {names}."
-        if names
-        else f"Self-approved by {step.approval_request.requester.name} using break-glass."
-    )
+    if names:
+        return f"Approved by {names}."
+    return f"Self-approved by {step.approval_request.requester.name} using break-glass."
 
 
 def _mark_started(run: Rollback, step: Step) -> None:

@@ -58,16 +58,13 @@ def verify(leased_run: LeasedRun, position: int) -> float:
 
 def _get_accepted_undo_calls(leased_run: LeasedRun, planned_step: PlannedStep) -> dict[str, ActionCall]:
     """Return the step's accepted inverse calls, keyed by part."""
-    calls = {part: planned_step.build_undo_call(part) for part in planned_step.parts}
-    return {
-        part: call
-        for part, call in calls.items()
-        if call
-        and any(
-            attempt.state in APPLIED_STATES
-            for attempt in leased_run.get_attempts(planned_step.position, "compensate", part)
-        )
-    }
+    calls = {}
+    for part in planned_step.parts:
+        call = planned_step.build_undo_call(part)
+        attempts = leased_run.get_attempts(planned_step.position, "compensate", part)
+        if call and any(attempt.state in APPLIED_STATES for attempt in attempts):
+            calls[part] = call
+    return calls
 
 
 def _verify_calls(

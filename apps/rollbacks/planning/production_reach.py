@@ -25,9 +25,7 @@ def get_production_roles(environment: Environment) -> frozenset[str]:
     In production, that is all of them. Elsewhere, it is each role that acts on an account or project that one of the
     organisation's production environments uses or has used, or that shares an ambient credential with one.
     """
-    return (
-        frozenset(ROLES) if is_production(environment.kind) else frozenset(get_roles_reaching_production(environment))
-    )
+    return frozenset(ROLES if is_production(environment.kind) else get_roles_reaching_production(environment))
 
 
 def has_changing_step(steps: Iterable[StepSpec], roles: frozenset[str]) -> bool:
@@ -58,12 +56,15 @@ def explain_production_impact(environment: Environment, steps: Iterable[StepSpec
         credential = f" with the {production_use.shared_credential}" if production_use.shared_credential else ""
         resource = f"resources{credential} {verb} by {production_use.environment}"
         positions_by_resource.setdefault(resource, []).extend(changing_positions)
-    return [
-        f"Step{'s' * (len(positions) > 1)} {join_names(sorted(map(str, positions)), 'and')} in {environment} "
-        f"change{'s' * (len(positions) == 1)} {resource}, so this counts as a production change."
-        for resource, positions in positions_by_resource.items()
-        if positions
-    ]
+    warnings = []
+    for resource, positions in positions_by_resource.items():
+        if positions:
+            noun, verb = ("Step", "changes") if len(positions) == 1 else ("Steps", "change")
+            numbers = join_names(sorted(map(str, positions)), "and")
+            warnings.append(
+                f"{noun} {numbers} in {environment} {verb} {resource}, so this counts as a production change."
+            )
+    return warnings
 
 
 def would_change(definition: Definition, catalogue: Catalogue, roles: frozenset[str]) -> bool:

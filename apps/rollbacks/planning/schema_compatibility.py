@@ -362,11 +362,9 @@ def add_tracking_issue_step(
     has_issue_step = any(isinstance(step, ActionStep) and step.use == CREATE_ISSUE_ACTION for step in definition.steps)
     if definition.kind != PlaybookKind.ROLLBACK or not breaking or has_issue_step or predict_database_steps(definition):
         return definition
-    return (
-        replace(definition, steps=(*definition.steps, _build_issue_step(breaking)))
-        if _can_create_issue(environment)
-        else definition
-    )
+    if not _can_create_issue(environment):
+        return definition
+    return replace(definition, steps=(*definition.steps, _build_issue_step(breaking)))
 
 
 def _can_create_issue(environment: Environment) -> bool:
@@ -380,16 +378,11 @@ def _can_create_issue(environment: Environment) -> bool:
 
 def _build_issue_step(breaking: Sequence[AppliedMigration]) -> ActionStep:
     role, _, action = CREATE_ISSUE_ACTION.partition(".")
-    lines = [
-        (
-            f"- {migration.id} from {migration.version} "
-            f"{migration.because}.{f' To reverse: {migration.down}' if migration.down else ''}"
-        )
-        for migration in breaking
-    ]
-    description = escape_braces(
-        "\n".join(["The code was rolled back, but these migrations are still applied:", *lines])
-    )
+    lines = ["The code was rolled back, but these migrations are still applied:"]
+    for migration in breaking:
+        reversal = f" To reverse: {migration.down}" if migration.down else ""
+        lines.append(f"- {migration.id} from {migration.version} {migration.because}.{reversal}")
+    description = escape_braces("\n".join(lines))
     return ActionStep(
         name=ISSUE_STEP_NAME,
         on_failure=OnFailure.CONTINUE,

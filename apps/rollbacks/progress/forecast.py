@@ -16,9 +16,7 @@ from apps.playbooks.library import get_definition
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepApprovalState, StepState
 
-STALLED_STATES = frozenset({"paused", "needs_operator", "cancelling"})
-
-
+STALLED_STATES = frozenset({RollbackState.PAUSED, RollbackState.NEEDS_OPERATOR, RollbackState.CANCELLING})
 MAX_HISTORY_RUNS = 50  # past runs used per environment
 
 
@@ -82,7 +80,7 @@ class PastDuration(NamedTuple):
 def get_past_durations(environment_id: UUID) -> dict[str, PastDuration]:
     """Return how long each playbook's runs took in the environment, by slug."""
     successful_runs = Rollback.objects.filter(
-        environment_id=environment_id, state="succeeded", approved_at__isnull=False
+        environment_id=environment_id, state=RollbackState.SUCCEEDED, approved_at__isnull=False
     )
     seconds_by_playbook: dict[str, list[float]] = defaultdict(list)
     for run in successful_runs.select_related("revision__playbook").order_by("-proposed_at")[:MAX_HISTORY_RUNS]:

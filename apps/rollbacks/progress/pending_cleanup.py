@@ -75,7 +75,7 @@ def is_abandoned(rollback: Rollback, step: Step) -> bool:
         return False
     failed = step.state == StepState.FAILED and step.on_failure not in {"continue", "ask"}
     started_cleanups = rollback.steps.filter(position__in=cleanup_positions, position__gt=step.position).exclude(
-        state="pending"
+        state=StepState.PENDING
     )
     return rollback.cancel_requested or (failed and started_cleanups.exists())
 

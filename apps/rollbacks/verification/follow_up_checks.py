@@ -164,7 +164,7 @@ def _finish_stage(run: Rollback, stage: FollowUpStage, state: str, message: str)
 
 
 def _record_stage_event(event_kind: EventKind, run: Rollback, stage: FollowUpStage, **details: DetailValue) -> None:
-    record_run_event(event_kind, run, by=SYSTEM, title=run.approval_request.title, stage=stage.title, **details)
+    record_run_event(event_kind, run, by=SYSTEM, title=run.title, stage=stage.title, **details)
 
 
 POLLS_PER_STAGE = 20  # evenly spaced

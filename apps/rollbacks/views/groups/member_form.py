@@ -141,7 +141,7 @@ class MemberForm(forms.Form):
     def add_application_error(self, error: ApplicationError) -> None:
         """Show an error from planning on the field that it names, or else on the environment."""
         field_name = str(error.extra.get("field", "")).replace("inputs.", "input-", 1)
-        message = error.message.removeprefix(f"{self.environment}: ")
+        message = str(error)  # unlike `error.message`, it does not name the environment
         self.add_error(field_name if field_name in self.fields else None, message)
 
     def _get_defaults(self) -> dict[str, str]:
