@@ -126,6 +126,11 @@ def get_role_permissions(role: Role) -> set[str]:
     return set(role.permission_codes).union(*(grant.permission_codes for grant in role.grants.all()))
 
 
+def get_combined_permissions(roles: Iterable[Role]) -> frozenset[str]:
+    """Return every permission that any of the roles gives, in any scope."""
+    return frozenset[str]().union(*map(get_role_permissions, roles))
+
+
 def reject_self_escalation(
     by: Person | System, role: Role, gained_permissions: Iterable[str], *, self_assigning: bool = False
 ) -> None:

@@ -86,19 +86,16 @@ def add_person(
     if by is not SYSTEM or User.objects.filter(email=normalised_email, is_email_unverified=True).exists():
         person.membership, person.active = Membership.INVITED, False
     _validate_fields(person)
+    duplicate_message = f"email: {normalised_email} has already been added to this organisation."
     if Person.objects.filter(organisation=organisation, email=normalised_email).exists():
-        raise InvalidInputError(
-            f"email: {normalised_email} has already been added to this organisation.", field="email"
-        )
+        raise InvalidInputError(duplicate_message, field="email")
     requested_roles = [_get_role(organisation, slug) for slug in dict.fromkeys(roles)]
     person.user = _get_or_create_user(normalised_email, name.strip(), password)
     try:
         with transaction.atomic():
             person.save()
     except IntegrityError as error:
-        raise InvalidInputError(
-            f"email: {normalised_email} has already been added to this organisation.", field="email"
-        ) from error
+        raise InvalidInputError(duplicate_message, field="email") from error
     record_event(PERSON_ADDED, person, by=by, name=person.name, email=normalised_email)
     sensitive_roles = [role for role in requested_roles if get_role_permissions(role) & SENSITIVE_PERMISSIONS]
     approval_pending = sensitive_roles and _request_role_approval(person, sensitive_roles, by)
@@ -114,7 +111,8 @@ def change_details(person: Person, *, name: str, time_zone: str, by: Person) -> 
     if by.pk != person.pk:
         raise ForbiddenError("You can only edit your own details.")
     person = lock_person(person)
-    old_name, person.name = person.name, name.strip()
+    old_name = person.name
+    person.name = name.strip()
     _validate_time_zone(time_zone or "UTC")
     _validate_fields(person)
     person.save(update_fields=["name"])
@@ -172,7 +170,8 @@ def change_contact(person: Person, *, phone: str, by: Principal) -> Person:
     if by.pk != person.pk:
         may(by, ADMINISTER, person).raise_if_denied()
     person = lock_person(person)
-    old_phone, person.phone = person.phone, _clean_phone(phone)
+    old_phone = person.phone
+    person.phone = _clean_phone(phone)
     if person.phone != old_phone:
         person.save(update_fields=["phone"])
         record_event(CONTACT_CHANGED, person, by=by, name=person.name)  # the number is private, so omit it
@@ -227,19 +226,17 @@ def reactivate_person(person: Person, *, by: Person) -> Person:
     if person.membership != Membership.ACCEPTED:
         return _reinvite(person, by)
     # Undoing a recent deactivation counts as granting no permissions, so it needs no second approval.
-    restored_permissions = (
-        frozenset().union(*(get_role_permissions(role) for role in person.roles.all()))
-        if _is_past_undo_window(person)
-        else frozenset()
-    )
+    restored_roles = list(person.roles.all()) if _is_past_undo_window(person) else []
     change = SensitiveChange(
         action="person.reactivate",
         subject=person,
         title=f"Reactivate {person.name}",
         arguments={"person": str(person.pk)},
-        affected_permissions=restored_permissions,
+        affected_permissions=grants.get_combined_permissions(restored_roles),
     )
-    return person if request_second_approval(change, by=by) else _activate(person, by)
+    if request_second_approval(change, by=by):
+        return person
+    return _activate(person, by)
 
 
 def _is_past_undo_window(person: Person) -> bool:
@@ -272,7 +269,7 @@ def lock_person(person: Person) -> Person:
 def _request_role_approval(person: Person, roles: Sequence[Role], by: Actor) -> bool:
     """Request a second approval if the roles are sensitive. Return True if the assignment must wait for it."""
     arguments = {"person": str(person.pk), "roles": [str(role.pk) for role in roles]}
-    permissions = frozenset().union(*(get_role_permissions(role) for role in roles))
+    permissions = grants.get_combined_permissions(roles)
     title = (
         f"Assign the {' and '.join(role.name for role in roles)} {'role' if len(roles) == 1 else 'roles'} to "
         f"{person.name}"

@@ -206,11 +206,8 @@ def _redirect_to_invitations_or_sign_out(request: Request) -> HttpResponseBase |
     invitations_url = reverse("accounts:invitations")
     if not request.invitations:
         return _sign_out(request)
-    return (
-        None
-        if request.path.startswith((invitations_url, with_base_path(form_origin.AUTH_PATH_PREFIX)))
-        else redirect(invitations_url)
-    )
+    allowed_prefixes = (invitations_url, with_base_path(form_origin.AUTH_PATH_PREFIX))
+    return None if request.path.startswith(allowed_prefixes) else redirect(invitations_url)
 
 
 def _sign_out(request: HttpRequest) -> HttpResponseBase:

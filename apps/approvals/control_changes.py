@@ -6,9 +6,9 @@ Everyone with the same permission is notified. Actions declare that they weaken 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
-from typing import Any
+from typing import NamedTuple
 from uuid import UUID
 
 from django.conf import settings
@@ -51,47 +51,57 @@ RECENT_CHANGE_WINDOW = timedelta(days=14)
 MAX_LISTED = 4
 
 
+class OtherApprovers(NamedTuple):
+    """The people besides the requester who hold `permission`: organisation-wide, or only through `grant`."""
+
+    people: list[Person]
+    permission: str
+    grant: Grant | None = None
+
+
 def request_second_approval(change: SensitiveChange, by: Person) -> PendingChange | None:
     """Request approval from another holder of the strongest affected permission. Return None if there is none.
 
     Idempotent: an identical open request is reused.
     """
-    permission, approvers = _find_other_approvers(by, change.affected_permissions)
-    scoped_grant = None if approvers else _find_scoped_approver_grant(by)
-    if scoped_grant:
-        permission, approvers = APPROVE, _list_other_grant_holders(scoped_grant, by)
-    if not approvers or (change.ignores_link_duplicates and not _has_separately_invited_approver(by)):
+    approvers = _find_other_approvers(by, change.affected_permissions)
+    if approvers is None or (change.ignores_link_duplicates and not _has_separately_invited_approver(by)):
         _enforce_removal_cooldown(by)
         return None
-    approvers = _filter_independent(approvers, by, change)
+    independent_people = _filter_independent(approvers.people, by, change)
     content = {"deed": change.action, "arguments": dict(change.arguments)}
-    approval_request = (
-        _get_open_requests(change.subject).filter(content_hash=lifecycle.hash_content(content), requester=by).first()
-    )
+    identical = _get_open_requests(change.subject).filter(content_hash=lifecycle.hash_content(content), requester=by)
+    approval_request = identical.first()
     if approval_request is None:
-        lock_rules_shared(by.organisation_id)
-        roles = [scoped_grant.role.slug] if scoped_grant else _list_role_slugs_with(by.organisation_id, permission)
-        fallback_policy = SubjectPolicy(POLICY_NAME, {"any_of": roles, "needed": 1}, None, EXPIRES_MINUTES, floor=True)
-        policy_decision = evaluate_policy(
-            by.organisation_id, kind=REQUEST_KIND, otherwise=fallback_policy, required_permission=permission
-        )
-        scope_fields: dict[str, Any] = (
-            {"service": scoped_grant.service, "environment": scoped_grant.environment} if scoped_grant else {}
-        )
-        approval_request = lifecycle.request_approval(
-            organisation=by.organisation,
-            kind=REQUEST_KIND,
-            title=change.title[:300],
-            subject=change.subject,
-            requester=by,
-            content=content,
-            rule_reason=change.detail[:300],
-            causes=change.involved_people,
-            **{**policy_decision.as_request_kwargs(), "required_permission": permission},
-            **scope_fields,
-        )
-        store_change(approval_request, change.action, content["arguments"])
-    return _to_pending_change(approval_request, approvers)
+        approval_request = _create_request(change, content, approvers, by)
+    return _to_pending_change(approval_request, independent_people)
+
+
+def _create_request(
+    change: SensitiveChange, content: Mapping[str, object], approvers: OtherApprovers, by: Person
+) -> ApprovalRequest:
+    lock_rules_shared(by.organisation_id)
+    permission, grant = approvers.permission, approvers.grant
+    roles = [grant.role.slug] if grant else _list_role_slugs_with(by.organisation_id, permission)
+    fallback_policy = SubjectPolicy(POLICY_NAME, {"any_of": roles, "needed": 1}, None, EXPIRES_MINUTES, floor=True)
+    policy_decision = evaluate_policy(
+        by.organisation_id, kind=REQUEST_KIND, otherwise=fallback_policy, required_permission=permission
+    )
+    approval_request = lifecycle.request_approval(
+        organisation=by.organisation,
+        kind=REQUEST_KIND,
+        title=change.title[:300],
+        subject=change.subject,
+        requester=by,
+        content=content,
+        rule_reason=change.detail[:300],
+        causes=change.involved_people,
+        service=grant.service if grant else None,
+        environment=grant.environment if grant else None,
+        **{**policy_decision.as_request_kwargs(), "required_permission": permission},
+    )
+    store_change(approval_request, change.action, change.arguments)
+    return approval_request
 
 
 def list_pending_changes(subjects: Sequence[Model]) -> list[PendingChange]:
@@ -121,13 +131,13 @@ def apply_approved_change(approval_request: ApprovalRequest, by: Person | System
     notify_approvers(approval_request, by)
 
 
-def store_change(approval_request: ApprovalRequest, action: str, arguments: Any) -> None:
+def store_change(approval_request: ApprovalRequest, action: str, arguments: Mapping[str, object]) -> None:
     """Mark the request as a control change and store the action to run on approval."""
     ControlChange.objects.create(
         organisation_id=approval_request.organisation_id,
         approval_request=approval_request,
         action=action,
-        arguments=arguments,
+        arguments=dict(arguments),
     )
 
 
@@ -187,17 +197,20 @@ def _format_approver_names(approval_request: ApprovalRequest) -> str:
     return join_names([vote.person.name for vote in approval_request.votes.all()], "and")
 
 
-def _find_other_approvers(by: Person, affected_permissions: Iterable[str]) -> tuple[str, list[Person]]:
-    """Return the strongest applicable permission that another person holds, and its holders."""
+def _find_other_approvers(by: Person, affected_permissions: Iterable[str]) -> OtherApprovers | None:
+    """Return the other holders of the strongest applicable permission, or else those of a scoped grant."""
     strongest = next(
         (permission for permission in PERMISSIONS_STRONGEST_FIRST if permission in affected_permissions), APPROVE
     )
     for permission in PERMISSIONS_STRONGEST_FIRST[PERMISSIONS_STRONGEST_FIRST.index(strongest) :]:
         role_slugs = _list_role_slugs_with(by.organisation_id, permission)
-        approvers = [person for person in get_approvers(by.organisation_id, role_slugs) if person.pk != by.pk]
-        if approvers:
-            return permission, approvers
-    return APPROVE, []
+        if people := list(get_approvers(by.organisation_id, role_slugs).exclude(pk=by.pk)):
+            return OtherApprovers(people, permission)
+    grants = Grant.objects.filter(organisation_id=by.organisation_id, permission_codes__contains=[APPROVE])
+    for grant in grants.select_related("role", "service", "environment").order_by("pk"):
+        if people := list(get_approvers(by.organisation_id, [grant.role.slug]).exclude(pk=by.pk)):
+            return OtherApprovers(people, APPROVE, grant)
+    return None
 
 
 def _has_separately_invited_approver(by: Person) -> bool:
@@ -224,17 +237,6 @@ def _filter_independent(approvers: Sequence[Person], by: Person, change: Sensiti
     return independent_approvers
 
 
-def _find_scoped_approver_grant(by: Person) -> Grant | None:
-    """Return a grant through which another person can approve, for when no one else can organisation-wide."""
-    grants = Grant.objects.filter(organisation_id=by.organisation_id, permission_codes__contains=[APPROVE])
-    grants = grants.select_related("role", "service", "environment").order_by("pk")
-    return next((grant for grant in grants if _list_other_grant_holders(grant, by)), None)
-
-
-def _list_other_grant_holders(grant: Grant, by: Person) -> list[Person]:
-    return [person for person in get_approvers(by.organisation_id, [grant.role.slug]) if person.pk != by.pk]
-
-
 def _list_role_slugs_with(organisation_id: UUID, permission: str) -> list[str]:
     """Return the slugs of the roles that have the permission organisation-wide."""
     return sorted(
@@ -244,11 +246,7 @@ def _list_role_slugs_with(organisation_id: UUID, permission: str) -> list[str]:
 
 def _list_voters(approval_request: ApprovalRequest) -> list[Person]:
     role_slugs = {role for slot in approval_request.slots.all() for role in slot.roles}
-    return [
-        person
-        for person in get_approvers(approval_request.organisation_id, role_slugs)
-        if person.pk != approval_request.requester_id
-    ]
+    return list(get_approvers(approval_request.organisation_id, role_slugs).exclude(pk=approval_request.requester_id))
 
 
 def _get_open_requests(*subjects: Model) -> QuerySet[ApprovalRequest]:
@@ -274,26 +272,21 @@ def _to_pending_change(approval_request: ApprovalRequest, approvers: Iterable[Pe
 def _enforce_removal_cooldown(by: Person) -> None:
     """Raise ApplicationError if another approver was removed recently, so removing approvers cannot bypass them."""
     cutoff = database_now() - APPROVER_REMOVAL_COOLDOWN
-    recent_events = Event.objects.filter(organisation_id=by.organisation_id, occurred_at__gt=cutoff).exclude(
-        actor_id=None
+    recent_events = Event.objects.filter(
+        organisation_id=by.organisation_id,
+        kind__in=[PERSON_DEACTIVATED.name, ROLE_REVOKED.name, ROLE_CHANGED.name],
+        occurred_at__gt=cutoff,
     )
-    approver_role_ids = {
-        role.pk for role in Role.objects.filter(organisation_id=by.organisation_id) if APPROVE in role.permission_codes
-    }
-    deactivated_ids = RoleAssignment.objects.filter(role__in=approver_role_ids, person__active=False).values_list(
-        "person_id", flat=True
-    )
-    approver_roles_by_name = dict(Role.objects.filter(pk__in=approver_role_ids).values_list("name", "pk"))
-    for event in recent_events.filter(
-        kind__in=[PERSON_DEACTIVATED.name, ROLE_REVOKED.name, ROLE_CHANGED.name]
-    ).order_by("-pk"):
-        approver_deactivated = event.kind == PERSON_DEACTIVATED.name and event.subject_id in {
-            str(person_id) for person_id in deactivated_ids
-        }
+    approver_roles = Role.objects.filter(organisation_id=by.organisation_id, permission_codes__contains=[APPROVE])
+    approver_role_names = {role.name for role in approver_roles}
+    inactive_assignments = RoleAssignment.objects.filter(role__in=approver_roles, person__active=False)
+    deactivated_ids = {str(assignment.person_id) for assignment in inactive_assignments}
+    for event in recent_events.exclude(actor_id=None).order_by("-pk"):
+        approver_deactivated = event.kind == PERSON_DEACTIVATED.name and event.subject_id in deactivated_ids
         details = RoleDetails.parse(event.details)
         approver_role_revoked = (
             event.kind == ROLE_REVOKED.name
-            and details.role_name in approver_roles_by_name
+            and details.role_name in approver_role_names
             and event.subject_id != str(by.pk)
         )
         if approver_deactivated or approver_role_revoked or APPROVE in details.removed_permissions:

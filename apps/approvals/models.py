@@ -102,6 +102,10 @@ class ApprovalRequest(OrganisationRow):
         """The title of what a decision covers: its joint approval if it has one, otherwise itself."""
         return (self.joint or self).title
 
+    def is_open_at(self, now: datetime) -> bool:
+        """Return whether it can still be decided. An expired request stays open until a periodic task closes it."""
+        return self.state == ApprovalState.OPEN and now < self.expires_at
+
     @property
     def is_overdue(self) -> bool:
         """Whether the due time has passed. Votes still count until the request expires."""

@@ -21,9 +21,12 @@ def capture_form_errors(form: Form) -> Iterator[None]:
 
 
 def add_form_error(form: BaseForm, error: ApplicationError) -> None:
-    """Attach an error to the form field it names, replacing the API field name with the field's label."""
+    """Attach an error to the form field it names, replacing the API field name with the field's label.
+
+    A form whose field names differ from those in errors maps them in `fields_by_error_field`.
+    """
     api_field = str(error.extra.get("field", ""))
-    field_name = api_field.replace(".", "_")
+    field_name = getattr(form, "fields_by_error_field", {}).get(api_field, api_field.replace(".", "_"))
     if field_name not in form.fields:
         form.add_error(None, error.message)
         return

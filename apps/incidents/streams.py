@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from uuid import UUID
 
-from django.db.models import Case, Model, Prefetch, Value, When
+from django.db.models import Case, Prefetch, Value, When
 from django.http import HttpResponse, StreamingHttpResponse
 
 from apps.accounts.actors import Principal
@@ -27,6 +27,7 @@ from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.timeline import entries
 from apps.timeline.event_kinds import EVENT_KINDS
+from apps.timeline.isolation.foreign_keys import OrganisationRow
 from apps.timeline.live import stream
 from apps.timeline.models import Event, EventQuerySet, Visibility
 from apps.timeline.schemas import EventResponse, TimelineEventResponse
@@ -125,7 +126,7 @@ def anonymous_item_stream(
 
 
 def page_stream(
-    request: Request, topic_name: str, subject: Model, *, visibility: ScopeVisibility | None = None
+    request: Request, topic_name: str, subject: OrganisationRow, *, visibility: ScopeVisibility | None = None
 ) -> StreamingHttpResponse:
     """Return the stream of an internal page about `subject`. Raises `ForbiddenError`.
 
@@ -138,7 +139,7 @@ def page_stream(
 
 
 def poll(
-    request: Request, topic_name: str, subject: Model, *, visibility: ScopeVisibility | None = None
+    request: Request, topic_name: str, subject: OrganisationRow, *, visibility: ScopeVisibility | None = None
 ) -> HttpResponse:
     """Return what the stream would send now, for polling clients. Raises `ForbiddenError`."""
     may(request.person, SEE_INTERNAL, subject).raise_if_denied()
@@ -163,7 +164,7 @@ def overview_poll(request: Request, topic_name: str) -> HttpResponse:
     return stream.build_fragment_response(topic_name, request.organisation.pk, get_internal_audience(request.person))
 
 
-def build_access_check(by: Principal, audience: str, subject: Model) -> Callable[[], bool]:
+def build_access_check(by: Principal, audience: str, subject: OrganisationRow) -> Callable[[], bool]:
     """Return a callback that checks whether the person is still active and may see `subject` as this audience."""
     is_internal = audience.startswith(INTERNAL)
     get_current_audience = get_internal_audience if is_internal else get_member_audience

@@ -265,11 +265,16 @@ def test_users_page_shows_gaps_and_backup_approvers(ada: Person, rae: Person, te
 def test_admin_edits_role_in_ui(ada: Person, rae: Person, team: Organisation, production: Any) -> None:
     browser = sign_in(ada)
     assert browser.get("/people/roles/new/").status_code == 200
-    response = browser.post("/people/roles/additions/", {"name": "Shop Crew", "duties": "", "rights": ["see"]})
+    response = browser.post(
+        "/people/roles/additions/", {"name": "Shop Crew", "duties": "", "permission_codes": ["see"]}
+    )
     assert response["Location"] == "/people/roles/shop-crew/"
-    browser.post("/people/roles/shop-crew/changes/", {"name": "Crew", "duties": "Acts.", "rights": ["see", "tick"]})
     browser.post(
-        "/people/roles/shop-crew/grants/", {"place": f"service:{production.service_id}", "rights": ["operate"]}
+        "/people/roles/shop-crew/changes/", {"name": "Crew", "duties": "Acts.", "permission_codes": ["see", "tick"]}
+    )
+    browser.post(
+        "/people/roles/shop-crew/grants/",
+        {"scope": f"service:{production.service_id}", "permission_codes": ["operate"]},
     )
     browser.post("/people/roles/shop-crew/backup-approvers/", {"person_0": str(rae.pk)})
     role = get_role(team, "shop-crew")
@@ -278,7 +283,7 @@ def test_admin_edits_role_in_ui(ada: Person, rae: Person, team: Organisation, pr
     assert [substitute.person for substitute in role.substitutes.all()] == [rae]
     page = compact_html(browser.get("/people/roles/shop-crew/"))
     assert "Additional permissions in Shop (all environments)" in page
-    assert browser.post("/people/roles/shop-crew/grants/", {"place": "service:x"}).status_code == 422
+    assert browser.post("/people/roles/shop-crew/grants/", {"scope": "service:x"}).status_code == 422
 
 
 def test_role_changes_require_reauthentication(ada: Person, team: Organisation) -> None:
@@ -290,7 +295,7 @@ def test_role_changes_require_reauthentication(ada: Person, team: Organisation) 
     ]
     session.save()
     for path in ("additions/", "founder/changes/", "founder/grants/", "founder/backup-approvers/"):
-        response = browser.post(f"/people/roles/{path}", {"name": "Raised", "rights": ["approve"]})
+        response = browser.post(f"/people/roles/{path}", {"name": "Raised", "permission_codes": ["approve"]})
         assert response["Location"].startswith("/accounts/reauthenticate/"), path
     assert not Role.objects.filter(organisation=team, name="Raised").exists()
 

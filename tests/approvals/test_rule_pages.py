@@ -52,10 +52,10 @@ def test_admin_creates_edits_and_retires_rule(ada: Any, portal: Any) -> None:
         "name": "Two in production",
         "kinds": ["rollback.start"],
         "severities": ["P0"],
-        "where": "portal/production",
+        "scope": "portal/production",
         "any_of": ["cto", "founder"],
         "needed": "2",
-        "ladder": "5: cto\n10: founder, cto",  # escalation levels, as "minutes: roles"
+        "escalation_policy": "5: cto\n10: founder, cto",
         "due_minutes": "5",
     }
     response = browser.post("/rules/additions/", form_data, follow=True)
@@ -91,7 +91,7 @@ def test_invalid_input_shows_field_error(ada: Any) -> None:
     response = browser.post("/rules/additions/", {"name": "Mine", "needed": "2"})
     assert response.status_code == 422
     assert "Select the “any of” roles" in response.content.decode()
-    response = browser.post("/rules/additions/", {"name": "Mine", "ladder": "soon"})
+    response = browser.post("/rules/additions/", {"name": "Mine", "escalation_policy": "soon"})
     assert "Use the format “minutes: roles” on each line" in response.content.decode()
 
 

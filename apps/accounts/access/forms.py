@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from datetime import datetime, timedelta
 from typing import cast
 
 from django import forms
 from django.http import QueryDict
+from django.utils import timezone
 
 from apps.accounts.models import Organisation, Role
 from apps.accounts.rest_api.tokens import SCOPES
@@ -37,6 +39,10 @@ class TokenForm(forms.Form):
         initial="90",
         help_text="Tokens with the approve scope expire after at most 90 days.",
     )
+
+    def get_expiry(self) -> datetime | None:
+        days = self.cleaned_data["days"]
+        return timezone.now() + timedelta(days=days) if days else None
 
 
 class ServiceTokenForm(TokenForm):

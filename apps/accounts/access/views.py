@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
-from typing import Any
 from uuid import UUID
 
 from django.conf import settings
@@ -11,7 +9,6 @@ from django.contrib import messages
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.urls import reverse
-from django.utils import timezone
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_http_methods, require_POST
 
@@ -63,18 +60,29 @@ def remove_group_mapping(request: Request, mapping_id: UUID) -> HttpResponse:
 def service_tokens(request: Request) -> HttpResponse:
     """List the service tokens; a POST creates one and shows its secret once."""
     may(request.person, ADMINISTER).raise_if_denied()
-    form, new_token_context = ServiceTokenForm(_get_form_data(request)), {}
-    if request.method == "POST":
-        require_recent_sign_in(request, next_url=request.path)
-        if form.is_valid():
-            with capture_form_errors(form):
-                new_token_context = _create_service_token(request, form.cleaned_data)
+    form = ServiceTokenForm(_get_form_data(request))
+    if request.method != "POST":
+        return _render_service_tokens(request, form)
+    require_recent_sign_in(request, next_url=request.path)
+    if form.is_valid():
+        with capture_form_errors(form):
+            token, secret = tokens.create_token(
+                request.organisation,
+                person=None,
+                name=form.cleaned_data["name"],
+                scopes=form.cleaned_data["scopes"],
+                expires_at=form.get_expiry(),
+                by=request.person,
+            )
+            return _render_service_tokens(request, ServiceTokenForm(), status=201, new_token=token, secret=secret)
+    return _render_service_tokens(request, form, status=400)
+
+
+def _render_service_tokens(
+    request: Request, form: ServiceTokenForm, status: int = 200, **extra: object
+) -> HttpResponse:
     token_list = Token.objects.filter(organisation=request.organisation, person=None).order_by("-created_at")
-    context = {"tokens": token_list, "form": ServiceTokenForm() if new_token_context else form, **new_token_context}
-    if new_token_context:
-        status = 201
-    else:
-        status = 400 if request.method == "POST" else 200
+    context = {"tokens": token_list, "form": form, **extra}
     return render(request, "accounts/service_tokens.html", context, status=status)
 
 
@@ -108,16 +116,3 @@ def reset_mfa(request: Request, person_id: UUID) -> HttpResponse:
 def _get_form_data(request: Request) -> QueryDict | None:
     """Return the POST data, or the form data that was saved before reauthentication."""
     return request.POST if request.method == "POST" else pop_pending_form(request, request.path)
-
-
-def _create_service_token(request: Request, cleaned_data: dict[str, Any]) -> dict[str, object]:
-    days = cleaned_data["days"]
-    token, secret = tokens.create_token(
-        request.organisation,
-        person=None,
-        name=cleaned_data["name"],
-        scopes=cleaned_data["scopes"],
-        expires_at=timezone.now() + timedelta(days=days) if days else None,
-        by=request.person,
-    )
-    return {"new_token": token, "secret": secret}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import date, datetime, time, timedelta
-from typing import Any
 from zoneinfo import ZoneInfo
 
 from django.db import transaction
@@ -106,14 +105,8 @@ def create_override(
     )
     zone = ZoneInfo(rotation.time_zone)
     since, until = (f"{timestamp.astimezone(zone):%-d %b, %H:%M %Z}" for timestamp in (starts_at, ends_at))
-    reason_suffix = f": {reason}" if reason else "."
-    event_details: dict[str, Any] = {
-        "name": person.name,
-        "duty": Duty(rotation.duty).label,
-        "since": since,
-        "until": until,
-    }
-    record_event(OVERRIDE_CREATED, override, by=by, because=reason_suffix, **event_details)
+    details = {"name": person.name, "duty": str(Duty(rotation.duty).label), "since": since, "until": until}
+    record_event(OVERRIDE_CREATED, override, details, by=by, because=f": {reason}" if reason else ".")
     return override
 
 
@@ -125,7 +118,7 @@ def end_override(override: OnCallOverride, *, by: Person) -> None:
     override.delete()
 
 
-def _keep_running_shift(organisation: Organisation, duty: str) -> dict[str, Any]:
+def _keep_running_shift(organisation: Organisation, duty: str) -> dict[str, object]:
     """Return the fields that preserve the running shift of the existing rotation, if there is one."""
     rotation = next(
         (candidate for candidate in schedule.list_rotations(organisation.pk) if candidate.duty == duty), None

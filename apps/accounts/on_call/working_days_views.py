@@ -26,6 +26,8 @@ ONE_YEAR = timedelta(days=365)
 class CalendarForm(forms.Form):
     """The holiday region and its exceptions."""
 
+    fields_by_error_field = {"worked": "extra_working_days"}
+
     region = forms.CharField(
         label="Public holiday region",
         max_length=50,
@@ -39,7 +41,7 @@ class CalendarForm(forms.Form):
         help_text="One date or range per line, followed by a name: 2026-12-24 Office closed, or 2026-12-24 - "
         "2027-01-02 Break",
     )
-    worked = forms.CharField(
+    extra_working_days = forms.CharField(
         label="Additional working days",
         required=False,
         widget=forms.Textarea({"rows": 2}),
@@ -49,14 +51,16 @@ class CalendarForm(forms.Form):
     def __init__(self, calendar: BusinessCalendar, data: QueryDict | None = None) -> None:
         closed = "\n".join(f"{day} {name}" for day, name in sorted(calendar.closed.items()))
         extra_working_days = "\n".join(map(str, sorted(calendar.extra_working_days)))
-        super().__init__(data, initial={"region": calendar.region, "closed": closed, "worked": extra_working_days})
+        super().__init__(
+            data, initial={"region": calendar.region, "closed": closed, "extra_working_days": extra_working_days}
+        )
 
     def clean_closed(self) -> list[tuple[date, str]]:
         """Return (date, name) pairs."""
         return _parse_days(self.cleaned_data["closed"])
 
-    def clean_worked(self) -> list[date]:
-        return [day for day, _ in _parse_days(self.cleaned_data["worked"])]
+    def clean_extra_working_days(self) -> list[date]:
+        return [day for day, _ in _parse_days(self.cleaned_data["extra_working_days"])]
 
 
 @require_GET
@@ -73,8 +77,7 @@ def update_calendar(request: Request) -> HttpResponse:
     form = CalendarForm(get_calendar(request.organisation), request.POST)
     if form.is_valid():
         with capture_form_errors(form):
-            fields = dict(form.cleaned_data)
-            set_calendar(request.organisation, by=request.person, extra_working_days=fields.pop("worked"), **fields)
+            set_calendar(request.organisation, by=request.person, **form.cleaned_data)
             messages.success(request, "Working days saved. They apply to new due dates.")
             return redirect("accounts:holidays")
     return _render_page(request, form)

@@ -8,6 +8,7 @@ user's other such accounts. Approval counting uses the same function, so it alwa
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import NamedTuple
 from uuid import UUID
 
 from django.conf import settings
@@ -34,6 +35,12 @@ COMMAND_HINT_MESSAGE = (
 )
 LINK_PAIR_ADVICE = "An invite link was copied. Ask both users, outside the portal, whether they set their own password."
 DuplicatePairs = Mapping[tuple[UUID, UUID], str]  # (person ID, other ID) in both orders: what matches
+
+
+class DuplicatePair(NamedTuple):
+    person: Person
+    other: Person
+    match_label: str
 
 
 def find_duplicates(organisation_id: UUID) -> DuplicatePairs:
@@ -63,27 +70,25 @@ def unconfirmed_link_filter() -> Q:
 
 def get_cached_duplicates(person: Person) -> DuplicatePairs:
     """Return the suspected duplicates in the person's organisation, cached on the instance."""
-    if "_alike" not in person.__dict__:
-        person.__dict__["_alike"] = find_duplicates(person.organisation_id)
-    duplicates: DuplicatePairs = person.__dict__["_alike"]
+    if "_duplicates_cache" not in person.__dict__:
+        person.__dict__["_duplicates_cache"] = find_duplicates(person.organisation_id)
+    duplicates: DuplicatePairs = person.__dict__["_duplicates_cache"]
     return duplicates
 
 
-def list_active_pairs(organisation_id: UUID) -> list[tuple[Person, Person, str]]:
+def list_active_pairs(organisation_id: UUID) -> list[DuplicatePair]:
     """Return each suspected duplicate pair of active people once, with what matches."""
     duplicates = find_duplicates(organisation_id)
     active_by_id = {
         person.pk: person
         for person in Person.objects.filter(pk__in={person_id for person_id, _ in duplicates}, active=True)
     }
-    pairs = [
-        (active_by_id[person_id], active_by_id[other_id], match_label)
-        for (person_id, other_id), match_label in duplicates.items()
-        if person_id in active_by_id and other_id in active_by_id
-    ]
-    return sorted(
-        (pair for pair in pairs if pair[0].email < pair[1].email), key=lambda pair: (pair[0].name, pair[0].email)
-    )
+    pairs = []
+    for (person_id, other_id), match_label in duplicates.items():
+        person, other = active_by_id.get(person_id), active_by_id.get(other_id)
+        if person and other and person.email < other.email:
+            pairs.append(DuplicatePair(person, other, match_label))
+    return sorted(pairs, key=lambda pair: (pair.person.name, pair.person.email))
 
 
 @transaction.atomic

@@ -21,7 +21,7 @@ from django.urls import reverse
 from apps.accounts import membership
 from apps.accounts.dual_control import PendingChange, SensitiveChange, list_pending_changes, request_second_approval
 from apps.accounts.events import INVITE_LINK_APPROVED, INVITE_LINK_COPIED, INVITE_LINK_USED, PERSON_ADDED
-from apps.accounts.grants import get_role_permissions
+from apps.accounts.grants import get_combined_permissions
 from apps.accounts.lifecycle import lock_person
 from apps.accounts.models import Person, User
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
@@ -173,7 +173,7 @@ def _is_copy_approved(person: Person, by: Person) -> bool:
 
 
 def _request_approval(person: Person, by: Person) -> PendingChange | None:
-    permissions = frozenset().union(*(get_role_permissions(role) for role in person.roles.all()))
+    permissions = get_combined_permissions(person.roles.all())
     if list_pending_changes(person):  # a sensitive role may be awaiting approval
         permissions |= {APPROVE}
     change = SensitiveChange(

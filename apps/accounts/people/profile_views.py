@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
 from uuid import UUID
 
 from django.contrib import messages
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.urls import reverse
-from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle, rest_api, sessions
@@ -50,14 +48,13 @@ def create_token(request: Request) -> HttpResponse:
     require_recent_sign_in(request, next_url=reverse("accounts:profile"))
     form = TokenForm(request.POST)
     if form.is_valid():
-        days = form.cleaned_data["days"]
         with capture_form_errors(form):
             token, secret = tokens.create_token(
                 request.organisation,
                 person=request.person,
                 name=form.cleaned_data["name"],
                 scopes=form.cleaned_data["scopes"],
-                expires_at=timezone.now() + timedelta(days=days) if days else None,
+                expires_at=form.get_expiry(),
                 by=request.person,
             )
             return _render_profile(request, status=201, new_token=token, secret=secret)

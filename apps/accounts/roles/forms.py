@@ -30,7 +30,7 @@ class RoleForm(forms.Form):
         widget=forms.Textarea(attrs={"rows": 2}),
         help_text="Describe the role in one sentence.",
     )
-    rights = forms.MultipleChoiceField(
+    permission_codes = forms.MultipleChoiceField(
         label="Organisation-wide permissions",
         required=False,
         choices=PERMISSION_CHOICES,
@@ -41,8 +41,8 @@ class RoleForm(forms.Form):
 class GrantForm(forms.Form):
     """A role's permissions in a single service or environment."""
 
-    place = PickerField(label="Service or environment")
-    rights = forms.MultipleChoiceField(
+    scope = PickerField(label="Service or environment")
+    permission_codes = forms.MultipleChoiceField(
         label="Permissions",
         required=False,
         choices=SCOPED_PERMISSION_CHOICES,
@@ -52,7 +52,7 @@ class GrantForm(forms.Form):
 
     def __init__(self, person: Person, data: QueryDict | None = None) -> None:
         super().__init__(data, auto_id="grant_%s")
-        bind_pickers(self, place=get_picker("places", person))
+        bind_pickers(self, scope=get_picker("places", person))
 
 
 class SubstitutesForm(forms.Form):
@@ -64,7 +64,8 @@ class SubstitutesForm(forms.Form):
         substitute_ids = list(role.substitutes.values_list("person_id", flat=True))
         people_picker.preload(substitute_ids)
         for index, label in enumerate(("First backup", "Second backup", "Third backup")[:SUBSTITUTE_FIELD_COUNT]):
-            name, initial = f"person_{index}", substitute_ids[index] if index < len(substitute_ids) else None
+            name = f"person_{index}"
+            initial = substitute_ids[index] if index < len(substitute_ids) else None
             self.fields[name] = PickerField(label=label, required=False, empty="No one", initial=initial)
             bind_pickers(self, **{name: people_picker})
 

@@ -36,10 +36,7 @@ def create_role(request: Request) -> HttpResponse:
     form = RoleForm(request.POST)
     if form.is_valid():
         with capture_form_errors(form):
-            fields = dict(form.cleaned_data)
-            role = changes.create_role(
-                request.organisation, by=request.person, permission_codes=fields.pop("rights"), **fields
-            )
+            role = changes.create_role(request.organisation, by=request.person, **form.cleaned_data)
             return redirect("accounts:role", role.slug)
     return render(request, "accounts/new_role.html", {"form": form}, status=422)
 
@@ -58,8 +55,7 @@ def update_role(request: Request, slug: str) -> HttpResponse:
     form = RoleForm(request.POST, auto_id="role_%s")
     if form.is_valid():
         with capture_form_errors(form):
-            fields = dict(form.cleaned_data)
-            changes.change_role(role, by=request.person, permission_codes=fields.pop("rights"), **fields)
+            changes.change_role(role, by=request.person, **form.cleaned_data)
             if not list_pending_changes(role):
                 messages.success(request, "Role saved. Changes take effect immediately.")
             return redirect("accounts:role", role.slug)
@@ -74,7 +70,10 @@ def update_grant(request: Request, slug: str) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             changes.set_grant(
-                role, form.cleaned_data["place"], permission_codes=form.cleaned_data["rights"], by=request.person
+                role,
+                form.cleaned_data["scope"],
+                permission_codes=form.cleaned_data["permission_codes"],
+                by=request.person,
             )
             return redirect("accounts:role", role.slug)
     return _render_role(request, role, status=422, grant_form=form)
@@ -101,7 +100,7 @@ def _get_role_for_update(request: Request, slug: str) -> Role:
 def _render_role(request: Request, role: Role, *, status: int = 200, **bound_forms: object) -> HttpResponse:
     context = pages.build_role_context(role, request.person)
     if context["may_administer"]:
-        initial = {"name": role.name, "duties": role.duties, "rights": role.permission_codes}
+        initial = {"name": role.name, "duties": role.duties, "permission_codes": role.permission_codes}
         context |= {
             "role_form": RoleForm(initial=initial, auto_id="role_%s"),
             "grant_form": GrantForm(request.person),

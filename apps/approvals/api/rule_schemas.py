@@ -212,8 +212,12 @@ class EligibleApproversResponse(ResponseSchema):
     @classmethod
     def from_preview(cls, preview: ApproverPreview) -> Self:
         decision = preview.policy_decision
+        requirement = decision.required_approvers
         return cls(
-            **decision.required_approvers,
+            all_of=requirement["all_of"],
+            any_of=requirement["any_of"],
+            needed=requirement["needed"],
+            additional_groups=[EligibleApproverGroup(**group) for group in requirement.get("also", [])],
             due_minutes=decision.due_minutes,
             expires_minutes=decision.expires_minutes,
             escalation_policy=[RuleEscalationLevel.model_validate(level) for level in decision.escalation_policy],

@@ -14,14 +14,15 @@ from apps.approvals import events
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.approvals.requests import acknowledgements
+from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
+from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import require_acceptance, require_current_content, run_granted_handler
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, ForbiddenError, PermissionResult, deny
-from apps.timeline.audit_log import record_event
 
 ACKNOWLEDGE_WITHIN_MINUTES = 60
 
@@ -35,7 +36,7 @@ def may_bypass_approval(person: Person, approval_request: ApprovalRequest, *, no
         return deny("Break-glass covers one environment. Cancel this rollback and propose each environment separately.")
     if person.pk != approval_request.requester_id:
         return deny("Only the requester can start this rollback with break-glass.")
-    if approval_request.state != ApprovalState.OPEN or now >= approval_request.expires_at:
+    if not approval_request.is_open_at(now):
         return deny("This request is closed. Submit a new request.")
     if not person.organisation.break_glass_allowed:
         return deny(break_glass.DISABLED_MESSAGE)
@@ -59,15 +60,13 @@ def start_without_approval(
     Opens a session with `reason` if none is open. The content hash and accepted data loss are checked as usual. The
     caller must have reauthenticated the person in a browser.
     """
-    approval_request = ApprovalRequest.objects.select_for_update().get(
-        pk=approval_request.pk, organisation_id=approval_request.organisation_id
-    )
+    approval_request = lock_request(approval_request)
     if by.organisation_id != approval_request.organisation_id or by.pk != approval_request.requester_id:
         raise ForbiddenError("Only the requester can start this rollback with break-glass.")
     require_current_content(approval_request, content_hash)
     now = database_now()
     permission = may_bypass_approval(by, approval_request, now=now)
-    if not permission and (approval_request.state != ApprovalState.OPEN or now >= approval_request.expires_at):
+    if not permission and not approval_request.is_open_at(now):
         raise ApplicationError(permission.reason, code="decided", state=approval_request.state)
     if not permission:
         raise ForbiddenError(permission.reason, code="break_glass_refused")
@@ -88,12 +87,10 @@ def _record_bypass(approval_request: ApprovalRequest, session: BreakGlass, by: P
     """Record who was bypassed, and create a pending acknowledgement for each of them."""
     bypassed_holders = _list_bypassed_holders(approval_request)
     names = join_names(sorted({holder.person.name for holder in bypassed_holders}), "and") or "none"
-    record_event(
+    record_request_event(
         events.BREAK_GLASS_USED,
         approval_request,
         by=by,
-        incident=approval_request.incident_id,
-        title=approval_request.title,
         names=names,
         reason=session.reason,
         people=sorted({str(holder.person_id) for holder in bypassed_holders}),

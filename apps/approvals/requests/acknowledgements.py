@@ -15,6 +15,7 @@ from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.rest_api import get_or_404
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
+from apps.approvals.requests.audit import record_request_event
 from apps.approvals.rules.slots import join_names
 from apps.core.clock import database_now
 from apps.core.exceptions import ForbiddenError
@@ -61,12 +62,10 @@ def require_from_holders(
     )
     if acknowledgements:
         names = join_names([acknowledgement.person.name for acknowledgement in acknowledgements], "and")
-        record_event(
+        record_request_event(
             events.ACKNOWLEDGEMENT_REQUIRED,
             approval_request,
             by=approval_request.requester,
-            incident=approval_request.incident_id,
-            title=approval_request.title,
             names=names,
             people=[acknowledgement.person_id for acknowledgement in acknowledgements],
             until=due_at,

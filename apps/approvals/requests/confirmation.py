@@ -12,12 +12,13 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.reminders import record_reminder
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import list_open_slots
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM
 
 
 def require_confirmation(approval_request: ApprovalRequest) -> None:
@@ -36,19 +37,13 @@ def confirm_request(approval_request: ApprovalRequest, *, by: Person) -> Approva
         raise ForbiddenError("Only the requester can confirm this request.")
     if not approval_request.needs_confirmation:
         return approval_request
-    if approval_request.state != ApprovalState.OPEN or database_now() >= approval_request.expires_at:
+    if not approval_request.is_open_at(database_now()):
         raise ApplicationError(
             "This request is no longer open. Nothing was changed. Submit a new request.", state=approval_request.state
         )
     approval_request.needs_confirmation = False
     approval_request.save(update_fields=["needs_confirmation"])
-    record_event(
-        events.REQUEST_CONFIRMED,
-        approval_request,
-        by=by,
-        incident=approval_request.incident_id,
-        title=approval_request.title,
-    )
+    record_request_event(events.REQUEST_CONFIRMED, approval_request, by=by)
     if open_slots := list_open_slots(approval_request):
         record_reminder(approval_request, open_slots, by=SYSTEM)
     return approval_request

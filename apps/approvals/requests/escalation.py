@@ -13,11 +13,12 @@ from apps.accounts.on_call.schedule import get_role_contacts
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, EscalationLevel
 from apps.approvals.permissions import get_role_names
+from apps.approvals.requests.audit import record_request_event
 from apps.approvals.rules.slots import EscalationTerms, join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM
 
 BATCH_SIZE = 100
 
@@ -83,12 +84,10 @@ def _record_escalation(approval_request: ApprovalRequest, level: EscalationLevel
             label += f" ({join_names([person.name for person in contacts.people], 'and')})"
         role_labels.append(label)
         person_ids.update(str(person.pk) for person in contacts.people)
-    record_event(
+    record_request_event(
         events.ESCALATED,
         approval_request,
         by=SYSTEM,
-        incident=approval_request.incident_id,
-        title=approval_request.title,
         roles=join_names(role_labels, "and"),
         rung=level.position,
         url=approval_request.url,

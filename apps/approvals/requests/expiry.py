@@ -12,11 +12,12 @@ from django.db.models import QuerySet
 from apps.approvals import events, permissions, substitutes
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import acknowledgements, escalation, lapsed_votes
+from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each, run_phases
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM
 
 
 def get_open_requests() -> QuerySet[ApprovalRequest]:
@@ -61,9 +62,7 @@ def _expire_request(request_id: UUID) -> int:
     if approval_request is None:
         return 0
     close(approval_request, ApprovalState.EXPIRED)
-    record_event(
-        events.EXPIRED, approval_request, by=SYSTEM, incident=approval_request.incident_id, title=approval_request.title
-    )
+    record_request_event(events.EXPIRED, approval_request, by=SYSTEM)
     handlers = DECISION_HANDLERS.get(approval_request.kind)
     if handlers and handlers.expired:
         handlers.expired(approval_request)
@@ -83,12 +82,10 @@ def _mark_overdue(request_id: UUID) -> int:
     approval_request.save(update_fields=["overdue_recorded_at"])
     missing_roles = permissions.format_needed_roles(approval_request)
     available = substitutes.describe_available(approval_request)
-    record_event(
+    record_request_event(
         events.OVERDUE,
         approval_request,
         by=SYSTEM,
-        incident=approval_request.incident_id,
-        title=approval_request.title,
         missing=missing_roles,
         standing_in=f". {available.description}" if available.description else "",
         substitutes=available.person_ids,

@@ -22,12 +22,13 @@ from apps.approvals import events, permissions
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import self_approval, votes
+from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.lapsed_votes import withdraw_lapsed_votes
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import SlotAssignment, list_open_slots
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, ForbiddenError, PermissionResult, deny
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM
 
 
 @dataclass(frozen=True)
@@ -197,12 +198,10 @@ def _reject(requests: Sequence[ApprovalRequest], scope: VoteScope, ballot: Ballo
 def _confirm(approval_request: ApprovalRequest, by: Person) -> None:
     approval_request.confirmed_by = by
     approval_request.save(update_fields=["confirmed_by"])
-    record_event(
+    record_request_event(
         events.CONFIRMED,
         approval_request,
         by=by,
-        incident=approval_request.incident_id,
-        title=approval_request.title,
         content_hash=approval_request.content_hash,
         accepts=votes.list_statements(approval_request),
     )
@@ -219,12 +218,10 @@ def _withdraw_lapsed_confirmation(approval_request: ApprovalRequest) -> None:
         return
     approval_request.confirmed_by = None
     approval_request.save(update_fields=["confirmed_by"])
-    record_event(
+    record_request_event(
         events.VOTE_LAPSED,
         approval_request,
         by=SYSTEM,
-        incident=approval_request.incident_id,
-        title=approval_request.title,
         name=person.name,
         role="proposer",
         because=f"{person.name} may no longer propose rollbacks here",

@@ -17,12 +17,13 @@ from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.permissions import get_role_names
+from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.reminders import record_reminder
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import list_open_slots
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM
 
 LAPSED_VOTES_SQL = """
 SELECT v.id, v.question_id FROM approvals_question q
@@ -82,12 +83,10 @@ def withdraw_lapsed_votes(approval_request: ApprovalRequest) -> int:
         vote.withdrawn_at = database_now()
         vote.withdrawal_reason = _get_lapse_reason(vote, approval_request, names_by_role)
         vote.save(update_fields=["withdrawn_at", "withdrawal_reason"])
-        record_event(
+        record_request_event(
             events.VOTE_LAPSED,
             approval_request,
             by=SYSTEM,
-            incident=approval_request.incident_id,
-            title=approval_request.title,
             name=vote.person.name,
             role=names_by_role.get(vote.role, vote.role),
             because=vote.withdrawal_reason,

@@ -22,10 +22,9 @@ from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, ApproverSlot, JointApproval, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests.acknowledgements import require_from_roles
+from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.escalation import create_levels
 from apps.approvals.requests.handlers import (
-    DECISION_HANDLERS,
-    DecisionHandlers,
     Fact,
     close,
     get_facts,
@@ -35,6 +34,7 @@ from apps.approvals.requests.joint_votes import vote_jointly
 from apps.approvals.requests.queries import get_open_requests, list_awaiting_vote
 from apps.approvals.requests.vote_withdrawal import withdraw_vote
 from apps.approvals.requests.votes import StaleRequestError, vote_on_request
+from apps.approvals.rules.evaluation import DEFAULT_EXPIRES_MINUTES
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, describe_requirement, expand_slots
 from apps.approvals.states import ApprovalState
 from apps.approvals.substitutes import list_substitute_ids
@@ -44,8 +44,6 @@ from apps.core.ids import new_id
 from apps.timeline.audit_log import EventActor, System, get_subject_kind, record_event
 
 __all__ = [
-    "DECISION_HANDLERS",
-    "DecisionHandlers",
     "Fact",
     "StaleRequestError",
     "cast_vote",
@@ -61,7 +59,6 @@ __all__ = [
     "withdraw_vote",
 ]  # fmt: skip
 
-DEFAULT_EXPIRES_MINUTES = 60
 NO_APPROVAL_MESSAGE = "No approval was required in advance."
 
 
@@ -231,11 +228,4 @@ def void(approval_request: ApprovalRequest, *, by: EventActor, reason: str) -> N
     if approval_request.state != ApprovalState.OPEN:
         return
     close(approval_request, ApprovalState.VOID)
-    record_event(
-        events.VOIDED,
-        approval_request,
-        by=by,
-        incident=approval_request.incident_id,
-        title=approval_request.title,
-        reason=reason,
-    )
+    record_request_event(events.VOIDED, approval_request, by=by, reason=reason)

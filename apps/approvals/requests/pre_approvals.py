@@ -7,12 +7,14 @@ from django.db.models import prefetch_related_objects
 
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.handlers import close
+from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import run_granted_handler
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM
 
 
 @transaction.atomic
@@ -22,9 +24,7 @@ def grant_from_pre_approval(approval_request: ApprovalRequest, pre_approval: App
     The caller must store the row that lets Postgres link the two. Without it the votes do not count and
     ApplicationError is raised.
     """
-    approval_request = ApprovalRequest.objects.select_for_update().get(
-        pk=approval_request.pk, organisation_id=approval_request.organisation_id
-    )
+    approval_request = lock_request(approval_request)
     if approval_request.state != ApprovalState.OPEN or approval_request.votes.exists():
         raise ApplicationError(
             "Cannot apply the pre-approval because this request is closed or already has decisions.",
@@ -35,12 +35,10 @@ def grant_from_pre_approval(approval_request: ApprovalRequest, pre_approval: App
     approval_request.save(update_fields=["pre_approval"])
     close(approval_request, ApprovalState.GRANTED)
     approver_names = format_approver_names(pre_approval)
-    record_event(
+    record_request_event(
         events.PRE_APPROVED,
         approval_request,
         by=SYSTEM,
-        incident=approval_request.incident_id,
-        title=approval_request.title,
         names=approver_names,
         standing=str(pre_approval.pk),
         content_hash=approval_request.content_hash,

@@ -17,6 +17,12 @@ from apps.approvals.voters.voters import load_voter
 MAX_RECENT_VOTES = 10
 
 
+def lock_request(approval_request: ApprovalRequest) -> ApprovalRequest:
+    """Lock the request's row and return it as reloaded."""
+    requests = ApprovalRequest.objects.filter(organisation_id=approval_request.organisation_id)
+    return requests.select_for_update().get(pk=approval_request.pk)
+
+
 def list_awaiting_vote(person: Person) -> list[ApprovalRequest]:
     """Return the open requests that `person` can vote on now, one per decision, most urgent first."""
     voted_request_ids = Vote.objects.filter(person=person).values("approval_request_id")
@@ -25,11 +31,12 @@ def list_awaiting_vote(person: Person) -> list[ApprovalRequest]:
     )
     if not open_requests:
         return []  # called on every page, and usually empty
-    candidate, now = load_voter(person), timezone.now()
+    voter = load_voter(person)
+    now = timezone.now()
     return keep_one_per_decision(
         approval_request
         for approval_request in open_requests
-        if permissions.list_eligible_slots(candidate, approval_request, now)
+        if permissions.list_eligible_slots(voter, approval_request, now)
     )
 
 

@@ -27,8 +27,10 @@ def get_unsatisfiable_reason(approval_request: ApprovalRequest, slot_roles: Sequ
     unfillable_indexes = find_unfillable_slots(eligible_ids)
     if not unfillable_indexes:
         return ""
-    roles, names_by_role = slot_roles[unfillable_indexes[0]], get_role_names(approval_request.organisation_id)
-    role_label = join_role_names(roles, names_by_role, "or") or "An eligible approver"
+    roles = slot_roles[unfillable_indexes[0]]
+    role_label = (
+        join_role_names(roles, get_role_names(approval_request.organisation_id), "or") or "An eligible approver"
+    )
     if eligible_ids[unfillable_indexes[0]]:
         return (
             f"This request requires {len(slot_roles)} different approvers, but too few are available. "
@@ -65,8 +67,7 @@ def _exclude_requester(
     """Remove the requester from each slot and, if one vote is enough, their suspected duplicate accounts."""
     excluded_ids = {requester_id}
     if len(eligible_ids) == 1:
-        duplicate_pairs = get_cached_duplicates(approval_request.requester)
-        excluded_ids.update(other_id for person_id, other_id in duplicate_pairs if person_id == requester_id)
+        excluded_ids |= _get_duplicate_ids(approval_request, requester_id)
     return [[person_id for person_id in slot_ids if person_id not in excluded_ids] for slot_ids in eligible_ids]
 
 
@@ -81,10 +82,10 @@ def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str],
             f"{role_label} must approve this request. You are the only user with that role, and you cannot "
             "approve your own request."
         )
-    duplicates = _get_requester_duplicates(approval_request)
-    if holder_ids <= {approval_request.requester_id, *duplicates}:
+    duplicate_ids = _get_duplicate_ids(approval_request, approval_request.requester_id)
+    if holder_ids <= {approval_request.requester_id, *duplicate_ids}:
         duplicate_names = ", ".join(
-            f"{person.name} ({person.email})" for person in Person.objects.filter(pk__in=holder_ids & duplicates.keys())
+            f"{person.name} ({person.email})" for person in Person.objects.filter(pk__in=holder_ids & duplicate_ids)
         )
         return (
             f"{role_label} must approve this request, but the only other accounts with that role may be "
@@ -98,14 +99,10 @@ def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str],
     )
 
 
-def _get_requester_duplicates(approval_request: ApprovalRequest) -> dict[UUID, str]:
-    """Return the accounts that may belong to the requester, with what matches."""
+def _get_duplicate_ids(approval_request: ApprovalRequest, requester_id: UUID) -> set[UUID]:
+    """Return the IDs of the accounts that may belong to the same person as `requester_id`."""
     duplicate_pairs = get_cached_duplicates(approval_request.requester)
-    return {
-        other_id: match_label
-        for (person_id, other_id), match_label in duplicate_pairs.items()
-        if person_id == approval_request.requester_id
-    }
+    return {other_id for person_id, other_id in duplicate_pairs if person_id == requester_id}
 
 
 def _suggest_remedy(approval_request: ApprovalRequest, role_label: str) -> str:
@@ -117,9 +114,6 @@ def _suggest_remedy(approval_request: ApprovalRequest, role_label: str) -> str:
     approver_ids = get_eligible_holdings(approval_request, ()).values("person_id")
     existing_approvers = active_people.filter(pk__in=approver_ids)[:MAX_LISTED_NAMES]
     admin_names = join_names([person.name for person in administrators], "or") or "An administrator"
-    example = (
-        f", for example to {join_names([person.name for person in existing_approvers], 'or')}"
-        if existing_approvers
-        else ""
-    )
+    approver_names = join_names([person.name for person in existing_approvers], "or")
+    example = f", for example to {approver_names}" if approver_names else ""
     return f"{admin_names} can assign the role on the Users page{example}."

@@ -14,6 +14,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.acknowledgements import require_from_roles
 from apps.approvals.requests.confirmation import confirm_request
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
+from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import require_acceptance, require_current_content
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.involvement import describe_missing_confirmation
@@ -32,7 +33,7 @@ def may_start(person: Person, approval_request: ApprovalRequest, *, now: datetim
     """Check whether `person` may start the requested action without other approvers."""
     if not needs_no_approvers(approval_request):
         return deny("This request requires approval from other users.")
-    if approval_request.state != ApprovalState.OPEN or now >= approval_request.expires_at:
+    if not approval_request.is_open_at(now):
         return deny("This plan has expired. Update the plan to continue.")
     if approval_request.needs_confirmation and person.pk != approval_request.requester_id:
         return deny(describe_missing_confirmation(approval_request))
@@ -46,9 +47,7 @@ def start(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) -> b
     The caller must have checked for a recent sign-in or a token with the `approve` scope. Raises the same errors as a
     vote: StaleRequestError, ForbiddenError, ApplicationError or InvalidInputError.
     """
-    approval_request = ApprovalRequest.objects.select_for_update().get(
-        pk=approval_request.pk, organisation_id=approval_request.organisation_id
-    )
+    approval_request = lock_request(approval_request)
     may(by, PROPOSE, approval_request.environment).raise_if_denied()
     if approval_request.joint_id:
         raise ApplicationError("This request is part of a joint approval and cannot be started separately.")

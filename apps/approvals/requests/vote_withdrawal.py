@@ -7,11 +7,11 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.approvals import events, permissions
 from apps.approvals.models import ApprovalRequest, Vote
+from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.joint_votes import lock_requests
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, ForbiddenError, NotFoundError, PermissionResult, deny
-from apps.timeline.audit_log import record_event
 
 
 @transaction.atomic
@@ -43,12 +43,10 @@ def _withdraw_single_vote(vote: Vote, *, by: Person) -> Vote:
     vote.withdrawn_at = database_now()
     vote.save(update_fields=["withdrawn_at"])
     names_by_role = permissions.get_role_names(approval_request.organisation_id)
-    record_event(
+    record_request_event(
         events.VOTE_WITHDRAWN,
         approval_request,
         by=by,
-        incident=approval_request.incident_id,
-        title=approval_request.title,
         role=names_by_role.get(vote.role, vote.role),
         decision=vote.decision,
         content_hash=vote.content_hash,

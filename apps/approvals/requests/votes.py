@@ -12,8 +12,10 @@ from apps.accounts.models import Person
 from apps.approvals import events, permissions
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Vote
+from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
 from apps.approvals.requests.lapsed_votes import withdraw_lapsed_votes
+from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.vote_consumption import consume_votes
 from apps.approvals.rules.vocabulary import DECISIONS
 from apps.approvals.states import ApprovalState
@@ -37,9 +39,7 @@ def vote_on_request(approval_request: ApprovalRequest, ballot: Ballot, *, by: Pe
     Repeating an identical vote returns the first one. Raises StaleRequestError (content changed), ForbiddenError,
     ApplicationError (expired or decided) or InvalidInputError (loss not accepted, or name not confirmed).
     """
-    approval_request = ApprovalRequest.objects.select_for_update().get(
-        pk=approval_request.pk, organisation_id=approval_request.organisation_id
-    )
+    approval_request = lock_request(approval_request)
     assert approval_request.joint_id is None, "a joint request is decided through its joint approval"
     withdraw_lapsed_votes(approval_request)
     models.prefetch_related_objects([approval_request], "slots", "votes")
@@ -90,7 +90,7 @@ def _assign_slot(approval_request: ApprovalRequest, ballot: Ballot, by: Person) 
             raise ForbiddenError(f"You cannot approve or reject as {ballot.role}. Waiting for: {needed_roles}.")
     if assignment:
         return assignment
-    if approval_request.state != ApprovalState.OPEN or now >= approval_request.expires_at:
+    if not approval_request.is_open_at(now):
         raise ApplicationError(
             permission.reason,
             code="expired" if now >= approval_request.expires_at else "decided",
@@ -197,9 +197,7 @@ def mark_rejected(approval_request: ApprovalRequest, by: Person) -> None:
 def mark_granted(approval_request: ApprovalRequest, by: Person) -> None:
     """Close the request as granted and record that in the audit log."""
     close(approval_request, ApprovalState.GRANTED)
-    record_event(
-        events.GRANTED, approval_request, by=by, incident=approval_request.incident_id, title=approval_request.title
-    )
+    record_request_event(events.GRANTED, approval_request, by=by)
 
 
 def run_granted_handler(approval_request: ApprovalRequest, by: Person | System) -> None:

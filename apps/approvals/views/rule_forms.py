@@ -40,8 +40,15 @@ class MinutesField(DurationField):
 class RuleForm(forms.Form):
     """A rule's conditions and approvers. `rules.validation` reports inconsistent input on the relevant field."""
 
+    fields_by_error_field = {  # errors name the keys of the rule input
+        "because": "reason",
+        "ladder": "escalation_policy",
+        "told_after": "acknowledgement_roles",
+        "told_within_minutes": "acknowledgement_minutes",
+    }
+
     name = forms.CharField(max_length=200)
-    because = forms.CharField(label="Reason", max_length=300, required=False)
+    reason = forms.CharField(label="Reason", max_length=300, required=False)
     kinds = CheckboxListField("Request types", REQUEST_KINDS.items(), "Leave empty to match all request types.")
     severities = CheckboxListField(
         "Severities", [(severity, severity) for severity in SEVERITIES], "Leave empty to match all severities."
@@ -52,7 +59,7 @@ class RuleForm(forms.Form):
         by_value=True,
         help_text="Leave empty to match all playbooks. Playbook rules take precedence over severity rules.",
     )
-    where = PickerField(label="Service or environment", required=False, empty="All services")
+    scope = PickerField(label="Service or environment", required=False, empty="All services")
     environment_kinds = CheckboxListField("Environment types", help_text="Leave empty to match all environment types.")
     impacts = CheckboxListField(
         "Impact conditions",
@@ -72,30 +79,30 @@ class RuleForm(forms.Form):
     expires_minutes = MinutesField(
         "Expires after (minutes)", "Defaults to the playbook's setting, or 60 if it has none."
     )
-    ladder = forms.CharField(
+    escalation_policy = forms.CharField(
         label="Escalation policy",
         required=False,
         widget=forms.Textarea({"rows": 3}),
         help_text="One level per line, in the format “minutes: roles”. Example: “10: engineering-manager, cto”.",
     )
-    told_after = CheckboxListField(
+    acknowledgement_roles = CheckboxListField(
         "Roles that must acknowledge", help_text="Applies only when no approval is required."
     )
-    told_within_minutes = MinutesField("Acknowledgement deadline (minutes)", "Defaults to 60.")
+    acknowledgement_minutes = MinutesField("Acknowledgement deadline (minutes)", "Defaults to 60.")
 
     def __init__(self, person: Person, data: QueryDict | None, initial: dict[str, object] | None = None) -> None:
         super().__init__(data, initial=initial)
         role_choices = sorted(get_role_names(person.organisation_id).items(), key=lambda role: role[1])
-        for name in ("all_of", "any_of", "told_after"):
+        for name in ("all_of", "any_of", "acknowledgement_roles"):
             self.fields[name].choices = role_choices  # type: ignore[attr-defined]
-        bind_pickers(self, where=get_picker("places", person), procedures=get_picker("playbooks", person))
+        bind_pickers(self, scope=get_picker("places", person), procedures=get_picker("playbooks", person))
         stored_kinds = (self.initial or {}).get("environment_kinds") or []  # earlier versions allowed any kind
         kinds = dict.fromkeys([*ENVIRONMENT_KINDS, *stored_kinds])
         self.fields["environment_kinds"].choices = [(kind, kind) for kind in kinds]  # type: ignore[attr-defined]
 
-    def clean_ladder(self) -> list[EscalationTerms]:
+    def clean_escalation_policy(self) -> list[EscalationTerms]:
         """Parse the escalation levels, one per line. `rules.validation` checks their content."""
-        lines = [line.partition(":") for line in split_lines(self.cleaned_data["ladder"])]
+        lines = [line.partition(":") for line in split_lines(self.cleaned_data["escalation_policy"])]
         try:
             return [
                 {"minutes": parse_duration("minutes", delay), "roles": parse_identifiers(roles)}
@@ -108,12 +115,13 @@ class RuleForm(forms.Form):
 
     def get_rule_input(self) -> dict[str, object]:
         """Return the input for `rule_lifecycle`."""
-        scope = self.cleaned_data["where"]  # an environment, a service or None
+        scope = self.cleaned_data["scope"]  # an environment, a service or None
         if hasattr(scope, "service"):
             service_slug, environment_name = scope.service.slug, scope.name
         else:
             service_slug, environment_name = scope.slug if scope else "", ""
-        return {**self.cleaned_data, "service": service_slug, "environment": environment_name}
+        renamed = {key: self.cleaned_data[field] for key, field in self.fields_by_error_field.items()}
+        return {**self.cleaned_data, **renamed, "service": service_slug, "environment": environment_name}
 
 
 def get_rule_initial(rule: Rule) -> dict[str, object]:
@@ -122,7 +130,7 @@ def get_rule_initial(rule: Rule) -> dict[str, object]:
     scope_value = f"environment:{rule.environment_id}" if rule.environment_id else service_value
     return {
         "name": rule.name,
-        "because": rule.reason,
+        "reason": rule.reason,
         "kinds": rule.kinds,
         "severities": rule.severities,
         "procedures": rule.procedures,
@@ -130,11 +138,13 @@ def get_rule_initial(rule: Rule) -> dict[str, object]:
         "impacts": rule.impacts,
         "due_minutes": rule.due_minutes,
         "expires_minutes": rule.expires_minutes,
-        "told_after": rule.acknowledgement_roles,
-        "told_within_minutes": rule.acknowledgement_minutes,
+        "acknowledgement_roles": rule.acknowledgement_roles,
+        "acknowledgement_minutes": rule.acknowledgement_minutes,
         **{name: rule.required_approvers.get(name) for name in ("all_of", "any_of", "needed")},
-        "where": scope_value,
-        "ladder": "\n".join(f"{level['minutes']}: {', '.join(level['roles'])}" for level in rule.escalation_policy),
+        "scope": scope_value,
+        "escalation_policy": "\n".join(
+            f"{level['minutes']}: {', '.join(level['roles'])}" for level in rule.escalation_policy
+        ),
     }
 
 

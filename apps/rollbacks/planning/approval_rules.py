@@ -16,7 +16,7 @@ from apps.approvals.outdated_requests import get_effective_terms
 from apps.approvals.requests import lifecycle, satisfiability
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation, evaluate_situations
 from apps.approvals.rules.matching import Situation, get_environment_scopes
-from apps.approvals.rules.slots import expand_slots
+from apps.approvals.rules.slots import ApprovalRequirement, expand_slots
 from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, INCIDENT_IMPACTS
 from apps.approvals.states import ApprovalState
 from apps.core.task_isolation import process_each
@@ -131,7 +131,7 @@ def predict_start_policies(
 
 def get_second_operator_rule(rollback: Rollback) -> DefaultRule:
     """Return the minimum rule: one more operator must approve."""
-    requirement = {"any_of": list_operator_roles(rollback), "needed": 1}
+    requirement: ApprovalRequirement = {"any_of": list_operator_roles(rollback), "needed": 1}
     return DefaultRule(SubjectPolicy(TWO_OPERATORS_RULE_NAME, requirement, DUE_MINUTES, floor=True), OPERATE)
 
 
@@ -140,7 +140,10 @@ def get_start_rule(rollback: Rollback) -> DefaultRule:
     rule = rollback.approval_request.rule
     if not (rule.get("all_of") or rule.get("any_of")):
         return get_second_operator_rule(rollback)
-    requirement = {name: rule[name] for name in ("all_of", "any_of", "needed") if rule.get(name)}
+    requirement = ApprovalRequirement()
+    for name in ("all_of", "any_of", "needed"):
+        if rule.get(name):
+            requirement[name] = rule[name]
     policy = SubjectPolicy(rule.get("name", "Start approval rule"), requirement, DUE_MINUTES)
     return DefaultRule(policy, rollback.approval_request.required_permission)
 
@@ -254,7 +257,7 @@ def get_approval_blockers(
 ) -> ApprovalBlockers:
     """Check that enough people could approve the start and each step. Only the first blocked step is reported."""
 
-    def get_blocker(requirement: Mapping[str, object], permission_code: str) -> str:
+    def get_blocker(requirement: ApprovalRequirement, permission_code: str) -> str:
         approval_request = build_unsaved_request(environment, requester, permission_code)
         approver_slots = expand_slots(requirement)
         return satisfiability.get_unsatisfiable_reason(approval_request, approver_slots) if approver_slots else ""
