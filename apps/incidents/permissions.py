@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from django.db.models import QuerySet
 
 from apps.accounts.actors import Actor
@@ -11,7 +13,6 @@ from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import System
-from apps.timeline.isolation.foreign_keys import OrganisationRow
 
 RULE_FIELDS = frozenset({"severity", "externally_visible", "affected_users_percent", "privacy_at_risk"})
 
@@ -37,7 +38,7 @@ def may_resolve(by: Actor, incident: Incident) -> PermissionResult:
     return _may_affect_runs(by, incident, waiting_runs)
 
 
-def _may_affect_runs(by: Actor, incident: Incident, runs: QuerySet[OrganisationRow]) -> PermissionResult:
+def _may_affect_runs(by: Actor, incident: Incident, runs: QuerySet[Any]) -> PermissionResult:
     """Require `may_lead`, and the same permission in each run's environment. The reason names no run."""
     permission = may_lead(by, incident)
     if not permission or isinstance(by, System) or DECLARE in get_permissions(by):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, TypedDict, TypeVar
 from uuid import UUID
 
 from django.db.models import Model
@@ -11,8 +11,14 @@ from apps.approvals.models import Rule
 from apps.approvals.rules.matching import EnvironmentLike
 from apps.core.exceptions import InvalidInputError
 
+ModelT = TypeVar("ModelT", bound=Model)
 ServiceModel: Any = Rule._meta.get_field("service").related_model
 EnvironmentModel: Any = Rule._meta.get_field("environment").related_model
+
+
+class RuleScope(TypedDict):
+    service: Model | None
+    environment: EnvironmentLike | None
 
 
 def list_environments(organisation_id: UUID) -> list[EnvironmentLike]:
@@ -21,7 +27,7 @@ def list_environments(organisation_id: UUID) -> list[EnvironmentLike]:
     return list(environments.order_by("service__name", "name"))
 
 
-def resolve_scope(organisation_id: UUID, service_slug: str, environment_name: str) -> dict[str, Model | None]:
+def resolve_scope(organisation_id: UUID, service_slug: str, environment_name: str) -> RuleScope:
     """Resolve names to {"service", "environment"}, where "" means none. An environment name needs its service.
 
     Raises InvalidInputError (`unknown_reference`) with the same message for foreign and unknown names.
@@ -41,7 +47,7 @@ def resolve_scope(organisation_id: UUID, service_slug: str, environment_name: st
     return {"service": None, "environment": environment}
 
 
-def _get_referenced(model: type[Model], field: str, **lookup: object) -> Model:
+def _get_referenced(model: type[ModelT], field: str, **lookup: object) -> ModelT:
     if not all(value.isprintable() for value in lookup.values() if isinstance(value, str)):
         raise _unknown_reference_error(field)
     instance = model._default_manager.filter(**lookup).first()
