@@ -11,11 +11,11 @@ class RenamedField(NamedTuple):
     schema: str
 
 
-def list_renamed_fields(document: dict[str, Any]) -> list[RenamedField]:
-    """Return every field that also has a deprecated name, including query parameters."""
+def list_renamed_fields(schemas: dict[str, Any]) -> list[RenamedField]:
+    """Return every field of the named JSON Schemas that also has a deprecated name."""
     return [
         RenamedField(field[OPENAPI_KEYWORD], name, schema_name)
-        for schema_name, schema in document["components"]["schemas"].items()
+        for schema_name, schema in schemas.items()
         for name, field in schema.get("properties", {}).items()
         if OPENAPI_KEYWORD in field
     ]

@@ -211,6 +211,7 @@ def test_notice_json_is_public_cacheable_and_cors_enabled(client, open_status_pa
     assert "public" in response["Cache-Control"]
     assert response.json()["notice"] == f"Ongoing incident: {incident.title}."
     (entry,) = response.json()["incidents"]
-    assert (entry["part"], entry["text"], entry["phase"]) == ("The portal", "Links fail.", "investigating")
+    assert (entry["component"], entry["text"], entry["phase"]) == ("The portal", "Links fail.", "investigating")
+    assert (entry["part"], entry["told_at"]) == (entry["component"], entry["posted_at"])  # deprecated names
     assert "canary" not in response.content.decode()
     assert client.get(f"{PAGE}notice.json", headers={"If-None-Match": response["ETag"]}).status_code == 304

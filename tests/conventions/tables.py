@@ -55,14 +55,16 @@ def build_deprecated_api_paths_table() -> str:
 
 
 def build_deprecated_api_fields_table() -> str:
-    """Return the table of deprecated API fields, with the OpenAPI schemas that have them."""
+    """Return the table of deprecated API fields, with the schemas that have them."""
+    from apps.communications.status_page.banner import Banner
     from rollback_portal.api import api
     from tests.openapi import list_renamed_fields
 
+    schemas = api.get_openapi_schema()["components"]["schemas"] | Banner.model_json_schema()["$defs"]
     schemas_by_names = defaultdict(list)
-    for field in sorted(list_renamed_fields(api.get_openapi_schema())):
+    for field in sorted(list_renamed_fields(schemas)):
         schemas_by_names[field.deprecated_name, field.name].append(field.schema)
-    rows = [(f"`{old}`", f"`{new}`", ", ".join(schemas)) for (old, new), schemas in schemas_by_names.items()]
+    rows = [(f"`{old}`", f"`{new}`", ", ".join(names)) for (old, new), names in schemas_by_names.items()]
     return _format_table(("Deprecated", "Replacement", "Schemas"), rows)
 
 

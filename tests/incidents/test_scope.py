@@ -13,6 +13,7 @@ from apps.accounts import permission_codes
 from apps.approvals.models import Rule
 from apps.communications.notifications import routes
 from apps.communications.status_page import public_page, uptime
+from apps.communications.status_page.banner import Banner
 from apps.communications.subscribers import mailing, subscriptions
 from apps.communications.updates.approval import get_required_approval
 from apps.communications.updates.lifecycle import post_update
@@ -131,7 +132,7 @@ def test_status_page_shows_one_incident_with_an_impact_for_each_component(enviro
 
 
 def test_status_page_does_not_name_an_unlisted_primary(environment, billing, incident) -> None:
-    banner = public_page.serialize_banner(public_page.build_page(open_status_page(billing)), "")
+    banner = Banner.from_page(public_page.build_page(open_status_page(billing)), "").model_dump()
     assert banner["incidents"][0]["parts"] == [{"name": "Billing", "impact": "major_outage", "recovered_at": None}]
     assert "portal" not in str(banner).lower()
 

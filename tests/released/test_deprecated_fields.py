@@ -41,7 +41,7 @@ def iter_renamed_inputs() -> Iterator[RenamedInput]:
                 if deprecated_name := parameter["schema"].get(OPENAPI_KEYWORD):
                     yield RenamedInput(method, path, True, parameter["name"], deprecated_name)
             body_schemas = re.findall(r"#/components/schemas/(\w+)", str(operation.get("requestBody")))
-            for field in list_renamed_fields(DOCUMENT):
+            for field in list_renamed_fields(SCHEMAS):
                 if field.schema in body_schemas:
                     yield RenamedInput(method, path, False, field.name, field.deprecated_name)
 
@@ -71,20 +71,20 @@ def send(client: Client, renamed: RenamedInput, fields: dict[str, object]) -> di
 
 
 def test_document_has_only_the_standard_names() -> None:
-    fields = list_renamed_fields(DOCUMENT)
+    fields = list_renamed_fields(SCHEMAS)
     assert len(fields) > 200
     assert [field for field in fields if field.deprecated_name in SCHEMAS[field.schema]["properties"]] == []
 
 
 def test_every_deprecated_name_is_in_a_response_or_at_the_top_level_of_a_request() -> None:
     request_names = {(renamed.deprecated_name, renamed.name) for renamed in iter_renamed_inputs()}
-    for field in list_renamed_fields(DOCUMENT):
+    for field in list_renamed_fields(SCHEMAS):
         assert field.schema in RESPONSE_SCHEMAS or (field.deprecated_name, field.name) in request_names, field
 
 
 @pytest.mark.filterwarnings("ignore:Pydantic serializer warnings")  # the value does not have the field's type
 def test_every_response_schema_returns_both_names() -> None:
-    fields = [field for field in list_renamed_fields(DOCUMENT) if field.schema in RESPONSE_SCHEMAS]
+    fields = [field for field in list_renamed_fields(SCHEMAS) if field.schema in RESPONSE_SCHEMAS]
     assert len(fields) > 150
     for field in fields:
         schema = RESPONSE_SCHEMAS[field.schema]

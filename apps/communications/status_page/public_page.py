@@ -24,7 +24,7 @@ from apps.accounts.visibility import filter_visible_to
 from apps.approvals.rules.slots import join_names
 from apps.communications import events, status_labels
 from apps.communications.maintenance.calendar import MaintenanceCalendar, get_calendar
-from apps.communications.models import Component, Maintenance, StatusPage, Subscription, Update
+from apps.communications.models import Component, StatusPage, Subscription, Update
 from apps.communications.status_page.components import (
     HISTORY_PERIOD,
     WORST_FIRST,
@@ -32,8 +32,6 @@ from apps.communications.status_page.components import (
     list_component_statuses,
 )
 from apps.communications.status_page.incident_entries import PublicEntry, get_open_periods, list_entries
-from apps.communications.updates.incident_status import OUTAGE_STATES
-from apps.core.clock import format_timestamp
 from apps.core.exceptions import NotFoundError
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
@@ -269,50 +267,3 @@ def configure(
         event_kind = events.PAGE_OPENED if open else events.PAGE_CLOSED
     record_event(event_kind, page, by=by, parts=", ".join(names.values()) or "none")
     return page
-
-
-def serialize_banner(page: PublicPage, page_url: str) -> dict[str, object]:
-    """Serialize the current status, including a sentence that applications can display unchanged."""
-    working_on = status_labels.ONGOING_INCIDENT.format(title=page.ongoing[0].title) if page.ongoing else ""
-    return {
-        "state": "failing" if page.state in OUTAGE_STATES else page.state,
-        "label": page.headline,
-        "notice": working_on or f"{page.headline}.",
-        "url": page_url,
-        "incidents": [_serialize_incident(entry, page_url) for entry in page.ongoing],
-        "maintenance": [
-            _serialize_maintenance(maintenance, page_url)
-            for maintenance in (*page.maintenance.in_progress, *page.maintenance.upcoming)
-        ],
-    }
-
-
-def _serialize_maintenance(maintenance: Maintenance, page_url: str) -> dict[str, object]:
-    return {
-        "id": str(maintenance.pk),
-        "title": maintenance.title,
-        "text": maintenance.text,
-        "starts_at": format_timestamp(maintenance.starts_at),
-        "ends_at": format_timestamp(maintenance.ends_at),
-        "parts": [affected.component.name for affected in maintenance.components.all()],
-        "url": f"{page_url}#maintenance-{maintenance.pk}",
-    }
-
-
-def _serialize_incident(entry: PublicIncident, page_url: str) -> dict[str, object]:
-    latest_update = entry.entries[0] if entry.updates else None
-    return {
-        "id": str(entry.incident.pk),
-        "title": entry.title,
-        "part": next(iter(entry.names_by_environment.values())),
-        "parts": [
-            {"name": name, "impact": row.effective_impact, "recovered_at": format_timestamp(row.recovered_at)}
-            for row, name in entry.names_by_environment.items()
-        ],
-        "since": format_timestamp(entry.incident.started_at),
-        "phase": latest_update.phase if latest_update else None,
-        "text": latest_update.text if latest_update else None,
-        "told_at": format_timestamp(latest_update.created_at) if latest_update else None,
-        "next_update_at": format_timestamp(entry.incident.next_update_at) if latest_update else None,
-        "url": f"{page_url}#incident-{entry.incident.pk}",
-    }

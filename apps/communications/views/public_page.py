@@ -28,8 +28,8 @@ from apps.communications.maintenance.calendar import render_ical
 from apps.communications.models import StatusPage, StatusPageLogo
 from apps.communications.status_page import logo
 from apps.communications.status_page import public_page as public
+from apps.communications.status_page.banner import Banner
 from apps.communications.status_page.feed import list_entries
-from apps.communications.status_page.public_page import serialize_banner
 from apps.communications.status_page.uptime import list_histories
 from apps.communications.views.forms import StatusPageForm
 from apps.core.exceptions import NotFoundError
@@ -106,7 +106,8 @@ def public_calendar(request: HttpRequest, slug: str) -> HttpResponse:
 @condition(etag_func=_compute_etag)
 def public_banner(request: HttpRequest, slug: str) -> HttpResponse:
     """Serve the status as JSON for the banner in the organisation's applications. CORS allows any origin."""
-    response = JsonResponse(serialize_banner(public.build_page(public.get_open_page(slug)), _get_page_url(slug)))
+    banner = Banner.from_page(public.build_page(public.get_open_page(slug)), _get_page_url(slug))
+    response = JsonResponse(banner.model_dump())
     response["Access-Control-Allow-Origin"] = "*"
     return _add_cache_headers(response)
 

@@ -63,6 +63,12 @@ def pull(portal: PortalClient, args: Namespace) -> Report:
         else:
             outcome = _plan_creation(remote, new_path, checkout, is_requested=is_single_file or bool(args.playbook))
         plans.append(FilePlan(matches[0].path if matches else new_path, remote, outcome))
+    has_written = _write_files(plans)
+    return _build_report(plans, has_written=has_written)
+
+
+def _write_files(plans: Sequence[FilePlan]) -> bool:
+    """Write the files and their state as planned. Return True if anything changed."""
     # A needless change to the state file would block the `git pull` that a stale checkout needs.
     is_stale = any(plan.outcome is STALE_CHECKOUT for plan in plans)
     has_written = False
@@ -74,7 +80,7 @@ def pull(portal: PortalClient, args: Namespace) -> Report:
             continue
         if plan.outcome.includes_remote:
             has_written |= state.write_state(plan.path, _build_state(plan.remote))
-    return _build_report(plans, has_written=has_written)
+    return has_written
 
 
 def _build_state(remote: RemoteFile) -> state.FileState:
