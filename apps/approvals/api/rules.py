@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from django.db.models import Model
 from ninja import Query, Router, Status
 from pydantic import Field
 
@@ -15,6 +14,7 @@ from apps.accounts.requests import Request
 from apps.approvals import approver_preview, rule_lifecycle
 from apps.approvals.api.rule_schemas import EligibleApproversResponse, RuleChangeResponse, RuleResponse, RuleSerializer
 from apps.approvals.models import Rule
+from apps.approvals.rules.matching import EnvironmentLike
 from apps.approvals.rules.scopes import EnvironmentModel
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, REQUEST_KINDS, SEVERITIES
 
@@ -166,10 +166,11 @@ def _build_serializer(request: Request) -> RuleSerializer:
     return RuleSerializer(request.organisation.pk, active_rules)
 
 
-def _resolve_environment(request: Request, service_slug: str, environment_name: str) -> Model | None:
+def _resolve_environment(request: Request, service_slug: str, environment_name: str) -> EnvironmentLike | None:
     if not service_slug and not environment_name:
         return None
     environments = EnvironmentModel.objects.select_related("service")
-    return rest_api.resolve_reference(
+    environment: EnvironmentLike = rest_api.resolve_reference(
         environments, request, "environment", service__slug__or_former=service_slug, name__or_former=environment_name
     )
+    return environment
