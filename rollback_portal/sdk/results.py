@@ -191,6 +191,14 @@ class CheckResult:
     is_transient: bool = False
     has_error: bool = field(default=False, compare=False)
 
+    @classmethod
+    def from_message(
+        cls, passed: bool, message: str, *, as_of: datetime | None = None, is_transient: bool = False
+    ) -> CheckResult:
+        """Return a result whose only reading is its message."""
+        readings = (("done" if passed else "failed", message),)
+        return cls(passed, message, readings, as_of=as_of, is_transient=is_transient)
+
 
 @dataclass(frozen=True)
 class ResolvedParameters:

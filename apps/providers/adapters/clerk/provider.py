@@ -60,7 +60,7 @@ class Clerk(ReadOnlyProvider):
     def run_check(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
         """Run the user count check or the signing key check."""
         if mismatch := preflight.get_instance_mismatch(access):
-            return CheckResult(False, mismatch, (("failed", mismatch),))
+            return CheckResult.from_message(False, mismatch)
         return _check_signing_keys(access) if call.action == "signing_keys" else _check_user_count(access, call)
 
 
@@ -79,6 +79,6 @@ def _check_signing_keys(access: ConnectionConfig) -> CheckResult:
         return CheckResult(None, message, (("unknown", message),))
     if keys:
         message = f"Clerk returned {len(keys)} signing key{'' if len(keys) == 1 else 's'}."
-        return CheckResult(True, message, (("done", message),))
+        return CheckResult.from_message(True, message)
     message = "Clerk has no signing keys, so sessions cannot be verified."
-    return CheckResult(False, message, (("failed", message),))
+    return CheckResult.from_message(False, message)

@@ -30,7 +30,7 @@ def check_query(access: ConnectionConfig, call: ActionCall) -> CheckResult:
         f"{function_name} returned "
         f"{sanitise_text(value_json)}{'.' if passed else ', which does not match the expected value.'}"
     )
-    return CheckResult(passed, message, (("done" if passed else "failed", message),))
+    return CheckResult.from_message(passed, message)
 
 
 def check_health(access: ConnectionConfig) -> CheckResult:
@@ -44,7 +44,7 @@ def check_health(access: ConnectionConfig) -> CheckResult:
     )
     if response.status >= 500:
         message = f"Convex returned {response.status} in {response.seconds * 1000:.0f} ms."
-        return CheckResult(False, message, (("failed", message),))
+        return CheckResult.from_message(False, message)
     if not response.ok:
         raise PUBLIC_API.build_read_error(access, response, "The latest data timestamp")
     timestamp_ns = client.parse_int64({"$integer": dig(response.json(), "ts")})
@@ -52,12 +52,12 @@ def check_health(access: ConnectionConfig) -> CheckResult:
         raise ProviderError("The Convex response has no data timestamp.")
     if (state := _get_state_or_running(access)) != pause.RUNNING:
         message = f"Convex is reachable, but the deployment is {sanitise_text(state)}. Functions are not running."
-        return CheckResult(False, message, (("failed", message),))
+        return CheckResult.from_message(False, message)
     message = (
         f"Convex responded in {response.seconds * 1000:.0f} ms. Latest data timestamp: "
         f"{client.from_nanoseconds(timestamp_ns):%H:%M:%S} UTC."
     )
-    return CheckResult(True, message, (("done", message),))
+    return CheckResult.from_message(True, message)
 
 
 def _get_state_or_running(access: ConnectionConfig) -> str:

@@ -257,7 +257,7 @@ def check_status(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     """Check that an issue has the given status, to verify that prerequisite work is done."""
     observation = _observe_status(access, call, None)
     passed = observation.state is ObservedState.DESIRED
-    return CheckResult(passed, observation.summary, (("done" if passed else "failed", observation.summary),))
+    return CheckResult.from_message(passed, observation.summary)
 
 
 def get_issue_status(access: ConnectionConfig, name: str) -> IssueStatus:

@@ -96,7 +96,7 @@ def _resolve_sha(access: ConnectionConfig, branch: str, commit: object) -> str:
 
 
 def _build_result(passed: bool, message: str) -> CheckResult:
-    return CheckResult(passed, message, (("done" if passed else "failed", message),), is_transient=not passed)
+    return CheckResult.from_message(passed, message, is_transient=not passed)
 
 
 def _get_reading_mark(state: object) -> str:

@@ -131,7 +131,7 @@ class Jira(Provider):
         """Check that an issue has the expected status, for example to confirm that prerequisite work is done."""
         observation = ACTION_HANDLERS[SET_ISSUE_STATUS_ACTION].observe(normalise_config(access), call, None)
         passed = observation.state is ObservedState.DESIRED
-        return CheckResult(passed, observation.summary, (("done" if passed else "failed", observation.summary),))
+        return CheckResult.from_message(passed, observation.summary)
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
         """Return the call that restores the previous status."""

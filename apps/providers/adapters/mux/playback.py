@@ -77,4 +77,4 @@ def _explain_not_playable(access: ConnectionConfig, playback_id: str) -> CheckRe
 
 
 def _build_failure(message: str) -> CheckResult:
-    return CheckResult(False, message, (("failed", message),))
+    return CheckResult.from_message(False, message)

@@ -82,7 +82,7 @@ def _check_asset(access: ConnectionConfig, asset_id: str) -> CheckResult:
     status = dig(asset, "status")
     if status == "ready":
         message = "The asset is ready."
-        return CheckResult(True, message, (("done", message),))
+        return CheckResult.from_message(True, message)
     if status == "errored":
         reason = (
             "; ".join(sanitise_text(error_message) for error_message in dig(asset, "errors", "messages") or [])
@@ -97,4 +97,4 @@ def _check_asset(access: ConnectionConfig, asset_id: str) -> CheckResult:
         message = f"The asset is still processing{progress_text}."
     else:
         return unknown_result(f"Mux returned an unrecognised asset status: “{sanitise_text(status)}”.")
-    return CheckResult(False, message, (("failed", message),))
+    return CheckResult.from_message(False, message)

@@ -103,4 +103,4 @@ def _check_schema_text(schema: str, text: str, should_contain: bool) -> tuple[st
 
 
 def _build_result(passed: bool, message: str) -> CheckResult:
-    return CheckResult(passed, message, (("done" if passed else "failed", message),), as_of=datetime.now(UTC))
+    return CheckResult.from_message(passed, message, as_of=datetime.now(UTC))

@@ -33,7 +33,7 @@ def check_on_call(access: ConnectionConfig) -> CheckResult:
     ]
     if not lines:
         message = "No one is on call in PagerDuty."
-        return CheckResult(False, message, (("failed", message),))
+        return CheckResult.from_message(False, message)
     return CheckResult(
         True,
         f"Currently on call in PagerDuty: {_get_user_name(sorted_entries[0])}.",

@@ -54,7 +54,7 @@ class Stripe(ReadOnlyProvider):
             return payments.measure_failure_rate(PAYMENT_FAILURES, access, call.parameters)
         body = fetch_balance(access)
         if mode_error := preflight.validate_mode(access, body):
-            return CheckResult(False, mode_error, (("failed", mode_error),))
+            return CheckResult.from_message(False, mode_error)
         currency_list = ", ".join(list_currencies(body)) or "no currencies yet"
         text = f"Stripe returned the {'live' if body['livemode'] else 'test'} mode balance ({currency_list})."
-        return CheckResult(True, text, (("done", text),))
+        return CheckResult.from_message(True, text)

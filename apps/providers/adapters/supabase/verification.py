@@ -120,4 +120,4 @@ def _format_error_suffix(error: str) -> str:
 
 
 def _build_result(passed: bool, text: str) -> CheckResult:
-    return CheckResult(passed, text, (("done" if passed else "failed", text),), as_of=datetime.now(UTC))
+    return CheckResult.from_message(passed, text, as_of=datetime.now(UTC))

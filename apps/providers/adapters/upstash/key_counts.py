@@ -52,4 +52,4 @@ def check_key_count(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     if not is_conclusive:
         return unknown_result(f"{text} The count timed out before finishing.")
     passed = enough and not too_many
-    return CheckResult(passed, text, (("done" if passed else "failed", text),))
+    return CheckResult.from_message(passed, text)
