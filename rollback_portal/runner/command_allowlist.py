@@ -14,7 +14,7 @@ from typing import Any
 from rollback_portal.runner import command_tools, psql_scripts
 from rollback_portal.runner.access import get_directory_problem, get_executable_problem
 from rollback_portal.runner.command_denylist import get_denial_reason
-from rollback_portal.runner.command_tools import PARTIAL_CHANGE_MESSAGE, TOOLS, ExitKind, Tool
+from rollback_portal.runner.command_tools import PARTIAL_CHANGE_MESSAGE, TOOLS, ExitClassification, ExitKind, Tool
 from rollback_portal.runner.tables import Table
 from rollback_portal.runner.targets import ConfigurationError, JobRejectedError
 
@@ -82,12 +82,14 @@ class Command:
             raise JobRejectedError(f"“{self.name}” cannot run with these arguments: {problem}")
         return argv
 
-    def classify_exit(self, argv: Sequence[str], exit_code: int, output: str) -> tuple[ExitKind, str]:
+    def classify_exit(self, argv: Sequence[str], exit_code: int, output: str) -> ExitClassification:
         """Return what an exit means, and an explanation. Reads the scripts that `argv` names."""
         # psql exits with 1 on its own fatal error and 3 on a script error. Both normally roll the transaction back.
         rolled_back = self.tool.name == "psql" and exit_code in (1, 3)
         if rolled_back and psql_scripts.may_commit_partially(argv, self.directory):
-            return ExitKind.AMBIGUOUS, f"The script manages its own transactions. {PARTIAL_CHANGE_MESSAGE}"
+            return ExitClassification(
+                ExitKind.AMBIGUOUS, f"The script manages its own transactions. {PARTIAL_CHANGE_MESSAGE}"
+            )
         return command_tools.classify_exit(self.tool, exit_code, output)
 
     def get_start_problem(self) -> str:
@@ -114,7 +116,7 @@ class CommandGroup:
             raise JobRejectedError(format_unknown_command(name, list(self.commands)))
         return self.commands[name]
 
-    def validate_call(self, name: str, arguments: Mapping[str, Any]) -> None:
+    def validate_call(self, name: str, arguments: Mapping[str, object]) -> None:
         """Raise JobRejectedError unless the command and its backup command may run with these arguments."""
         command = self.get_command(name)
         command.build_argv(arguments)

@@ -6,7 +6,6 @@ import secrets
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
 from functools import partial
-from typing import Any
 
 from rollback_portal.runner.access import AccessKind, AccessProblem
 from rollback_portal.runner.command_allowlist import DEFINITION_CHANGED_MESSAGE, Command, CommandGroup, parse_group
@@ -38,7 +37,7 @@ class CommandTarget:
     environment: ProcessEnvironment
     secrets: tuple[str, ...]
 
-    def describe(self) -> dict[str, Any]:
+    def describe(self) -> dict[str, object]:
         """Return the summary of each command, with secrets masked in its command line."""
         masker = Masker(self.secrets)
         summaries = {name: self.group.summarise(name) for name in self.group.commands}
@@ -90,7 +89,7 @@ class CommandTarget:
         receipt_path.write_text(f"{receipt} {command.name}", encoding="utf-8")
         return replace(result, data={**result.data, "backup_receipt": receipt})
 
-    def _run(self, command: Command, arguments: Mapping[str, Any], receipt: str, context: JobContext) -> JobResult:
+    def _run(self, command: Command, arguments: Mapping[str, object], receipt: str, context: JobContext) -> JobResult:
         if command.backup_command:
             receipt_path = context.state_directory / RECEIPT_FILE
             if not receipt_path.exists() or receipt_path.read_text(encoding="utf-8") != f"{receipt} {command.name}":
@@ -98,7 +97,7 @@ class CommandTarget:
             receipt_path.unlink()
         return self._execute(command, arguments, context)
 
-    def _execute(self, command: Command, arguments: Mapping[str, Any], context: JobContext) -> JobResult:
+    def _execute(self, command: Command, arguments: Mapping[str, object], context: JobContext) -> JobResult:
         argv = command.build_argv(arguments)
         result = context.run(argv, command.directory, self.environment.variables)
         if result.status is not JobStatus.FINISHED or result.exit_code is None:
@@ -107,7 +106,7 @@ class CommandTarget:
         return replace(result, data={"exit_kind": kind.value, "meaning": meaning})
 
 
-def parse_target(name: str, table: Mapping[str, Any]) -> CommandTarget:
+def parse_target(name: str, table: Mapping[str, object]) -> CommandTarget:
     """Build the target from its table. Raises ConfigurationError."""
     values = Table(f"command.{name}", table, ("directory", "commands", *ENVIRONMENT_KEYS))
     group, environment = parse_group(values), values.get_environment()

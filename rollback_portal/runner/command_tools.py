@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import NamedTuple
 
 
 class ExitKind(StrEnum):
@@ -315,11 +316,16 @@ TOOLS = {
 }
 
 
-def classify_exit(tool: Tool, exit_code: int, output: str) -> tuple[ExitKind, str]:
+class ExitClassification(NamedTuple):
+    kind: ExitKind
+    explanation: str
+
+
+def classify_exit(tool: Tool, exit_code: int, output: str) -> ExitClassification:
     """Return the outcome and explanation for an exit code and output. A negative code is a signal."""
     for rule in tool.output_rules:
         if exit_code in rule.exit_codes and re.search(rule.pattern, output):
-            return rule.kind, rule.meaning
+            return ExitClassification(rule.kind, rule.meaning)
     if exit_code == 0:
-        return SUCCEEDED, ""
-    return AMBIGUOUS, PARTIAL_CHANGE_MESSAGE
+        return ExitClassification(SUCCEEDED, "")
+    return ExitClassification(AMBIGUOUS, PARTIAL_CHANGE_MESSAGE)

@@ -32,7 +32,7 @@ class Hold:
     @classmethod
     def read(cls, project: Project) -> Hold:
         """Read the hold, which has no services if there is none."""
-        path = project.list_files()[1]
+        path = project.list_files().override
         text = compose_files.read_file(path) or ""
         written_at = datetime.fromtimestamp(path.stat().st_mtime, UTC).isoformat() if text else ""
         return cls(path, compose_files.list_held_services(text), compose_files.remove_hold(text), written_at)

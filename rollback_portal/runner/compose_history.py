@@ -144,7 +144,8 @@ class History:
         images = self.describe_images({local_images[key]: key for keys in candidates for key in keys.values()})
         for keys in candidates:
             older = {service: images[local_images[key]] for service, key in keys.items()}
-            if "" < (created_at := get_main_image(older).created_at) < main_image.created_at:
+            created_at = get_main_image(older).created_at
+            if created_at and created_at < main_image.created_at:
                 self.add({**current.images, **older}, created_at, None)
 
     def protect_images(self, current: Release, count: int, local_images: Mapping[str, str]) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from rollback_portal.runner.compose_files import find_assignment, read_file
 from rollback_portal.runner.compose_images import Image, ImageName, is_data_store, shorten_id
@@ -25,6 +25,13 @@ OVERRIDE_FILES = (
     "docker-compose.override.yaml",
 )
 CRASH_LOOP_WINDOW = timedelta(seconds=10)  # Docker's own limit for a successful start
+
+
+class ComposeFiles(NamedTuple):
+    """The files that Compose loads, and the file that takes precedence, which may not exist yet."""
+
+    loaded: list[Path]
+    override: Path
 
 
 @dataclass(frozen=True)
@@ -95,19 +102,20 @@ class Project:
         """Run Compose as the team does, and stream its output."""
         return self._run([*self._build_compose_argv(self.settings.files), *arguments], {}, False)
 
-    def list_files(self) -> tuple[list[Path], Path]:
-        """Return the files that Compose loads, and the file that takes precedence, which may not exist yet."""
+    def list_files(self) -> ComposeFiles:
         directory = self.settings.directory
         names = list(self.settings.files)
         if not names and (value := self._get_variable("COMPOSE_FILE")):
             names = value.split(self._get_variable("COMPOSE_PATH_SEPARATOR") or ":")
         if names:
-            return [directory / name for name in names], directory / names[-1]
+            return ComposeFiles([directory / name for name in names], directory / names[-1])
         base = next((directory / name for name in DEFAULT_FILES if read_file(directory / name) is not None), None)
         if base is None:
             raise JobRejectedError(f"There is no Compose file in {directory}.")
         override = next((directory / name for name in OVERRIDE_FILES if (directory / name).exists()), None)
-        return ([base, override], override) if override else ([base], base.with_suffix(f".override{base.suffix}"))
+        if override:
+            return ComposeFiles([base, override], override)
+        return ComposeFiles([base], base.with_suffix(f".override{base.suffix}"))
 
     def read_config(self) -> ProjectConfig:
         """Return the configuration that `docker compose up` would apply now."""

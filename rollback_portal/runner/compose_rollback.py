@@ -137,7 +137,7 @@ class Rollback:
 
     def _check_files_in_use(self) -> None:
         """Reject the job if it would recreate a container without one of the Compose files it was started with."""
-        files = {os.path.realpath(path) for path in self.project.list_files()[0]}
+        files = {os.path.realpath(path) for path in self.project.list_files().loaded}
         for service in self.restarted_services:
             for path in (
                 path for container in self.project_state.containers[service] for path in container.config_files

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from rollback_portal.runner import compose_access
 from rollback_portal.runner.access import AccessProblem
@@ -44,7 +43,7 @@ class ComposeTarget:
     history_lock: threading.Lock = field(default_factory=threading.Lock)
     is_switching: threading.Event = field(default_factory=threading.Event)
 
-    def describe(self) -> dict[str, Any]:
+    def describe(self) -> dict[str, object]:
         """Return the title, the public URL and the time limit of a rollback."""
         return {"title": self.title, "url": self.url, "timeout_seconds": self.timeout_seconds}
 
@@ -64,21 +63,28 @@ class ComposeTarget:
         return compose_access.list_problems(Project(self.settings, context))
 
     def _report_status(self, context: JobContext) -> JobResult:
-        project, was_switching = Project(self.settings, context), self.is_switching.is_set()
-        state, hold, local_images = ProjectState.read(project), Hold.read(project), project.list_local_images()
+        project = Project(self.settings, context)
+        was_switching = self.is_switching.is_set()  # a switch may end during the reads
+        state = ProjectState.read(project)
+        hold = Hold.read(project)
+        local_images = project.list_local_images()
         is_switching = was_switching or self.is_switching.is_set()
         with self.history_lock:
             history = History(project)
-            current = history.find(state.image_ids) if is_switching else self._record(history, state, local_images)
+            if is_switching:
+                current = history.find(state.image_ids)
+            else:
+                current = self._record(history, state, local_images)
+            current_reference = current.reference if current else ""
             hold_report = _report_hold(project, hold, history, local_images) if hold.services else None
             if hold_report and current and not is_switching:
                 held = history.find(_resolve_image_ids(project, state.config, local_images))
                 hold_report["pending_release"] = held.reference if held and held.reference != current.reference else ""
-            history.save(current.reference if current else "")
+            history.save(current_reference)
         releases = history.list_releases()
         labels = {image.id: image.label for release in releases for image in release.images.values()}
         data = {
-            "current": current.reference if current else "",
+            "current": current_reference,
             "detail": context.mask(state.describe(labels)),
             "problem": "A rollback is in progress." if is_switching else state.problem,
             "releases": [_serialise_release(release, local_images) for release in releases],
@@ -172,7 +178,7 @@ def _resolve_image_ids(project: Project, config: ProjectConfig, local_images: Ma
     return {service: local_images.get(name.key, "") for service, name in names.items()}
 
 
-def _serialise_release(release: Release, local_images: Mapping[str, str]) -> dict[str, Any]:
+def _serialise_release(release: Release, local_images: Mapping[str, str]) -> dict[str, object]:
     main_image = get_main_image(release.images)
     absent_images = [image for image in (main_image, *release.images.values()) if image.id not in local_images]
     return {
@@ -190,7 +196,7 @@ def _serialise_release(release: Release, local_images: Mapping[str, str]) -> dic
     }
 
 
-def parse_target(name: str, table: Mapping[str, Any]) -> ComposeTarget:
+def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:
     """Build the target from its table. Raises ConfigurationError."""
     values = Table(f"compose.{name}", table, (*KEYS, *ENVIRONMENT_KEYS))
     keep_releases = table.get("keep_releases", DEFAULT_KEEP_RELEASES)

@@ -9,13 +9,12 @@ import tomllib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from rollback_portal.runner import access, command_target, compose_target, http_target, postgres_target, script_target
 from rollback_portal.runner.protocol import Job, JobKind, JobResult
 from rollback_portal.runner.targets import ConfigurationError, JobContext, JobRejectedError, PreparedJob, Target
 
-TARGET_PARSERS: dict[JobKind, Callable[[str, Mapping[str, Any]], Target]] = {
+TARGET_PARSERS: dict[JobKind, Callable[[str, Mapping[str, object]], Target]] = {
     JobKind.COMMAND: command_target.parse_target,
     JobKind.COMPOSE: compose_target.parse_target,
     JobKind.HTTP: http_target.parse_target,
@@ -55,9 +54,9 @@ class Configuration:
         """Return the secrets of all targets."""
         return [secret for target in self.targets.values() for secret in target.secrets]
 
-    def build_inventory(self) -> dict[str, dict[str, Any]]:
+    def build_inventory(self) -> dict[str, dict[str, object]]:
         """Return what the portal may know about the targets, by kind and name."""
-        inventory: dict[str, dict[str, Any]] = {}
+        inventory: dict[str, dict[str, object]] = {}
         for (kind, name), target in self.targets.items():
             inventory.setdefault(kind.value, {})[name] = {**target.describe(), access.INVENTORY_FLAG: True}
         return inventory
@@ -83,7 +82,7 @@ def load_configuration(path: Path) -> Configuration:
     return Configuration(targets)
 
 
-def _read_document(path: Path) -> dict[str, Any]:
+def _read_document(path: Path) -> dict[str, object]:
     try:
         with path.open("rb") as file:
             if os.fstat(file.fileno()).st_mode & (stat.S_IWGRP | stat.S_IWOTH):

@@ -87,7 +87,7 @@ def parse_url(text: str) -> Url:
     return Url(match["scheme"], endpoint, "/" + (match["path"] or "").removeprefix("/"))
 
 
-def is_valid_header_value(value: Any) -> bool:
+def is_valid_header_value(value: object) -> bool:
     """Return True for printable ASCII, which cannot end the header."""
     return isinstance(value, str) and bool(_HEADER_VALUE_RE.fullmatch(value))
 
@@ -104,7 +104,7 @@ class RoutedRequest:
     ca_pem: str = field(default="", repr=False)
     client_pem: str = field(default="", repr=False)  # a client certificate and its private key
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         """Return the job's arguments."""
         return {**vars(self), "headers": dict(self.headers), "body": base64.b64encode(self.body).decode()}
 
@@ -145,12 +145,12 @@ class RoutedResponse:
     body: bytes = field(repr=False)
     seconds: float
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         """Return the job result's data."""
         return {**vars(self), "headers": dict(self.headers), "body": base64.b64encode(self.body).decode()}
 
     @classmethod
-    def from_json(cls, values: Mapping[str, Any]) -> RoutedResponse:
+    def from_json(cls, values: Mapping[str, object]) -> RoutedResponse:
         """Return the validated response in a job result's data. Raises InvalidMessageError."""
         status, headers, body, seconds = (values.get(entry.name) for entry in fields(cls))
         if not (

@@ -9,7 +9,6 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from rollback_portal.runner import tls
 from rollback_portal.runner.http_connection import AddressDeniedError, Connection, is_denied
@@ -42,7 +41,7 @@ class HttpTarget:
     ca_file: str = ""
     secrets: tuple[str, ...] = ()
 
-    def describe(self) -> dict[str, Any]:
+    def describe(self) -> dict[str, object]:
         """Return the allowed hosts, and whether the runner has a token for them."""
         return {"hosts": [str(endpoint) for endpoint in self.endpoints], "has_token": bool(self.bearer_token_file)}
 
@@ -140,7 +139,7 @@ def _mask_token(response: RoutedResponse, token: str) -> RoutedResponse:
     return replace(response, headers=headers, body=response.body.replace(token.encode(), mask.encode()))
 
 
-def parse_target(name: str, table: Mapping[str, Any]) -> HttpTarget:
+def parse_target(name: str, table: Mapping[str, object]) -> HttpTarget:
     """Build the target from its table. Raises ConfigurationError."""
     values = Table(f"http.{name}", table, KEYS)
     try:

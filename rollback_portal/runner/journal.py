@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from enum import StrEnum
 from pathlib import Path
+from typing import NamedTuple
 
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.state import sync_directory, write_durably
@@ -67,19 +68,24 @@ class Journal:
         """Delete old entries whose results were acknowledged, and old leftovers of interrupted writes."""
         for path in self._directory.iterdir():
             is_old = path.stat().st_mtime < time.time() - RETENTION_SECONDS
-            if is_old and (path.suffix == ".tmp" or _read_entry(path)[0] is JournalState.ACKNOWLEDGED):
+            if is_old and (path.suffix == ".tmp" or _read_entry(path).state is JournalState.ACKNOWLEDGED):
                 path.unlink()
 
     def _get_path(self, job_id: str) -> Path:
         return self._directory / f"{job_id}.json"
 
 
-def _read_entry(path: Path) -> tuple[JournalState, JobResult | None]:
+class JournalEntry(NamedTuple):
+    state: JournalState
+    result: JobResult | None
+
+
+def _read_entry(path: Path) -> JournalEntry:
     try:
         entry = json.loads(path.read_bytes())
         values = entry["result"]
         result = JobResult(**{**values, "status": JobStatus(values["status"])}) if values else None
-        return JournalState(entry["state"]), result
+        return JournalEntry(JournalState(entry["state"]), result)
     except (ValueError, TypeError, KeyError):
         logger.warning("%s is damaged. Assuming that its job started.", path)
-        return JournalState.STARTED, None
+        return JournalEntry(JournalState.STARTED, None)

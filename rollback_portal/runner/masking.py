@@ -10,6 +10,7 @@ import codecs
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator
+from typing import NamedTuple
 from urllib.parse import quote, quote_plus, unquote
 
 MASK = "•••"
@@ -130,9 +131,14 @@ class _UrlPasswordStage:
         return _URL_PASSWORD_RE.sub(rf"\1{MASK}@", text)
 
 
-def _split_unfinished(text: str, pattern: re.Pattern[str], is_final: bool) -> tuple[str, str]:
+class _Split(NamedTuple):
+    finished: str
+    unfinished: str
+
+
+def _split_unfinished(text: str, pattern: re.Pattern[str], is_final: bool) -> _Split:
     match = None if is_final else pattern.search(text, max(len(text) - _MAX_UNFINISHED_LENGTH, 0))
-    return (text[: match.start()], match[0]) if match else (text, "")
+    return _Split(text[: match.start()], match[0]) if match else _Split(text, "")
 
 
 def _list_forms(secret: str) -> Iterator[str]:

@@ -51,7 +51,7 @@ class PortalClient:
             self._opener.add_handler(urllib.request.HTTPHandler())
 
     def post(
-        self, path: str, body: Mapping[str, Any], timeout_seconds: float = DEFAULT_TIMEOUT_SECONDS
+        self, path: str, body: Mapping[str, object], timeout_seconds: float = DEFAULT_TIMEOUT_SECONDS
     ) -> dict[str, Any]:
         """Send one request and return the response's JSON object. Raises PortalError."""
         url = f"{self.url}/runner/v1/{path}"

@@ -8,7 +8,6 @@ import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from rollback_portal.runner import catalogue_query
 from rollback_portal.runner.protocol import Job, JobResult, JobStatus
@@ -38,7 +37,7 @@ class PostgresTarget:
     environment: ProcessEnvironment
     secrets: tuple[str, ...]
 
-    def describe(self) -> dict[str, Any]:
+    def describe(self) -> dict[str, object]:
         """Return only the title. The database's name and address stay on the runner."""
         return {"title": self.title}
 
@@ -79,7 +78,7 @@ class PostgresTarget:
             return output_path.read_bytes()
 
 
-def parse_target(name: str, table: Mapping[str, Any]) -> PostgresTarget:
+def parse_target(name: str, table: Mapping[str, object]) -> PostgresTarget:
     """Build the target from its table. Raises ConfigurationError."""
     values = Table(f"postgres.{name}", table, (*KEYS, *ENVIRONMENT_KEYS))
     database = values.get_text("database")

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Protocol
+from typing import NamedTuple, Protocol
 
 from rollback_portal.runner import guard
 from rollback_portal.runner.masking import Masker
@@ -127,19 +127,24 @@ def _raise_spawn_error(parent_socket: socket.socket, exit_code: int, executable:
         raise OSError(int(errno_bytes), os.strerror(int(errno_bytes)), executable)
 
 
+class _Interruption(NamedTuple):
+    timed_out: bool = False
+    stop_reason: str = ""
+
+
 def _supervise(
     process: subprocess.Popen[bytes],
     selector: selectors.BaseSelector,
     deadline: float,
     get_stop_reason: Callable[[], str],
-) -> tuple[bool, str]:
-    """Read output until the process exits, times out or is cancelled. Return (timed_out, stop_reason)."""
+) -> _Interruption:
+    """Read output until the process exits, times out or is cancelled."""
     while process.poll() is None:
         if stop_reason := get_stop_reason():
-            return False, stop_reason
+            return _Interruption(stop_reason=stop_reason)
         wait_seconds = min(PIPE_DRAIN_SECONDS, deadline - time.monotonic())
         if wait_seconds <= 0:
-            return True, ""
+            return _Interruption(timed_out=True)
         if selector.get_map():
             _read_pipes(selector, wait_seconds)
         else:
@@ -150,7 +155,7 @@ def _supervise(
         _read_pipes(selector, max(drain_deadline - time.monotonic(), 0))
         if time.monotonic() >= drain_deadline:
             break
-    return False, ""
+    return _Interruption()
 
 
 def _read_pipes(selector: selectors.BaseSelector, wait_seconds: float) -> None:
@@ -162,7 +167,7 @@ def _read_pipes(selector: selectors.BaseSelector, wait_seconds: float) -> None:
             selector.unregister(key.fileobj)
 
 
-def _kill_group(process: subprocess.Popen[Any]) -> None:
+def _kill_group(process: subprocess.Popen[bytes]) -> None:
     """Send SIGTERM, then SIGKILL, to the process group, including any orphaned descendants."""
     if process.poll() is None:
         _signal_group(process, signal.SIGTERM)
@@ -174,7 +179,7 @@ def _kill_group(process: subprocess.Popen[Any]) -> None:
         pipe.close()
 
 
-def _signal_group(process: subprocess.Popen[Any], signal_number: int) -> None:
+def _signal_group(process: subprocess.Popen[bytes], signal_number: int) -> None:
     """Signal the process group. The process is its leader, so the group ID is its PID."""
     with contextlib.suppress(ProcessLookupError, PermissionError):
         os.killpg(process.pid, signal_number)

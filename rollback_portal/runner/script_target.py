@@ -8,7 +8,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any
 
 from rollback_portal.runner.access import AccessKind, AccessProblem, get_directory_problem, get_executable_problem
 from rollback_portal.runner.protocol import Job, JobResult, JobStatus
@@ -37,7 +36,7 @@ class ScriptTarget:
     environment: ProcessEnvironment
     secrets: tuple[str, ...]
 
-    def describe(self) -> dict[str, Any]:
+    def describe(self) -> dict[str, object]:
         """Return the title, the public URL and the time limit of a rollback."""
         return {"title": self.title, "url": self.url, "timeout_seconds": self.timeout_seconds}
 
@@ -61,9 +60,10 @@ class ScriptTarget:
         messages = [get_executable_problem(argv[0]) for argv in self.commands.values()]
         return [AccessProblem(AccessKind.EXECUTABLE, message) for message in dict.fromkeys(messages) if message]
 
-    def _is_valid(self, release: Any) -> bool:
-        is_plain_text = isinstance(release, str) and len(release) <= MAX_FIELD_LENGTH and release.isprintable()
-        return is_plain_text and not release.startswith("-") and bool(self.release_pattern.fullmatch(release))
+    def _is_valid(self, release: object) -> bool:
+        if not isinstance(release, str) or len(release) > MAX_FIELD_LENGTH or not release.isprintable():
+            return False
+        return not release.startswith("-") and bool(self.release_pattern.fullmatch(release))
 
     def _report_status(self, context: JobContext) -> JobResult:
         running = sorted(set(self._read_lines(context, "current")))
@@ -119,17 +119,17 @@ class ScriptTarget:
     def _build_rollback_argv(self, release: str) -> list[str]:
         return [argument.replace(PLACEHOLDER, release) for argument in self.commands["rollback"]]
 
-    def _list_releases(self, context: JobContext) -> list[dict[str, Any]]:
-        releases: dict[str, dict[str, Any]] = {}
+    def _list_releases(self, context: JobContext) -> list[dict[str, object]]:
+        releases: dict[str, dict[str, object]] = {}
         for number, line in enumerate(self._read_lines(context, "list"), 1):
             try:
                 release = self._parse_release(line.split("\t"))
             except ValueError as error:
                 raise JobRejectedError(f"Line {number} of the release list of “{self.title}” {error}.") from None
-            releases.setdefault(release["reference"], release)
+            releases.setdefault(str(release["reference"]), release)
         return list(releases.values())
 
-    def _parse_release(self, columns: Sequence[str]) -> dict[str, Any]:
+    def _parse_release(self, columns: Sequence[str]) -> dict[str, object]:
         if len(columns) > len(COLUMNS):
             raise ValueError(f"has more than {len(COLUMNS)} tab-separated columns")
         values = dict.fromkeys(COLUMNS, "") | dict(zip(COLUMNS, map(str.strip, columns), strict=False))
@@ -165,7 +165,7 @@ def _parse_time(text: str) -> str | None:
     return timestamp.isoformat()
 
 
-def parse_target(name: str, table: Mapping[str, Any]) -> ScriptTarget:
+def parse_target(name: str, table: Mapping[str, object]) -> ScriptTarget:
     """Build the target from its table. Raises ConfigurationError."""
     values = Table(f"script.{name}", table, (*KEYS, *ENVIRONMENT_KEYS))
     commands = {key: values.get_argv(key) for key in ("list", "current", "rollback")}

@@ -40,7 +40,7 @@ class ExitCode(IntEnum):
     UNAUTHORISED = 3
 
 
-def describe_runner() -> dict[str, Any]:
+def describe_runner() -> dict[str, object]:
     """Return the fields that enrolment and every poll send."""
     return {"protocol": PROTOCOL_VERSION, "version": VERSION, "hostname": socket.gethostname()}
 
@@ -135,7 +135,7 @@ class RunnerService:
             raise PortalError("The response has no list of jobs.")
         return response
 
-    def _log_connection(self, portal_time: Any) -> None:
+    def _log_connection(self, portal_time: object) -> None:
         logger.info("Connected to %s as “%s” (version %s).", self._client.url, self._name, VERSION)
         if isinstance(portal_time, int | float) and abs(skew := time.time() - portal_time) > MAX_CLOCK_SKEW_SECONDS / 2:
             logger.warning(

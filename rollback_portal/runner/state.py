@@ -9,7 +9,6 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any
 
 IDENTITY_FILE, LOCK_FILE = "identity.json", "lock"
 
@@ -70,7 +69,7 @@ def save_identity(directory: Path, identity: Identity) -> None:
     write_durably(directory / IDENTITY_FILE, asdict(identity))
 
 
-def write_durably(path: Path, values: Mapping[str, Any]) -> None:
+def write_durably(path: Path, values: Mapping[str, object]) -> None:
     """Replace a JSON file atomically, with mode 0600. It survives a power failure once this returns."""
     temporary_path = path.with_suffix(".tmp")
     with open(temporary_path, "w", encoding="ascii", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:

@@ -7,7 +7,6 @@ import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from rollback_portal.runner.protocol import MAX_JOB_SECONDS
 from rollback_portal.runner.targets import ConfigurationError
@@ -27,10 +26,11 @@ class ProcessEnvironment:
 class Table:
     """A TOML table with a fixed set of keys. All methods raise ConfigurationError."""
 
-    def __init__(self, label: str, values: Any, keys: Collection[str]) -> None:
-        self.label, self.values = label, values
+    def __init__(self, label: str, values: object, keys: Collection[str]) -> None:
         if not isinstance(values, Mapping):
             raise ConfigurationError(f"[{label}] must be a table.")
+        self.label = label
+        self.values = values
         if unknown_keys := sorted(set(values) - set(keys)):
             raise ConfigurationError(
                 f"[{label}] has unknown keys: {', '.join(unknown_keys)}. Known keys: {', '.join(sorted(keys))}."

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
 from rollback_portal.runner.protocol import Job, JobResult
 
@@ -63,7 +63,7 @@ class Target(Protocol):
     def secrets(self) -> tuple[str, ...]:
         """The values to mask in all output."""
 
-    def describe(self) -> dict[str, Any]:
+    def describe(self) -> dict[str, object]:
         """Return what the portal may know about this target, as JSON without secrets."""
 
     def prepare(self, job: Job) -> PreparedJob:

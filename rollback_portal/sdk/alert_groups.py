@@ -9,7 +9,6 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from rollback_portal.sdk.alerts import MONITORING_FAILURE_LABEL, NO_DATA, QUERY_ERROR, Alert, build_alert, clean_text
 
@@ -20,7 +19,7 @@ MAX_JSON_NODES = 1_000_000  # keys and values; an alert with 11 labels and 3 ann
 FAILURES_BY_STATE_REASON = {"NoData": NO_DATA, "Error": QUERY_ERROR}
 
 
-def get_deduplication_key(payload: Mapping[str, Any]) -> str | None:
+def get_deduplication_key(payload: Mapping[str, object]) -> str | None:
     """Return a key that is identical for repeats of a notification, or None if the payload has another format."""
     alerts, group_key = payload.get("alerts"), payload.get("groupKey")
     if not isinstance(group_key, str) or not isinstance(alerts, list) or not alerts:
@@ -35,7 +34,7 @@ def get_deduplication_key(payload: Mapping[str, Any]) -> str | None:
     return f"alerts:{hashlib.sha256(canonical.encode('utf-8', 'replace')).hexdigest()}"
 
 
-def parse_alerts(payload: Mapping[str, Any]) -> Sequence[Alert]:
+def parse_alerts(payload: Mapping[str, object]) -> Sequence[Alert]:
     """Return the group's alerts, titled from their annotations."""
     alerts: list[Alert] = []
     raw_alerts = payload.get("alerts")
@@ -59,5 +58,5 @@ def parse_alerts(payload: Mapping[str, Any]) -> Sequence[Alert]:
     return alerts
 
 
-def _as_mapping(value: Any) -> Mapping[Any, Any]:
+def _as_mapping(value: object) -> Mapping[object, object]:
     return value if isinstance(value, Mapping) else {}

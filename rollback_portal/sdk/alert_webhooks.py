@@ -25,7 +25,7 @@ class AlertWebhookScheme(SharedSecretScheme):
 
     event: tuple[str, ...] = ("event",)
 
-    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         """Return a new ID. A second outage can have the same body as the first, so no delivery is a duplicate.
 
         Retries are harmless, because a repeat does not change the state of an alert.

@@ -10,7 +10,6 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
 from rollback_portal.sdk.timestamps import parse_timestamp
 
@@ -54,14 +53,14 @@ class Alert:
 
 
 def build_alert(
-    key: Any,
-    title: Any,
+    key: object,
+    title: object,
     *,
     fires: bool,
-    labels: Iterable[tuple[Any, Any]] = (),
-    url: Any = "",
-    began_at: Any = None,
-    at: Any = None,
+    labels: Iterable[tuple[object, object]] = (),
+    url: object = "",
+    began_at: object = None,
+    at: object = None,
 ) -> list[Alert]:
     """Build an alert from untrusted values. Return it in a list, which is empty if `key` is missing.
 
@@ -100,7 +99,7 @@ def get_monitoring_failure(labels: Mapping[str, str]) -> str:
     return ""
 
 
-def clean_text(value: Any, max_length: int = MAX_LABEL_LENGTH) -> str:
+def clean_text(value: object, max_length: int = MAX_LABEL_LENGTH) -> str:
     """Return a string or number as one printable line. Any other type gives an empty string."""
     if isinstance(value, bool) or not isinstance(value, str | int | float):
         return ""
@@ -110,7 +109,7 @@ def clean_text(value: Any, max_length: int = MAX_LABEL_LENGTH) -> str:
     return " ".join(text.split())[:max_length]
 
 
-def _parse_past_time(value: Any) -> datetime | None:
+def _parse_past_time(value: object) -> datetime | None:
     """A time in the future is dropped, because every later notification of the alert would look stale."""
     timestamp = parse_timestamp(value, allow_epoch=True)
     return timestamp if timestamp and timestamp < datetime.now(UTC) + MAX_CLOCK_SKEW else None

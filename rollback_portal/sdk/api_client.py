@@ -50,7 +50,7 @@ class _TransientReadError(Exception):
         self.failure = failure
 
 
-def quote_path_segment(value: Any, description: str, max_length: int = 64) -> str:
+def quote_path_segment(value: object, description: str, max_length: int = 64) -> str:
     """Return an ID quoted for a URL path. Raises `ProviderError` unless it has only letters, digits, `_`, `.`, `-`."""
     text = str(value or "")
     if not re.fullmatch(rf"[A-Za-z0-9_.-]{{1,{max_length}}}", text) or text in (".", ".."):
@@ -101,6 +101,15 @@ class ApiClient:
             return transient.failure
         raise AssertionError("unreachable: the retry loop returns or raises")
 
+    def read_json(
+        self, access: ConnectionConfig, path: str, subject: str, query: Query | None = None, **request_kwargs: Any
+    ) -> Any:
+        """Like `read`, but return the body of a successful response. Otherwise raise an error that names `subject`."""
+        response = self.read(access, path, query, **request_kwargs)
+        if not response.ok:
+            raise self.build_read_error(access, response, subject)
+        return response.json()
+
     def mutate(
         self,
         access: ConnectionConfig,
@@ -127,7 +136,7 @@ class ApiClient:
         path: str,
         query: Query | None = None,
         *,
-        body: Any = None,
+        body: object = None,
         form: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
         base_url: str = "",
@@ -144,8 +153,10 @@ class ApiClient:
                 f"The base URL for {self.get_display_name(access)} must not contain “?”. Nothing was sent."
             )
         params = {name: value for name, value in (query or {}).items() if value not in (None, "")}
-        query_string = urlencode(params, quote_via=quote)
-        url = f"{base}{path}" + (("&" if "?" in path else "?") + query_string if query_string else "")
+        url = f"{base}{path}"
+        if params:
+            separator = "&" if "?" in path else "?"
+            url += separator + urlencode(params, quote_via=quote)
         all_headers = {**self.auth_headers(access), **(headers or {})}
         content = b""
         if body is not None:
@@ -154,8 +165,10 @@ class ApiClient:
         elif form is not None:
             content = urlencode(form).encode()
             all_headers["Content-Type"] = "application/x-www-form-urlencoded"
-        secrets, route = extract_secrets(access.credentials), replace(self.route(access), runner=access.runner)
-        name, read_only = self.get_display_name(access), method in ("GET", "HEAD")
+        secrets = extract_secrets(access.credentials)
+        route = replace(self.route(access), runner=access.runner)
+        name = self.get_display_name(access)
+        read_only = method in ("GET", "HEAD")
         return Request(name, method, url, all_headers, content, secrets, shown, route, read_only)
 
     def extract_error_text(self, access: ConnectionConfig, response: Response) -> str:

@@ -46,7 +46,7 @@ def always_returns_check_result(run_check: Callable[..., CheckResult]) -> Callab
     """Decorate `run_check` to validate the call and return an unknown result (`passed` is None) instead of raising."""
 
     @functools.wraps(run_check)
-    def wrapper(provider: Any, access: Any, call: Any) -> CheckResult:
+    def wrapper(provider: Provider, access: ConnectionConfig, call: ActionCall) -> CheckResult:
         if problems := provider.validate_check(call):
             return unknown_result(" ".join(problems))
         try:
@@ -78,7 +78,7 @@ def build_expiry_finding(credential: str, expires_at: datetime) -> Finding:
     return Finding("warning", message, "expiry", expires_at=expires_at)
 
 
-def parse_finite(value: Any) -> float | None:
+def parse_finite(value: object) -> float | None:
     """Convert a number or numeric string to a float. Return None for NaN, infinity and other values."""
     try:
         number = float(value) if isinstance(value, int | float | str) and not isinstance(value, bool) else math.nan

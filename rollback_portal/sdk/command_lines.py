@@ -8,7 +8,10 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 FIELD_RE = re.compile(r"\{([a-z_.:]{1,60})\}")
-ARGUMENT_RE = re.compile(r"(\[)?(?:(-[\w|-]++)(?: (?=[^\s\[{]*+\{)|(?![^\s\]])))?([^\s\[\]]*+)(\])?(\.\.\.)?(?: |\Z)")
+ARGUMENT_RE = re.compile(
+    r"(?P<open>\[)?(?:(?P<names>-[\w|-]++)(?: (?=[^\s\[{]*+\{)|(?![^\s\]])))?"
+    r"(?P<pattern>[^\s\[\]]*+)(?P<close>\])?(?P<ellipsis>\.\.\.)?(?: |\Z)"
+)
 
 
 @dataclass(frozen=True)
@@ -75,15 +78,25 @@ def parse_template(template: str) -> tuple[tuple[Argument, ...], ...]:
     return tuple(_parse_arguments(command) for command in template.split(" | "))
 
 
+def _is_well_formed(argument: re.Match[str]) -> bool:
+    has_balanced_brackets = bool(argument["open"]) == bool(argument["close"])
+    return has_balanced_brackets and bool(argument["names"] or argument["pattern"])
+
+
 def _parse_arguments(template: str) -> tuple[Argument, ...]:
     arguments: list[Argument] = []
     position = 0
     while position < len(template):
         match = ARGUMENT_RE.match(template, position)
-        if match is None or bool(match[1]) != bool(match[4]) or not (match[2] or match[3]):
+        if match is None or not _is_well_formed(match):
             raise ValueError(f"Invalid command template at “{template[position:]}”.")
-        names, is_repeated = tuple(match[2].split("|")) if match[2] else (), bool(match[5]) or match[3].endswith("...")
-        arguments.append(Argument(names, match[3].removesuffix("..."), bool(match[1]), is_repeated))
+        argument = Argument(
+            names=tuple(match["names"].split("|")) if match["names"] else (),
+            pattern=match["pattern"].removesuffix("..."),
+            is_optional=bool(match["open"]),
+            is_repeated=bool(match["ellipsis"]) or match["pattern"].endswith("..."),
+        )
+        arguments.append(argument)
         position = match.end()
     if not arguments or arguments[0].names or arguments[0].fields or arguments[0].is_optional:
         raise ValueError(f"The command template “{template}” must begin with the name of a program.")

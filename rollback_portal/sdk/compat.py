@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from operator import attrgetter
 from typing import Any, TypeVar, cast
 
-T = TypeVar("T", bound=Callable[..., Any])
+T = TypeVar("T", bound=Callable[..., object])
 
 # Methods of `Provider` and of the capability protocols: old name to new name.
 METHODS = {
@@ -66,11 +66,11 @@ def alias_methods(cls: type) -> None:
             setattr(cls, old, namespace[new])
 
 
-def accept_old_keywords(function: Callable[..., Any], keywords: Mapping[str, str]) -> Callable[..., Any]:
+def accept_old_keywords(function: Callable[..., object], keywords: Mapping[str, str]) -> Callable[..., object]:
     """Wrap `function` so that it accepts the old keyword names as well."""
 
     @functools.wraps(function)
-    def wrapper(*args: Any, **kwargs: Any) -> Any:
+    def wrapper(*args: object, **kwargs: object) -> object:
         # dataclasses.replace() passes every current field besides the caller's keywords, so an old name wins.
         renamed = {keywords[old]: kwargs.pop(old) for old in keywords.keys() & kwargs.keys()}
         return function(*args, **kwargs | renamed)

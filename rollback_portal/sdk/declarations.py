@@ -110,7 +110,7 @@ class Parameter:
             return f"“{self.name}” must not be empty."
         return self._get_type_error(value)
 
-    def _get_type_error(self, value: Any) -> str:
+    def _get_type_error(self, value: object) -> str:
         """Return an error message if a value does not match the parameter's kind, otherwise ""."""
         if self.kind == "list" and not (
             isinstance(value, list | tuple) and all(isinstance(element, str) for element in value)
@@ -199,8 +199,9 @@ class Check:
 
     def list_parameters(self) -> tuple[Parameter, ...]:
         """Return the declared parameters and the implicit ones for metric or row count checks."""
-        implicit = METRIC_PARAMETERS if self.is_metric else ROW_COUNT_PARAMETERS if self.counts else ()
-        return (*self.parameters, *implicit)
+        if self.is_metric:
+            return (*self.parameters, *METRIC_PARAMETERS)
+        return (*self.parameters, *ROW_COUNT_PARAMETERS) if self.counts else tuple(self.parameters)
 
 
 WINDOW_INDEPENDENT_UNITS = frozenset({"%", "ms", "points"})  # values do not grow with the window
@@ -235,7 +236,7 @@ ROW_COUNT_PARAMETERS = (
 )
 
 
-def validate_parameters(title: str, parameters: Sequence[Parameter], values: Mapping[str, Any]) -> list[str]:
+def validate_parameters(title: str, parameters: Sequence[Parameter], values: Mapping[str, object]) -> list[str]:
     """Return an error message for each value that is unknown, missing or of the wrong type."""
     declared = {parameter.name: parameter for parameter in parameters}
     errors = [f"{title}: unknown parameter “{name}”." for name in values if name not in declared]

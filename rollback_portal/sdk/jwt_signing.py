@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import binascii
 from collections.abc import Mapping
-from typing import Any
 
 import jwt
 from cryptography.exceptions import UnsupportedAlgorithm
@@ -23,6 +22,6 @@ def load_rsa_key(text: str) -> RSAPrivateKey | None:
     return key if isinstance(key, RSAPrivateKey) else None
 
 
-def sign_jwt(key: RSAPrivateKey, claims: Mapping[str, Any], **headers: str) -> str:
+def sign_jwt(key: RSAPrivateKey, claims: Mapping[str, object], **headers: str) -> str:
     """Return an RS256 JWT. `headers` adds JOSE header fields such as `kid`."""
     return jwt.encode(dict(claims), key, algorithm="RS256", headers=headers)

@@ -16,12 +16,16 @@ from http import HTTPStatus
 from typing import Any
 
 from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     ErrorCategory,
     ErrorCause,
     Observation,
     ObservedState,
     Outcome,
     OutcomeKind,
+    Provider,
     ProviderError,
 )
 from rollback_portal.sdk.http_client import InvalidResponseError, NotSentError, Response, ResponseLostError
@@ -187,18 +191,18 @@ def get_cause(outcome: Outcome) -> ErrorCause | None:
     return ErrorCause(category, outcome.status)
 
 
-def sanitise_text(text: Any) -> str:
+def sanitise_text(text: object) -> str:
     """Return a provider's text as one line without control characters, truncated to 200 characters."""
     line = " ".join("".join(character if character.isprintable() else " " for character in str(text or "")).split())
     return line if len(line) <= MAX_QUOTE_LENGTH else line[: MAX_QUOTE_LENGTH - 1] + "…"
 
 
-def sanitise_url(url: Any) -> str:
+def sanitise_url(url: object) -> str:
     """Return a provider's URL if it is safe as a link, otherwise "": HTTP(S), no credentials, no markup characters."""
     return url if isinstance(url, str) and len(url) <= MAX_URL_LENGTH and _LINK_URL_RE.fullmatch(url) else ""
 
 
-def dig(value: Any, *path: str | int) -> Any:
+def dig(value: object, *path: str | int) -> Any:
     """Return the value at `path` in parsed JSON, or None if the path does not exist."""
     for key in path:
         if isinstance(value, dict) and isinstance(key, str):
@@ -214,7 +218,7 @@ def always_returns_outcome(apply: Callable[..., Outcome]) -> Callable[..., Outco
     """Decorate `apply` to validate the call and convert exceptions to outcomes. Internal errors are ambiguous."""
 
     @functools.wraps(apply)
-    def wrapper(provider: Any, access: Any, call: Any, attempt: Any) -> Outcome:
+    def wrapper(provider: Provider, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         if problems := provider.validate_action(call):
             return rejected_outcome(f"{' '.join(problems)} Nothing was sent.")
         return capture_outcome(provider, call.action, lambda: apply(provider, access, call, attempt))
@@ -242,7 +246,9 @@ def always_returns_observation(observe: Callable[..., Observation]) -> Callable[
     """Decorate `observe` to validate the call and return an unreadable observation instead of raising."""
 
     @functools.wraps(observe)
-    def wrapper(provider: Any, access: Any, call: Any, attempt: Any = None) -> Observation:
+    def wrapper(
+        provider: Provider, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None
+    ) -> Observation:
         if problems := provider.validate_action(call):
             return Observation(ObservedState.UNREADABLE, " ".join(problems))
         return capture_observation(provider, call.action, lambda: observe(provider, access, call, attempt))

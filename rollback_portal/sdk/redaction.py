@@ -5,14 +5,13 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Iterable, Mapping
-from typing import Any
 from urllib.parse import quote, quote_plus
 
 MASK = "•••"
 MIN_SECRET_LENGTH = 6  # shorter values would mask ordinary words
 
 
-def extract_secrets(credentials: Any) -> tuple[str, ...]:
+def extract_secrets(credentials: object) -> tuple[str, ...]:
     """Return every string in `credentials` that must be redacted, longest first."""
     candidates = set(_iter_strings(credentials))
     for text in list(candidates):
@@ -31,7 +30,7 @@ def redact(text: str, secrets: Iterable[str]) -> str:
     return text
 
 
-def _iter_strings(value: Any) -> Iterable[str]:
+def _iter_strings(value: object) -> Iterable[str]:
     if isinstance(value, str):
         yield value
     elif isinstance(value, Mapping):

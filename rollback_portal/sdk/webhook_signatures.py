@@ -13,7 +13,7 @@ import json
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NoReturn
 from urllib.parse import unquote_plus
 
 from rollback_portal.sdk.alerts import Alert
@@ -78,7 +78,7 @@ class WebhookScheme:
             return parse_strict_json(body)
         return parse_strict_json(unquote_plus(body.removeprefix(FORM_PAYLOAD_PREFIX).decode("ascii"), errors="strict"))
 
-    def reply(self, payload: Mapping[str, Any]) -> str | None:
+    def reply(self, payload: Mapping[str, object]) -> str | None:
         """Return the response body that the sender expects (JSON or empty), or None if any will do."""
         return None
 
@@ -103,7 +103,7 @@ class WebhookScheme:
             return "The signature or token does not match the connection's secret, or has expired."
         return f"The request has no {self.header} header."
 
-    def format_error(self, status: int, code: str, messages: Sequence[str]) -> tuple[int, dict[str, Any]] | None:
+    def format_error(self, status: int, code: str, messages: Sequence[str]) -> tuple[int, dict[str, object]] | None:
         """Return the status and JSON body of an error in the sender's own format, or None for problem+json."""
         return None
 
@@ -111,11 +111,11 @@ class WebhookScheme:
         """Return an authenticated body without the secret. Only the result is stored and parsed."""
         return body
 
-    def normalise(self, payload: Mapping[str, Any], settings: Mapping[str, Any]) -> Mapping[str, Any]:
+    def normalise(self, payload: Mapping[str, object], settings: Mapping[str, object]) -> Mapping[str, Any]:
         """Validate the payload and return the form that the other methods receive. Raises PayloadError."""
         return payload
 
-    def list_errors(self, payload: Mapping[str, Any]) -> Sequence[str]:
+    def list_errors(self, payload: Mapping[str, object]) -> Sequence[str]:
         """Return a message for each part of an accepted delivery that could not be used."""
         return ()
 
@@ -125,18 +125,18 @@ class WebhookScheme:
         matches = [_constant_time_equals(expected, signature.strip()) for signature in header_value.split(",")]
         return bool(secret) and any(matches)
 
-    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         return get_at_path(payload, self.identity)
 
-    def event_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+    def event_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         """Return the event type for display, or None if the delivery has none."""
         return get_at_path(payload, self.event) if self.event else headers.get(self.event_header)
 
-    def completed(self, payload: Mapping[str, Any], access: Callable[[], Any]) -> Mapping[str, Any]:
+    def completed(self, payload: Mapping[str, object], access: Callable[[], Any]) -> Mapping[str, Any]:
         """Add details that have to be fetched from the provider, if any. Runs outside a transaction."""
         return payload
 
-    def alerts(self, payload: Mapping[str, Any]) -> Sequence[Alert]:
+    def alerts(self, payload: Mapping[str, object]) -> Sequence[Alert]:
         """Return the firing and resolved alerts in a verified payload. Most providers send none."""
         return ()
 
@@ -193,7 +193,7 @@ class SvixScheme(WebhookScheme):
         matches = [_constant_time_equals(expected, signature) for signature in headers.get(self.header, "").split(" ")]
         return bool(key) and any(matches) and is_fresh(timestamp, now)
 
-    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         """Return the delivery ID header, which the signature covers."""
         return headers.get("svix-id")
 
@@ -213,7 +213,7 @@ class SharedSecretScheme(WebhookScheme):
         return _constant_time_equals(self.prefix + secret, header_value) and bool(secret)
 
 
-def check_webhook_secret(credentials: Mapping[str, Any], provider_name: str) -> list[Finding]:
+def check_webhook_secret(credentials: Mapping[str, object], provider_name: str) -> list[Finding]:
     """Return a warning if the connection has no webhook secret, so that its alerts would be rejected."""
     if credentials.get(WEBHOOK_SECRET.name):
         return []
@@ -233,14 +233,14 @@ def parse_strict_json(body: bytes | str) -> Any:
     return json.loads(body, parse_constant=_reject_constant)
 
 
-def get_at_path(node: Any, path: tuple[str, ...]) -> Any:
+def get_at_path(node: object, path: tuple[str, ...]) -> Any:
     """Return the value at a key path in parsed JSON, or None if the path is empty or does not exist."""
     for key in path:
         node = node.get(key) if isinstance(node, Mapping) else None
     return node if path else None
 
 
-def _reject_constant(constant: str) -> Any:
+def _reject_constant(constant: str) -> NoReturn:
     raise ValueError(f"{constant} is not valid JSON.")
 
 

@@ -81,7 +81,7 @@ def _build_member_alias(owner: type, old: str, new: str) -> object:
         return property(attrgetter(new))
 
     @functools.wraps(member)
-    def forward(self: object, *args: Any, **kwargs: Any) -> Any:
+    def forward(self: object, *args: object, **kwargs: object) -> object:
         # Dispatch to the portal's own subclasses, but skip a plugin's override: that is the caller, through super().
         overrides = (vars(cls)[new] for cls in type(self).__mro__ if new in vars(cls) and old not in vars(cls))
         return next(overrides, member)(self, *args, **kwargs)
@@ -94,7 +94,7 @@ def _honour_old_overrides(owner: Any, members: Mapping[str, str]) -> None:
 
     own_hook = vars(owner).get("__init_subclass__")
 
-    def init_subclass(cls: type, **kwargs: Any) -> None:
+    def init_subclass(cls: type, **kwargs: object) -> None:
         if own_hook:
             own_hook.__func__(cls, **kwargs)
         else:
@@ -106,7 +106,7 @@ def _honour_old_overrides(owner: Any, members: Mapping[str, str]) -> None:
     owner.__init_subclass__ = classmethod(init_subclass)
 
 
-def _accept_old_keywords(function: Callable[..., Any], keywords: Mapping[str, str]) -> Callable[..., Any]:
+def _accept_old_keywords(function: Callable[..., object], keywords: Mapping[str, str]) -> Callable[..., object]:
     """Wrap `function` so that it accepts the old keyword names as well, and reports them in its signature."""
     # Imported on demand: the simulators load this package, and must not load the SDK and its dependencies.
     sdk_compat = import_module("rollback_portal.sdk.compat")

@@ -7,7 +7,6 @@ exception is setup: each pattern admits the first new environment that uses it, 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Any
 from uuid import UUID
 
 from apps.accounts.actors import Actor
@@ -146,7 +145,7 @@ def _request_widening(
     labels = [f"{environment} ({environment.kind})" for environment in added_environments]
     exact_names = {str(environment) for environment in added_environments}
     labels += [pattern for pattern in patterns if pattern not in exact_names]
-    arguments: dict[str, Any] = {
+    arguments: dict[str, object] = {
         "runner": str(runner.pk),
         "added": list(patterns),
         "environment_ids": [str(environment.id) for environment in added_environments],

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from datetime import timedelta
-from typing import Any
 from uuid import UUID
 
 from django.db import transaction
@@ -39,7 +38,7 @@ def record_heartbeat(runner: Runner, poll: messages.Poll) -> None:
     Runner.objects.filter(pk=runner.pk, token_hash=runner.token_hash).update(last_seen_at=Now(), **changes)
 
 
-def deliver_jobs(runner: Runner, known_ids: Collection[str], is_final: bool) -> dict[str, Any] | None:
+def deliver_jobs(runner: Runner, known_ids: Collection[str], is_final: bool) -> dict[str, object] | None:
     """Return the response to a poll, or None while there is no new job. A poll ends when its token is revoked."""
     queued = runner.jobs.filter(
         state=JobState.QUEUED, collected_at=None, expires_at__gt=Now(), runner__token_hash=runner.token_hash
@@ -60,7 +59,7 @@ def claim(job: RunnerJob, claim_id: str) -> None:
     jobs.claim(RunnerJob.objects.filter(pk=job.pk), claim_id)
 
 
-def get_grant(job: RunnerJob, claim_id: str, is_final: bool) -> dict[str, Any] | None:
+def get_grant(job: RunnerJob, claim_id: str, is_final: bool) -> dict[str, object] | None:
     """Return the response to a claim, or None while the worker has not decided. A final call withdraws the job."""
     rows = RunnerJob.objects.filter(pk=job.pk)
     if is_final:
@@ -77,7 +76,7 @@ def get_grant(job: RunnerJob, claim_id: str, is_final: bool) -> dict[str, Any] |
 
 
 @transaction.atomic
-def append_output(job: RunnerJob, chunk: messages.Output) -> dict[str, Any]:
+def append_output(job: RunnerJob, chunk: messages.Output) -> dict[str, object]:
     """Store the part of a chunk that is new, and return where to continue and whether to stop."""
     rows = RunnerJob.objects.filter(pk=job.pk, state__in=[JobState.STARTED, JobState.SILENT])
     row = rows.select_for_update(no_key=True).values("stop_reason", length=Length("output")).first()
@@ -111,7 +110,7 @@ def store_result(job: RunnerJob, result: messages.Result) -> None:
         late_results.record_late_result(rows.get())
 
 
-def _decrypt_payload(job: RunnerJob) -> Any:
+def _decrypt_payload(job: RunnerJob) -> object:
     try:
         return encryption.decrypt(job.encrypted_payload, jobs.get_encryption_context(job))
     except encryption.DecryptionError:

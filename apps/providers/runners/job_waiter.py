@@ -10,8 +10,8 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import timedelta
-from typing import Any
+from datetime import datetime, timedelta
+from typing import Any, NamedTuple
 
 from django.db import DatabaseError, InterfaceError, connection
 from django.db.models.functions import Now, Substr
@@ -31,7 +31,18 @@ READ_PICKUP_TIMEOUT = timedelta(seconds=5)
 MAX_REPORTED_LINES = 20  # of each chunk; the job's row has the whole output
 DATABASE_ERROR_MESSAGE = "The portal's database was unavailable."
 NOT_PERMITTED_MESSAGE = "The job was no longer permitted to start: the run was frozen, stopped or taken over."
-FIELDS = ("state", "result", "encrypted_response", "delivered_at", "last_contact_at", "now", "new_output")
+
+
+class JobRow(NamedTuple):
+    """The columns of a job that change while it runs. `now` is the database's time."""
+
+    state: str
+    result: dict[str, Any]
+    encrypted_response: str
+    delivered_at: datetime | None
+    last_contact_at: datetime  # set once the job has started
+    now: datetime
+    new_output: str
 
 
 @contextmanager
@@ -76,52 +87,53 @@ class JobWaiter:
 
     def _advance(self) -> None:
         annotated = self.rows.annotate(now=clock_timestamp(), new_output=Substr("output", self.output_length + 1))
-        row = annotated.values(*FIELDS).first()
-        if row is None:
+        values = annotated.values_list(*JobRow._fields).first()
+        if values is None:
             status = JobStatus.SILENT if self.may_have_started else JobStatus.NOT_STARTED
             self.result = JobResult(status, "The job is no longer in the portal's database.")
             return
-        self._report_output(row["new_output"])
-        if row["state"] == JobState.STARTED:
+        row = JobRow(*values)
+        self._report_output(row.new_output)
+        if row.state == JobState.STARTED:
             self._supervise(row)
-        elif row["state"] not in jobs.UNSTARTED_STATES:
+        elif row.state not in jobs.UNSTARTED_STATES:
             self._collect(row)
         elif self.job.read_only:
             self._expire_read(row)
         else:
             self._decide_start(row)
 
-    def _expire_read(self, row: dict[str, Any]) -> None:
+    def _expire_read(self, row: JobRow) -> None:
         queued_at = self.job.expires_at - jobs.JOB_LIFETIME  # by the database's clock, unlike `created_at`
-        is_ignored = row["delivered_at"] is None and row["now"] - queued_at > READ_PICKUP_TIMEOUT
+        is_ignored = row.delivered_at is None and row.now - queued_at > READ_PICKUP_TIMEOUT
         if is_ignored or time.monotonic() >= self.deadline:
             self.result = JobResult(
-                JobStatus.SILENT if row["delivered_at"] else JobStatus.NOT_STARTED,
+                JobStatus.SILENT if row.delivered_at else JobStatus.NOT_STARTED,
                 f"{self.runner_label} did not respond in time.",
             )
             self.rows.delete()
 
-    def _decide_start(self, row: dict[str, Any]) -> None:
+    def _decide_start(self, row: JobRow) -> None:
         assert self.attempt
         if stop_reason := self.attempt.progress.get_stop_reason():
             jobs.withdraw(self.rows, stop_reason)
-        elif row["now"] >= self.job.expires_at or time.monotonic() >= self.deadline:
+        elif row.now >= self.job.expires_at or time.monotonic() >= self.deadline:
             jobs.withdraw(self.rows, f"{self.runner_label} did not pick up the job in time.")
-        elif row["state"] == JobState.CLAIMED:
+        elif row.state == JobState.CLAIMED:
             if self.attempt.permit():
                 self.may_have_started = True
                 jobs.grant(self.rows)
             else:
                 jobs.withdraw(self.rows, NOT_PERMITTED_MESSAGE)
 
-    def _supervise(self, row: dict[str, Any]) -> None:
+    def _supervise(self, row: JobRow) -> None:
         assert self.attempt
         is_overdue = time.monotonic() >= self.deadline
         stop_reason = self.attempt.progress.get_stop_reason() or ("The time limit has passed." if is_overdue else "")
         if stop_reason and not self.stop_requested:
             self.rows.update(stop_reason=stop_reason)
             self.stop_requested = True
-        if row["now"] - row["last_contact_at"] > jobs.SILENCE_TIMEOUT:
+        if row.now - row.last_contact_at > jobs.SILENCE_TIMEOUT:
             jobs.mark_silent(self.rows, f"{self.runner_label} stopped responding after the job had started.")
         elif is_overdue:
             jobs.mark_silent(self.rows, f"{self.runner_label} sent no result within the time limit.")
@@ -133,20 +145,20 @@ class JobWaiter:
             if self.attempt and line.strip():
                 self.attempt.progress.report(sanitise_text(line))
 
-    def _collect(self, row: dict[str, Any]) -> None:
-        self.result = JobResult(**{**row["result"], "status": JobStatus(row["result"]["status"])})
-        if row["state"] == JobState.SILENT:
+    def _collect(self, row: JobRow) -> None:
+        self.result = JobResult(**{**row.result, "status": JobStatus(row.result["status"])})
+        if row.state == JobState.SILENT:
             return
-        if row["encrypted_response"]:
+        if row.encrypted_response:
             self.result = self._decrypt_response(row)
         if self.job.read_only or self.job.kind == JobKind.HTTP:
             self.rows.delete()
         else:
             self.rows.update(collected_at=Now())
 
-    def _decrypt_response(self, row: dict[str, Any]) -> JobResult:
+    def _decrypt_response(self, row: JobRow) -> JobResult:
         try:
-            data = encryption.decrypt(row["encrypted_response"], jobs.get_encryption_context(self.job))
+            data = encryption.decrypt(row.encrypted_response, jobs.get_encryption_context(self.job))
         except encryption.DecryptionError:
             return JobResult(JobStatus.SILENT, "The runner's response cannot be decrypted with ENCRYPTION_KEYS.")
-        return JobResult(**{**row["result"], "status": JobStatus(row["result"]["status"]), "data": data})
+        return JobResult(**{**row.result, "status": JobStatus(row.result["status"]), "data": data})

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from dataclasses import asdict
 from datetime import timedelta
-from typing import Any
 
 from django.db.models import QuerySet
 from django.db.models.functions import Now
@@ -54,7 +53,7 @@ def mark_silent(jobs: QuerySet[RunnerJob], reason: str) -> int:
     return jobs.filter(state=JobState.STARTED).update(state=JobState.SILENT, result=result)
 
 
-def finish(jobs: QuerySet[RunnerJob], result: dict[str, Any], encrypted_response: str) -> int:
+def finish(jobs: QuerySet[RunnerJob], result: dict[str, object], encrypted_response: str) -> int:
     """Store the first result that the runner sends."""
     return jobs.exclude(state__in=[JobState.FINISHED, JobState.WITHDRAWN]).update(
         state=JobState.FINISHED,

@@ -7,7 +7,7 @@ import secrets
 from collections.abc import Mapping, Sequence
 from copy import copy
 from datetime import timedelta
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db import IntegrityError, transaction
@@ -29,6 +29,21 @@ ENROLMENT_TOKEN_LIFETIME = timedelta(hours=24)
 ENROLMENT_TOKEN_PREFIX, RUNNER_TOKEN_PREFIX = "rpe_", "rpr_"
 
 
+class Enrolment(NamedTuple):
+    """An enrolled runner and its secrets."""
+
+    runner: Runner
+    token: str
+    signing_key: bytes
+
+
+class PendingEnrolment(NamedTuple):
+    """A runner and its single-use enrolment token."""
+
+    runner: Runner
+    token: str
+
+
 class InvalidTokenError(ApplicationError):
     """A runner's token or an enrolment token is not valid (HTTP 401)."""
 
@@ -37,9 +52,7 @@ class InvalidTokenError(ApplicationError):
 
 
 @transaction.atomic
-def create_runner(
-    organisation: Organisation, *, by: Actor, name: str, environments: Sequence[str]
-) -> tuple[Runner, str]:
+def create_runner(organisation: Organisation, *, by: Actor, name: str, environments: Sequence[str]) -> PendingEnrolment:
     """Create a runner, and return it with its single-use enrolment token.
 
     Raises ForbiddenError, InvalidInputError, or ApplicationError if the name is taken.
@@ -49,11 +62,11 @@ def create_runner(
     allowlist.set_patterns(runner, clean_patterns(environments), by=by)
     token = _issue_enrolment_token(runner, by)
     record_event(events.RUNNER_CREATED, runner, by=by, name=runner.name, environments=", ".join(runner.environments))
-    return runner, token
+    return PendingEnrolment(runner, token)
 
 
 @transaction.atomic
-def renew_enrolment_token(runner: Runner, *, by: Actor) -> tuple[Runner, str]:
+def renew_enrolment_token(runner: Runner, *, by: Actor) -> PendingEnrolment:
     """Replace the enrolment token, and return the runner with it. An enrolled machine works until the token is used.
 
     Raises ForbiddenError, or ApplicationError if the runner is revoked.
@@ -61,11 +74,11 @@ def renew_enrolment_token(runner: Runner, *, by: Actor) -> tuple[Runner, str]:
     runner = _lock_for_change(runner, by)
     token = _issue_enrolment_token(runner, by)
     record_event(events.RUNNER_TOKEN_ISSUED, runner, by=by, name=runner.name)
-    return runner, token
+    return PendingEnrolment(runner, token)
 
 
 @transaction.atomic
-def enrol(enrolment_token: str, *, hostname: str, version: str) -> tuple[Runner, str, bytes]:
+def enrol(enrolment_token: str, *, hostname: str, version: str) -> Enrolment:
     """Use up an enrolment token, and return the runner, its token and its signing key. Raises InvalidTokenError.
 
     A machine that enrolled earlier loses access, and plans that use the runner need a new approval. Secrets that
@@ -86,7 +99,7 @@ def enrol(enrolment_token: str, *, hostname: str, version: str) -> tuple[Runner,
     jobs.disconnect(runner, f"The runner “{runner}” was enrolled again.")
     connection_lifecycle.mark_runner_replaced(runner, by=runner.token_issued_by or SYSTEM)
     record_event(events.RUNNER_ENROLLED, runner, by=SYSTEM, name=runner.name, hostname=hostname)
-    return runner, token, signing_key
+    return Enrolment(runner, token, signing_key)
 
 
 @transaction.atomic

@@ -10,7 +10,6 @@ import threading
 import time
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 from uuid import UUID
 
 from django.db import DatabaseError, connections
@@ -25,7 +24,7 @@ logger = logging.getLogger(__name__)
 
 FALLBACK_POLL_SECONDS = 2.0
 # Takes whether the time is up. Returns the response's body, or None to keep waiting.
-BodySource = Callable[[bool], dict[str, Any] | None]
+BodySource = Callable[[bool], dict[str, object] | None]
 _executor = ThreadPoolExecutor(2, thread_name_prefix="long-poll")
 _closing = threading.Event()
 
@@ -60,7 +59,7 @@ async def _stream_body(row_id: UUID, get_body: BodySource, wait_seconds: float) 
         yield json.dumps(body)
 
 
-def _try_get_body(get_body: BodySource, is_final: bool) -> dict[str, Any] | None:
+def _try_get_body(get_body: BodySource, is_final: bool) -> dict[str, object] | None:
     try:
         return get_body(is_final)
     except DatabaseError as error:

@@ -57,7 +57,7 @@ class Poll(Greeting):
 
     @field_validator("inventory")
     @classmethod
-    def drop_unknown_kinds(cls, inventory: dict[str, Any]) -> dict[str, Any]:
+    def drop_unknown_kinds(cls, inventory: dict[str, object]) -> dict[str, object]:
         """Keep only the kinds of job that this portal can send."""
         return {kind: targets for kind, targets in inventory.items() if kind in tuple(JobKind)}
 
@@ -103,7 +103,7 @@ def parse(message_class: type[Message], body: bytes) -> Message:
         raise InvalidInputError(f"Invalid “{field}”: {first_error['msg']}.", field=field) from None
 
 
-def _make_storable(node: Any, depth: int) -> Any:
+def _make_storable(node: object, depth: int) -> Any:
     """Replace each character that Postgres cannot store with one that it can, so that offsets stay valid."""
     if depth > MAX_JSON_DEPTH or (isinstance(node, float) and not math.isfinite(node)):
         raise ValueError("The value cannot be stored.")

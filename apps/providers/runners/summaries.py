@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.db.models import QuerySet
 
@@ -23,12 +23,19 @@ KIND_LABELS = {
     JobKind.HTTP: "Private endpoints",
     JobKind.POSTGRES: "Postgres schema",
 }
-RESULT_LABELS: dict[str, tuple[str, str]] = {  # status → step mark and label
-    JobStatus.REJECTED: ("failed", "Rejected by the runner"),
-    JobStatus.NOT_STARTED: ("skipped", "Not started"),
-    JobStatus.TIMED_OUT: ("unknown", "Timed out"),
-    JobStatus.STOPPED: ("unknown", "Stopped"),
-    JobStatus.INTERRUPTED: ("unknown", "Interrupted"),
+
+
+class JobMark(NamedTuple):
+    state: str  # of the `step` mark
+    label: str
+
+
+RESULT_MARKS: dict[str, JobMark] = {
+    JobStatus.REJECTED: JobMark("failed", "Rejected by the runner"),
+    JobStatus.NOT_STARTED: JobMark("skipped", "Not started"),
+    JobStatus.TIMED_OUT: JobMark("unknown", "Timed out"),
+    JobStatus.STOPPED: JobMark("unknown", "Stopped"),
+    JobStatus.INTERRUPTED: JobMark("unknown", "Interrupted"),
 }
 ANSI_SEQUENCE = re.compile(r"\x1b\[[0-9;?]{0,32}[A-Za-z]")
 
@@ -75,11 +82,11 @@ class JobSummary:
     @property
     def mark(self) -> str:
         """The state of the `step` mark."""
-        return self._classify()[0]
+        return self._classify().state
 
     @property
     def label(self) -> str:
-        return self._classify()[1]
+        return self._classify().label
 
     @property
     def detail(self) -> str:
@@ -105,15 +112,16 @@ class JobSummary:
             return streamed
         return [*streamed, "[End of the output, from the job's result]", *stored[-MAX_RESULT_TAIL_LINES:]]
 
-    def _classify(self) -> tuple[str, str]:
+    def _classify(self) -> JobMark:
         if self.is_unresolved:
-            return "unknown", "No response" if self.is_silent else "No result yet"
+            return JobMark("unknown", "No response" if self.is_silent else "No result yet")
         if self.is_open:
-            return ("running", "Running") if self.job.state == JobState.STARTED else ("pending", "Waiting to start")
+            is_started = self.job.state == JobState.STARTED
+            return JobMark("running", "Running") if is_started else JobMark("pending", "Waiting to start")
         status, exit_code = self.result.get("status", ""), self.result.get("exit_code")
         if status != JobStatus.FINISHED or exit_code is None:
-            return RESULT_LABELS.get(status, ("unknown", "Ended without an exit code"))
-        return "failed" if exit_code else "succeeded", f"Exited with code {exit_code}"
+            return RESULT_MARKS.get(status, JobMark("unknown", "Ended without an exit code"))
+        return JobMark("failed" if exit_code else "succeeded", f"Exited with code {exit_code}")
 
 
 def get_visible_jobs() -> QuerySet[RunnerJob]:
@@ -136,7 +144,7 @@ def list_targets(runner: Runner) -> list[TargetSummary]:
     ]
 
 
-def _list_allowed(target: Mapping[str, Any]) -> list[str]:
+def _list_allowed(target: Mapping[str, object]) -> list[str]:
     entries = target.get("commands") or target.get("hosts")
     return [str(entry) for entry in entries] if isinstance(entries, (list, dict)) else []
 

@@ -55,7 +55,7 @@ class Account:
         """Return a copy with the additional identifiers that the provider reported."""
         return replace(self, names=self.names | _normalise_names(names.items()))
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         """Serialize for storage. The output is deterministic."""
         return {"kind": self.kind, "names": sorted(map(list, self.names)), "address": self.address}
 

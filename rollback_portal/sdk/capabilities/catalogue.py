@@ -130,8 +130,8 @@ def _quote_identifier(identifier: str) -> str:
     return f'"{escaped}"'
 
 
-def _serialize_object(item: CatalogueObject) -> dict[str, Any]:
-    record = {"kind": item.kind, "path": item.path, "attributes": dict(item.attributes)}
+def _serialize_object(item: CatalogueObject) -> dict[str, object]:
+    record: dict[str, object] = {"kind": item.kind, "path": item.path, "attributes": dict(item.attributes)}
     if item.signature:
         record["signature"] = item.signature
     return record

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Observation, Outcome
 
@@ -125,7 +125,7 @@ class SupportsChat(Protocol):
     def get_profile(self, access: ConnectionConfig, user: str) -> Profile:
         """Return the profile of an account. Raises `ProviderError` if it cannot be read."""
 
-    def parse_interaction(self, payload: Mapping[str, Any]) -> ChatInteraction | None:
+    def parse_interaction(self, payload: Mapping[str, object]) -> ChatInteraction | None:
         """Return the user interaction in a webhook payload, or None if there is none."""
 
     def render_command_response(self, message: Message) -> str:

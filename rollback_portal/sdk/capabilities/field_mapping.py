@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 from rollback_portal.sdk.alerts import Alert
 
@@ -22,8 +22,8 @@ class MappingResult:
 class SupportsFieldMapping(Protocol):
     """Optional capability, detected with `isinstance`. `payload` is what the webhook scheme's `read` returns."""
 
-    def map_payload(self, payload: Mapping[str, Any], settings: Mapping[str, Any]) -> MappingResult:
+    def map_payload(self, payload: Mapping[str, object], settings: Mapping[str, object]) -> MappingResult:
         """Return the alerts that a delivery would produce with these settings. Has no side effects."""
 
-    def list_fields(self, payload: Mapping[str, Any]) -> Sequence[tuple[str, str]]:
+    def list_fields(self, payload: Mapping[str, object]) -> Sequence[tuple[str, str]]:
         """Return the path and value of the payload's fields, to help with writing a mapping."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 from rollback_portal.sdk.contract import ConnectionConfig
 
@@ -45,7 +45,7 @@ class MessageReceipt:
 class SupportsMessageReceipts(Protocol):
     """Optional capability: the provider reports whether each message was delivered."""
 
-    def arrival(self, payload: Mapping[str, Any]) -> MessageReceipt | None:
+    def arrival(self, payload: Mapping[str, object]) -> MessageReceipt | None:
         """Return the delivery status in a webhook payload, or None while it is not known yet."""
 
 
@@ -53,5 +53,5 @@ class SupportsMessageReceipts(Protocol):
 class SupportsBounceReports(Protocol):
     """Optional capability, detected with `isinstance`: the provider reports undeliverable emails."""
 
-    def undeliverable(self, event: str, payload: Mapping[str, Any]) -> Sequence[str]:
+    def undeliverable(self, event: str, payload: Mapping[str, object]) -> Sequence[str]:
         """Return the email addresses, in lower case, that this event reports as no longer to be contacted."""

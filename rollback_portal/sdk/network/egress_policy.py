@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 IPAddress = ipaddress.IPv4Address | ipaddress.IPv6Address
@@ -40,6 +41,11 @@ NON_PUBLIC_NETWORKS = tuple(
 DEFAULT_PORTS = {"http": 80, "https": 443, "postgresql": 5432, "smtp": 587, "smtps": 465}  # by URL scheme
 _HOST_LABEL_RE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z")
 _NUMERIC_LABEL_RE = re.compile(r"(0x[0-9a-f]*|[0-9]+)\Z")
+
+
+class Endpoint(NamedTuple):
+    host: str
+    port: int
 
 
 class AddressNotAllowedError(Exception):
@@ -203,7 +209,7 @@ def is_public(address: IPAddress) -> bool:
     return not any(address in network for network in NON_PUBLIC_NETWORKS if network.version == address.version)
 
 
-def parse_host_and_port(url: str, schemes: Sequence[str] = ("https", "http")) -> tuple[str, int]:
+def parse_host_and_port(url: str, schemes: Sequence[str] = ("https", "http")) -> Endpoint:
     """Return the host and port of a URL. Raises AddressNotAllowedError for other schemes or unusual syntax."""
     if not url.isascii() or re.search(r"[\x00-\x20\x7f\\]", url):
         raise AddressNotAllowedError(
@@ -223,7 +229,7 @@ def parse_host_and_port(url: str, schemes: Sequence[str] = ("https", "http")) ->
         raise AddressNotAllowedError("Address not allowed: the URL must not contain a username or password.")
     if port == 0:
         raise AddressNotAllowedError("Address not allowed: 0 is not a valid port.")
-    return normalize_host(parts.hostname or ""), port or DEFAULT_PORTS[parts.scheme]
+    return Endpoint(normalize_host(parts.hostname or ""), port or DEFAULT_PORTS[parts.scheme])
 
 
 def normalize_host(host: str) -> str:

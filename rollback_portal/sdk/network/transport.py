@@ -89,7 +89,7 @@ class GuardedStream(httpcore.NetworkStream):
         seconds = current_exchange.get().get_timeout(timeout, httpcore.ConnectTimeout)
         return GuardedStream(self.stream.start_tls(ssl_context, server_hostname, seconds))
 
-    def get_extra_info(self, info: str) -> Any:
+    def get_extra_info(self, info: str) -> object:
         """Delegate to the wrapped stream."""
         return self.stream.get_extra_info(info)
 

@@ -158,7 +158,7 @@ class AwsClient(ApiClient):
         signed = _sign(request, credentials, self.service, get_region(access))
         return replace(signed, secrets=(*extract_secrets(credentials.as_mapping()), *request.secrets))
 
-    def build_call(self, operation: str, body: Mapping[str, Any]) -> dict[str, Any]:
+    def build_call(self, operation: str, body: Mapping[str, object]) -> dict[str, Any]:
         """Return the keyword arguments with which a POST to `/` calls an operation of the JSON protocol."""
         headers = {
             "X-Amz-Target": f"{self.target_prefix}.{operation}",
@@ -166,7 +166,7 @@ class AwsClient(ApiClient):
         }
         return {"body": body, "headers": headers, "shown": f"/ ({operation})"}
 
-    def call(self, access: ConnectionConfig, operation: str, body: Mapping[str, Any], subject: str) -> Any:
+    def call(self, access: ConnectionConfig, operation: str, body: Mapping[str, object], subject: str) -> Any:
         """Call a read-only operation of the JSON protocol, and return the parsed response. Raises ProviderError."""
         response = self.read(access, "/", method="POST", **self.build_call(operation, body))
         if not response.ok:

@@ -50,7 +50,7 @@ def build_code_host_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
     )
 
 
-def build_code_host_checks(terms: CodeHostTerms) -> tuple[Check, Check, Check]:
+def build_code_host_checks(terms: CodeHostTerms) -> tuple[Check, ...]:
     """Return the checks that every code host supports: workflow run, commit status and deployment."""
     workflow = Parameter("workflow", "Workflow", help=terms.workflow_help)
     environment = Parameter("environment", "Environment", help=f"Environment name in {terms.name}, such as production.")

@@ -51,7 +51,7 @@ def deduplicate_recipients(recipients: Sequence[str]) -> list[str]:
     return list(by_email.values())
 
 
-def normalise_emails(recipients: Any) -> list[str]:
+def normalise_emails(recipients: object) -> list[str]:
     """Return the valid addresses in lower case, without display names."""
     candidates = recipients if isinstance(recipients, list) else []
     return [email for candidate in candidates if isinstance(candidate, str) and (email := normalise_email(candidate))]

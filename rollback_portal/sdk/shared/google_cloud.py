@@ -25,6 +25,7 @@ from rollback_portal.sdk.jwt_signing import load_rsa_key
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.redaction import extract_secrets, redact
 from rollback_portal.sdk.shared import oauth_tokens
+from rollback_portal.sdk.shared.oauth_tokens import AccessToken
 from rollback_portal.sdk.shared.portal_identity import read_identity_token
 
 CREDENTIAL = "google_credentials"
@@ -160,12 +161,12 @@ def _get_cache_key(access: ConnectionConfig) -> str:
     return hashlib.sha256(json.dumps(parts).encode()).hexdigest()
 
 
-def _get_text(document: Any, key: str) -> str:
+def _get_text(document: object, key: str) -> str:
     value = dig(document, key)
     return value.strip() if isinstance(value, str) else ""
 
 
-def _fetch_token(access: ConnectionConfig, identity: GoogleIdentity, subject_token: str) -> tuple[str, float]:
+def _fetch_token(access: ConnectionConfig, identity: GoogleIdentity, subject_token: str) -> AccessToken:
     from google.auth.exceptions import GoogleAuthError
 
     try:
@@ -178,7 +179,8 @@ def _fetch_token(access: ConnectionConfig, identity: GoogleIdentity, subject_tok
         raise InvalidResponseError("Google Cloud returned a token response in an unexpected format.") from None
     if not isinstance(credentials.token, str) or not credentials.token:
         raise InvalidResponseError("Google Cloud did not return an access token.")
-    return credentials.token, credentials.expiry.replace(tzinfo=UTC).timestamp() if credentials.expiry else 0.0
+    expires_at = credentials.expiry.replace(tzinfo=UTC).timestamp() if credentials.expiry else 0.0
+    return AccessToken(credentials.token, expires_at)
 
 
 def _build_credentials(access: ConnectionConfig, identity: GoogleIdentity, subject_token: str) -> Any:
@@ -215,7 +217,12 @@ class _TokenTransport:
     identity: GoogleIdentity
 
     def __call__(
-        self, url: str, method: str = "GET", body: bytes = b"", headers: Mapping[str, str] | None = None, **options: Any
+        self,
+        url: str,
+        method: str = "GET",
+        body: bytes = b"",
+        headers: Mapping[str, str] | None = None,
+        **options: object,
     ) -> SimpleNamespace:
         if method != "POST" or url not in _list_token_urls(self.access, self.identity):
             raise ProviderError("google-auth requested an unexpected URL.")

@@ -106,7 +106,7 @@ def _parse_version(entry: str) -> list[int]:
     return [int(number) for number in entry.split(".")] if _VERSION_RE.fullmatch(entry) else []
 
 
-def run_migration_check(run_query: QueryFunction, check_name: str, params: Mapping[str, Any]) -> CheckResult:
+def run_migration_check(run_query: QueryFunction, check_name: str, params: Mapping[str, object]) -> CheckResult:
     """Run one of `MIGRATION_CHECKS`. Exceptions from `run_query` propagate."""
     tables = [
         (str(row["table_schema"]), str(row["table_name"])) for row in run_query(MIGRATION_TABLES_QUERY.as_string(None))

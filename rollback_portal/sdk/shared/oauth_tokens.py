@@ -7,7 +7,7 @@ import json
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import NamedTuple
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, ErrorCause, ProviderError
@@ -21,6 +21,11 @@ SECRET_FIELDS = ("client_secret", "refresh_token")
 _token_cache: dict[str, tuple[str, float]] = {}  # request hash -> (token, expiry as Unix time)
 
 
+class AccessToken(NamedTuple):
+    value: str
+    expires_at: float  # Unix time
+
+
 @dataclass(frozen=True)
 class TokenRequest:
     """A request to a token endpoint. `advice` is shown if the server rejects the credentials.
@@ -32,7 +37,7 @@ class TokenRequest:
     url: str = field(repr=False)
     form: Mapping[str, str] = field(repr=False)
     advice: str
-    other_credentials: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    other_credentials: Mapping[str, object] = field(default_factory=dict, repr=False)
     runner: RunnerChannel | None = None  # the connection's runner
 
     @property
@@ -49,18 +54,19 @@ def get_access_token(request: TokenRequest) -> str:
     return get_cached_token(request.cache_key, lambda: _fetch_token(request))
 
 
-def get_cached_token(cache_key: str, fetch: Callable[[], tuple[str, float]]) -> str:
-    """Like `get_access_token`, for any grant. `fetch` returns a token and its expiry as Unix time."""
+def get_cached_token(cache_key: str, fetch: Callable[[], AccessToken]) -> str:
+    """Like `get_access_token`, for any grant."""
     token, expires_at = _token_cache.get(cache_key, ("", 0.0))
     if expires_at - time.time() >= REFRESH_MARGIN_SECONDS:
         return token
     try:
-        token, _ = _token_cache[cache_key] = fetch()
+        new_token = fetch()
     except (AccessDeniedError, NotSentError):
         raise
     except ProviderError as error:
         raise NotSentError(f"{error} Nothing was changed.", cause=error.cause) from None
-    return token
+    _token_cache[cache_key] = new_token
+    return new_token.value
 
 
 def discard_access_token(request: TokenRequest) -> None:
@@ -73,7 +79,7 @@ def discard_cached_token(cache_key: str) -> None:
     _token_cache.pop(cache_key, None)
 
 
-def _fetch_token(request: TokenRequest) -> tuple[str, float]:
+def _fetch_token(request: TokenRequest) -> AccessToken:
     client = ApiClient(request.server_name, request.url, lambda access: {})
     form_secrets = {name: request.form.get(name) for name in SECRET_FIELDS}
     access = ConnectionConfig("", {}, {**request.other_credentials, **form_secrets}, runner=request.runner)
@@ -91,9 +97,9 @@ def _fetch_token(request: TokenRequest) -> tuple[str, float]:
     token = dig(response.json(), "access_token")
     if not isinstance(token, str) or not token:
         raise ProviderError(f"{request.server_name} did not return an access token.")
-    return token, time.time() + _parse_lifetime(dig(response.json(), "expires_in"))
+    return AccessToken(token, time.time() + _parse_lifetime(dig(response.json(), "expires_in")))
 
 
-def _parse_lifetime(expires_in: Any) -> float:
+def _parse_lifetime(expires_in: object) -> float:
     """Return the lifetime in seconds. A token without one is not reused."""
     return float(expires_in) if isinstance(expires_in, int | float) else 0.0

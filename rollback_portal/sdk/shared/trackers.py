@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 from rollback_portal.sdk.compat import keep_old_names
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Observation, ObservedState
@@ -111,7 +111,7 @@ def describe_lasting_tracker_effects(call: ActionCall, tracker_name: str) -> Seq
     return (f"Content added to {tracker_name} is not removed, and notifications may already have been sent.",)
 
 
-def is_http_url(url: Any) -> bool:
+def is_http_url(url: object) -> bool:
     return str(url).startswith(("https://", "http://"))
 
 
@@ -140,5 +140,5 @@ class SupportsIssueTracking(Protocol):
     def fetch_issue_status(self, access: ConnectionConfig, name: str) -> IssueStatus:
         """Fetch an issue's current status. Raises ProviderError."""
 
-    def parse_issue_statuses(self, access: ConnectionConfig, payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+    def parse_issue_statuses(self, access: ConnectionConfig, payload: Mapping[str, object]) -> Sequence[IssueStatus]:
         """Return the issue statuses in a verified webhook payload, usually none. Sends no request."""

@@ -121,7 +121,7 @@ def _build_rollout(deployment: Json, revision: Json, definition: Json | None, co
         definition=definition,
         origin=get_origin(definition) if definition else name,
         image=image,
-        digest=split_image(image)[2] or digests.get(container["name"], ""),
+        digest=split_image(image).digest or digests.get(container["name"], ""),
         created_at=require_timestamp(revision["createdAt"], "Amazon ECS"),
         has_served=status == "SUCCESSFUL",
         failure=failure and f"{failure} {sanitise_text(deployment.get('statusReason'))}".strip(),
@@ -173,11 +173,12 @@ def _build_releases(details: ServiceDetails) -> tuple[HostedDeployment, ...]:
     for reference in dict.fromkeys(rollout.reference for rollout in details.rollouts):
         rollouts, definitions = details.list_rollouts(reference), details.list_definitions(reference)
         first = rollouts[0]
-        tag = split_image(first.image)[1]
+        tag = split_image(first.image).tag
         is_tag_unique = tag != "latest" and all(release.version != tag for release in releases)
         digest = next((rollout.digest for rollout in rollouts if rollout.digest), "")
         aliases = {rollout.definition_name for rollout in rollouts} - {first.origin}
-        aliases |= {_qualify(first.origin, digest)} - {reference} if digest else set()
+        if digest:
+            aliases |= {_qualify(first.origin, digest)} - {reference}
         container = get_container(definitions[0]["containerDefinitions"], details.container_name) if definitions else {}
         commits = (dig(container, "dockerLabels", COMMIT_LABEL) or "", tag if not tag.isdigit() else "")
         release = HostedDeployment(

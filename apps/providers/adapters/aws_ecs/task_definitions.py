@@ -5,7 +5,6 @@ from __future__ import annotations
 import copy
 import hashlib
 import json
-from typing import Any
 
 from apps.providers.adapters.aws_ecs.client import Json, get_resource_name
 from rollback_portal.sdk.image_names import split_image
@@ -42,7 +41,7 @@ def build_copy(definition: Json, container_name: str, digest: str) -> Json:
     request = _extract_content(definition)
     container = get_container(request["containerDefinitions"], container_name)
     if digest:
-        container["image"] = f"{split_image(container['image'])[0]}@{digest}"
+        container["image"] = f"{split_image(container['image']).repository}@{digest}"
     label = f"{get_origin(definition)} {hash_content(request)}"
     request["containerDefinitions"][0].setdefault("dockerLabels", {})[ORIGIN_LABEL] = label
     return request
@@ -73,7 +72,7 @@ def _extract_content(definition: Json) -> Json:
     return content
 
 
-def _normalise(value: Any) -> Any:
+def _normalise(value: object) -> object:
     """Remove what ECS may change when it stores a definition: empty fields, and the order of objects in a list."""
     if isinstance(value, dict):
         return [[name, _normalise(child)] for name, child in sorted(value.items()) if child not in ([], {}, None)]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from apps.providers.adapters.aws_lambda.function_names import parse_function_name
@@ -17,6 +17,11 @@ PAGE_SIZE, MAX_PAGES = 50, 40
 MAX_ALIAS_LENGTH = 128
 
 Record = dict[str, Any]
+
+
+class Listing(NamedTuple):
+    records: list[Record]
+    is_complete: bool
 
 
 def get_function_name(access: ConnectionConfig) -> str:
@@ -77,19 +82,16 @@ def list_versions(access: ConnectionConfig) -> list[Record]:
     return sorted(published, key=lambda version: int(version["Version"]), reverse=True)
 
 
-def list_pages(access: ConnectionConfig, path: str, key: str) -> tuple[list[Record], bool]:
+def list_pages(access: ConnectionConfig, path: str, key: str) -> Listing:
     """Return the items under `key` from up to `MAX_PAGES` pages, and whether those are all. Raises ProviderError."""
     records: list[Record] = []
     marker = None
     for _ in range(MAX_PAGES):
-        response = API.read(access, path, {"Marker": marker, "MaxItems": PAGE_SIZE})
-        if not response.ok:
-            raise API.build_read_error(access, response, f"The {key.lower()}")
-        page = response.json()
+        page = API.read_json(access, path, f"The {key.lower()}", {"Marker": marker, "MaxItems": PAGE_SIZE})
         records += page[key]
         if not (marker := page.get("NextMarker")):
             break
-    return records, not marker
+    return Listing(records, is_complete=not marker)
 
 
 def _fetch_optional(access: ConnectionConfig, path: str, query: Query | None, subject: str) -> Record | None:

@@ -119,13 +119,13 @@ class AwsLambda(HostingProvider[Alias]):
 
     def list_projects(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
         """List the aliases of the most recently modified functions, skipping those that the policy excludes."""
-        functions, _ = client.list_pages(access, FUNCTIONS_PATH, "Functions")
+        functions = client.list_pages(access, FUNCTIONS_PATH, "Functions").records
         functions.sort(key=lambda function: function["LastModified"], reverse=True)
         resources, denial = [], None
         for function in functions[:MAX_DISCOVERED_FUNCTIONS]:
             name = quote_path_segment(function["FunctionName"], "a function name")
             try:
-                aliases, _ = client.list_pages(access, f"{FUNCTIONS_PATH}/{name}/aliases", "Aliases")
+                aliases = client.list_pages(access, f"{FUNCTIONS_PATH}/{name}/aliases", "Aliases").records
             except AccessDeniedError as error:
                 denial = error
                 continue
@@ -143,7 +143,8 @@ class AwsLambda(HostingProvider[Alias]):
     def read_state(self, access: ConnectionConfig) -> HostState[Alias]:
         """Read the alias before the versions, so that the listing includes every version that it routes to."""
         alias = client.fetch_alias(access)
-        primary, serving = sanitise_text(alias["FunctionVersion"]), _get_shares(alias)
+        primary = sanitise_text(alias["FunctionVersion"])
+        serving = _get_shares(alias)
         published = client.list_versions(access)
         releases = tuple(
             release
@@ -160,11 +161,12 @@ class AwsLambda(HostingProvider[Alias]):
         # Until provisioned concurrency is allocated, Lambda keeps all traffic on the previous version, as a weight.
         is_waiting = allocation != "READY" and not serving[primary]
         receiving = [version for version, percent in serving.items() if percent]
+        sole_receiver = receiving[0] if len(receiving) == 1 else ""
         failure = _describe_allocation_failure(concurrency)
         return HostState(
             releases,
             serving,
-            desired=primary if is_waiting else receiving[0] if len(receiving) == 1 else "",
+            desired=primary if is_waiting else sole_receiver,
             resource=replace(resource, has_provisioned_concurrency=concurrency is not None),
             is_rolling_out=allocation == "IN_PROGRESS" or configuration.get("State") == "Pending",
             failures={primary: failure} if failure and is_waiting else {},

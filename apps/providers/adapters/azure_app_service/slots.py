@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, timedelta
-from typing import Any
+from typing import NamedTuple
 
 from apps.providers.adapters.azure_app_service.client import fetch_properties, get_app_path, iter_collection
 from rollback_portal.sdk.api_client import quote_path_segment
@@ -25,13 +25,20 @@ IDENTIFICATION_ADVICE = (
 )
 
 
+class Traffic(NamedTuple):
+    """Each release's share of the production traffic, or the `problem` that makes it unknown."""
+
+    shares: dict[str, float]
+    problem: str = ""
+
+
 @dataclass(frozen=True)
 class Slot:
     """Production or a deployment slot. `release` is None if it cannot be identified."""
 
     name: str
-    site: Mapping[str, Any]
-    config: Mapping[str, Any]
+    site: Mapping[str, object]
+    config: Mapping[str, object]
     release: HostedDeployment | None
 
     @property
@@ -111,7 +118,7 @@ def _choose_slot(access: ConnectionConfig, app_path: str) -> str:
     raise ProviderError(f"The app has several slots: {sanitise_text(', '.join(names))}. Enter one in the connection.")
 
 
-def _read_slot(access: ConnectionConfig, name: str, path: str, site: Mapping[str, Any]) -> Slot:
+def _read_slot(access: ConnectionConfig, name: str, path: str, site: Mapping[str, object]) -> Slot:
     config = fetch_properties(access, f"{path}/config/web", f"The configuration of “{name}”")
     runtime = config.get("linuxFxVersion") or config.get("windowsFxVersion") or ""
     if get_release_setting(access):
@@ -167,18 +174,20 @@ def _list_releases(slots: SlotPair) -> tuple[HostedDeployment, ...]:
     return tuple(releases)
 
 
-def _get_traffic(slots: SlotPair) -> tuple[dict[str, float], str]:
-    """Return each release's share of the production traffic, or why it is unknown."""
+def _get_traffic(slots: SlotPair) -> Traffic:
     production, staging, routed = slots.production, slots.staging, slots.routed_percentages
     if not production.is_running:
-        return {}, "The production slot is stopped."
+        return Traffic({}, "The production slot is stopped.")
     if not production.reference:
-        return {}, "The release in production cannot be identified."
+        return Traffic({}, "The release in production cannot be identified.")
     if routed and (not staging.reference or set(routed) != {staging.site.get("defaultHostName")}):
-        return {}, "Some production traffic is routed to a slot with an unknown release."
+        return Traffic({}, "Some production traffic is routed to a slot with an unknown release.")
     percent = sum(routed.values()) if staging.reference != production.reference else 0
-    return {production.reference: 100 - percent, **({staging.reference: percent} if percent else {})}, ""
+    shares = {production.reference: 100 - percent}
+    if percent:
+        shares[staging.reference] = percent
+    return Traffic(shares)
 
 
-def _is_running(site: Mapping[str, Any]) -> bool:
+def _is_running(site: Mapping[str, object]) -> bool:
     return site["state"] == "Running" and site.get("enabled") is not False

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -57,7 +57,7 @@ def get_json(
     return body
 
 
-def validate_traffic(access: ConnectionConfig, traffic: list[dict[str, Any]]) -> Response:
+def validate_traffic(access: ConnectionConfig, traffic: Sequence[Mapping[str, object]]) -> Response:
     """Send a traffic update as a dry run, which changes nothing, and return the response whatever its status."""
     query = {**TRAFFIC_ONLY, "validateOnly": "true"}
     return API.read(access, get_service_path(access), query, method="PATCH", body={"traffic": traffic})

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Mapping, Sequence
 from urllib.parse import quote
 
 from apps.providers.adapters.cloud_run import client, revisions, traffic
@@ -154,7 +153,7 @@ class CloudRun(HostingProvider[Service]):
         project, region, service = (quote(access.settings.get(name, ""), safe="") for name in self.account_settings)
         return f"https://console.cloud.google.com/run/detail/{region}/{service}/revisions?project={project}"
 
-    def _check_traffic(self, access: ConnectionConfig, targets: list[dict[str, Any]]) -> Finding:
+    def _check_traffic(self, access: ConnectionConfig, targets: Sequence[Mapping[str, object]]) -> Finding:
         response = client.validate_traffic(access, targets)
         if response.ok:
             return Finding("ok", "Cloud Run accepted a dry run of the traffic change.", "dry_run", may_write=True)

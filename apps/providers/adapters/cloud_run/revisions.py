@@ -29,7 +29,7 @@ def get_failure(revision: Revision) -> str:
     return ""
 
 
-def describe_condition(condition: Mapping[str, Any]) -> str:
+def describe_condition(condition: Mapping[str, object]) -> str:
     """Return the explanation of a failed condition as a sentence."""
     reason = sanitise_text(condition.get("message") or condition.get("reason"))
     return f"Cloud Run reports: “{reason}”." if reason else "Cloud Run gives no reason."
@@ -84,7 +84,7 @@ def list_variable_warnings(target: Revision, serving: list[Revision]) -> list[st
     return warnings
 
 
-def _get_variables(revision: Revision) -> dict[tuple[int, str], Any]:
+def _get_variables(revision: Revision) -> dict[tuple[int, str], object]:
     return {
         (position, variable["name"]): variable
         for position, container in enumerate(revision.get("containers", ()))

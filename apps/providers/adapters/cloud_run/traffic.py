@@ -81,7 +81,7 @@ def build_traffic(service: Service, goal: Goal) -> list[dict[str, Any]]:
     return [{**target, "percent": 100}, *tagged]
 
 
-def _follows_latest(target: Mapping[str, Any]) -> bool:
+def _follows_latest(target: Mapping[str, object]) -> bool:
     return target.get("type") == LATEST or not target.get("revision")
 
 
@@ -103,7 +103,7 @@ def _list_revisions(access: ConnectionConfig, in_use: set[str]) -> tuple[dict[st
     return revisions, not page.get("nextPageToken")
 
 
-def _find_problem(body: Mapping[str, Any], serving: Sequence[Revision]) -> str:
+def _find_problem(body: Mapping[str, object], serving: Sequence[Revision]) -> str:
     if dig(body, "scaling", "scalingMode") == "MANUAL" and not dig(body, "scaling", "manualInstanceCount"):
         return "The service is disabled: it is manually scaled to zero instances."
     return next(filter(None, map(get_failure, serving)), "")

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
 
 from rollback_portal.sdk.outcomes import sanitise_text
 
-Bindings = Mapping[str, Mapping[str, Any]]  # by name
+Bindings = Mapping[str, Mapping[str, object]]  # by name
 SECRET_TYPES = ("secret_text", "secret_key")
 
 

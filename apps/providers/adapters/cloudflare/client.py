@@ -62,6 +62,6 @@ def parse_result(access: ConnectionConfig, response: Response, subject: str) -> 
     return result
 
 
-def get_result(body: Any) -> Any:
+def get_result(body: object) -> Any:
     """Return the `result` of a response body that reports success, or None."""
     return dig(body, "result") if dig(body, "success") is True else None

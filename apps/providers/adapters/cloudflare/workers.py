@@ -128,11 +128,11 @@ def _get_shares(deployment: Mapping[str, Any]) -> dict[str, float]:
     return {share["version_id"]: share["percentage"] for share in deployment["versions"] if share["percentage"] > 0}
 
 
-def _get_annotation(version: Mapping[str, Any], name: str) -> str:
+def _get_annotation(version: Mapping[str, object], name: str) -> str:
     return sanitise_text(dig(version, "annotations", f"workers/{name}"))
 
 
-def _get_migration_tag(version: Mapping[str, Any]) -> str:
+def _get_migration_tag(version: Mapping[str, object]) -> str:
     return dig(version, "resources", "script_runtime", "migration_tag") or ""
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, quote_path_segment, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, ErrorCause, ProviderError
@@ -12,6 +12,13 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.redaction import extract_secrets, redact
 
 GRAPHQL_BASE_URL = "https://api.fly.io"
+
+
+class QueryResult(NamedTuple):
+    """A root field, and the errors of any nested fields that failed."""
+
+    data: dict[str, Any]
+    errors: list[object]
 
 
 def _build_auth_headers(access: ConnectionConfig) -> dict[str, str]:
@@ -35,25 +42,14 @@ def build_machines_path(access: ConnectionConfig, machine_id: str = "") -> str:
     return f"{path}/{quote_path_segment(machine_id, 'a machine ID')}" if machine_id else path
 
 
-def fetch_json(access: ConnectionConfig, path: str, subject: str) -> Any:
-    """Return a resource of the Machines API. Raises ProviderError."""
-    response = API.read(access, path)
-    if not response.ok:
-        raise API.build_read_error(access, response, subject)
-    return response.json()
-
-
 def run_query(
-    access: ConnectionConfig, query: str, variables: Mapping[str, Any], field: str, subject: str
-) -> tuple[Any, list[Any]]:
-    """Return a root field and the errors of any nested fields that failed. Raises ProviderError."""
+    access: ConnectionConfig, query: str, variables: Mapping[str, object], field: str, subject: str
+) -> QueryResult:
+    """Query one root field. Raises ProviderError."""
     body = {"query": query, "variables": dict(variables)}
-    response = API.read(access, "/graphql", method="POST", body=body, base_url=GRAPHQL_BASE_URL)
-    if not response.ok:
-        raise API.build_read_error(access, response, subject)
-    result = response.json()
+    result = API.read_json(access, "/graphql", subject, method="POST", body=body, base_url=GRAPHQL_BASE_URL)
     if isinstance(value := dig(result, "data", field), dict):
-        return value, dig(result, "errors") or []
+        return QueryResult(value, dig(result, "errors") or [])
     error_text = sanitise_text(
         redact(str(dig(result, "errors", 0, "message") or ""), extract_secrets(access.credentials))
     )

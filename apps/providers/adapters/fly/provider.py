@@ -69,7 +69,7 @@ class Fly(HostingProvider[App]):
 
     def list_projects(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
         """List the apps that the token can access."""
-        apps, _ = client.run_query(access, APPS_QUERY, {}, "apps", "The apps")
+        apps = client.run_query(access, APPS_QUERY, {}, "apps", "The apps").data
         return [
             DiscoveredResource(
                 sanitise_text(app["name"]),

@@ -65,27 +65,26 @@ class App:
 
     def list_origins(self, target: str) -> list[str]:
         """Return the releases that the machines ran before the portal began to move them to `target`."""
-        return sorted(
-            {
-                machine.metadata.get(PREVIOUS_RELEASE_KEY, target) if reference == target else reference
-                for machine in self.machines
-                for reference in [self.references[machine.id]]
-            }
-        )
+        origins = set()
+        for machine in self.machines:
+            reference = self.references[machine.id]
+            origins.add(machine.metadata.get(PREVIOUS_RELEASE_KEY, target) if reference == target else reference)
+        return sorted(origins)
 
 
 def read_state(access: ConnectionConfig) -> HostState[App]:
     """Read the app with two requests. Stopped machines count as serving, because a request can start them."""
-    payloads = client.fetch_json(access, client.build_machines_path(access), "The machines")
+    payloads = client.API.read_json(access, client.build_machines_path(access), "The machines")
     all_machines = [Machine(payload) for payload in payloads]
     machines = [machine for machine in all_machines if machine.is_deployed]
-    app, _ = client.run_query(access, RELEASES_QUERY, {"app": client.get_app_name(access)}, "app", "The releases")
+    app = client.run_query(access, RELEASES_QUERY, {"app": client.get_app_name(access)}, "app", "The releases").data
     history = app["releasesUnprocessed"]
     images: list[Image] = []
     for release in sorted(history["nodes"], key=lambda node: node["version"]):
         if name := release["imageRef"]:
             digest = dig(release, "image", "digest") or name.partition("@")[2]
-            _find_or_add_image(images, name, digest).releases.append(release)
+            image = _find_or_add_image(images, name, digest)
+            image.releases.append(release)
     references = {
         machine.id: _find_or_add_image(images, machine.image, machine.digest).reference for machine in machines
     }

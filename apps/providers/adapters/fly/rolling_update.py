@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, NoReturn
+from typing import NoReturn
 
 from apps.providers.adapters.fly import client
 from apps.providers.adapters.fly.machines import PREVIOUS_RELEASE_KEY, Machine, format_machines
@@ -67,7 +67,7 @@ class RollingUpdate:
 
     def _fetch(self, machine: Machine) -> Machine:
         path = client.build_machines_path(self.access, machine.id)
-        return Machine(client.fetch_json(self.access, path, f"Machine {machine}"))
+        return Machine(client.API.read_json(self.access, path, f"Machine {machine}"))
 
     def _refresh(self, listed: Machine) -> Machine:
         """Read a machine again, because it may have been started, stopped or deployed to in the meantime."""
@@ -113,7 +113,7 @@ class RollingUpdate:
         is_replaced = machine.payload.get("instance_id") != before.payload["instance_id"]
         return machine if is_replaced and self._has_image(machine) else None
 
-    def _build_config(self, machine: Machine) -> Mapping[str, Any]:
+    def _build_config(self, machine: Machine) -> Mapping[str, object]:
         """Return the whole config with the image replaced. Fly.io drops any field that an update leaves out."""
         metadata = dict(machine.metadata)
         if not self._has_image(machine):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from rollback_portal.sdk.api_client import ApiClient, quote_path_segment, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig
@@ -20,6 +20,11 @@ API = ApiClient(
 )
 
 
+class ListRange(NamedTuple):
+    items: list[Json]
+    response: Response
+
+
 def get_app_path(access: ConnectionConfig) -> str:
     """Return the API path of the connection's app."""
     return f"/apps/{quote_path_segment(access.settings.get('app'), 'a Heroku app name')}"
@@ -33,12 +38,12 @@ def fetch_object(access: ConnectionConfig, path: str, subject: str) -> Json:
     return body
 
 
-def fetch_range(access: ConnectionConfig, path: str, subject: str, page_range: str) -> tuple[list[Json], Response]:
+def fetch_range(access: ConnectionConfig, path: str, subject: str, page_range: str) -> ListRange:
     """GET the part of a list that a `Range` header selects. The status is 206 if there is more."""
     response = _fetch(access, path, subject, {"Range": page_range})
     if not isinstance(items := response.json(), list):
         raise InvalidResponseError(f"{subject} could not be read: Heroku did not return a list.")
-    return items, response
+    return ListRange(items, response)
 
 
 def _fetch(access: ConnectionConfig, path: str, subject: str, headers: dict[str, str]) -> Response:

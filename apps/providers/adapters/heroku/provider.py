@@ -82,7 +82,7 @@ class Heroku(HostingProvider[App]):
 
     def list_projects(self, access: ConnectionConfig) -> list[DiscoveredResource]:
         """List the token's apps by name."""
-        apps, _ = fetch_range(access, "/apps", "The apps", f"name ..; max={MAX_DISCOVERED_RESOURCES}")
+        apps = fetch_range(access, "/apps", "The apps", f"name ..; max={MAX_DISCOVERED_RESOURCES}").items
         return [
             DiscoveredResource(
                 sanitise_text(app["name"]),

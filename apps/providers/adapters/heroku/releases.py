@@ -59,7 +59,7 @@ def read_app_state(access: ConnectionConfig) -> HostState[App]:
     """Read the releases and dynos, with two requests. Raises ProviderError."""
     path = get_app_path(access)
     releases, response = fetch_range(access, f"{path}/releases", "The releases", RELEASE_RANGE)
-    all_dynos, _ = fetch_range(access, f"{path}/dynos", "The dynos", DYNO_RANGE)
+    all_dynos = fetch_range(access, f"{path}/dynos", "The dynos", DYNO_RANGE).items
     dynos = [dyno for dyno in all_dynos if dyno["type"] not in ONE_OFF_DYNO_TYPES and not dyno.get("attach_url")]
     remaining = response.headers.get("ratelimit-remaining", "")
     app = App(
@@ -142,7 +142,9 @@ def _build_releases(
     commit_by_artifact: dict[tuple[str, ...], str] = {}  # a config change runs the commit of an earlier deploy
     for release in releases:
         aliases.setdefault(references[release["id"]], []).extend([release["id"], f"v{release['version']}"])
-        if (match := DEPLOY_DESCRIPTION_RE.fullmatch(release["description"])) and (artifact := get_artifact(release)):
+        match = DEPLOY_DESCRIPTION_RE.fullmatch(release["description"])
+        artifact = get_artifact(release)
+        if match and artifact:
             commit_by_artifact[tuple(artifact.values())] = match["commit"]
     return tuple(
         HostedDeployment(

@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 from apps.providers.adapters.kubernetes import cloud_credentials
 from rollback_portal.sdk.account_identity.account import normalise_url
@@ -20,7 +20,7 @@ from rollback_portal.sdk.api_client import ApiClient, Query, require_credential
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
 from rollback_portal.sdk.http_client import MisconfiguredError, NotSentError, Response, Route
 from rollback_portal.sdk.network import certificates
-from rollback_portal.sdk.network.egress_policy import EgressPolicy
+from rollback_portal.sdk.network.egress_policy import EgressPolicy, Endpoint
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 PROVIDER_NAME = "Kubernetes"
@@ -30,6 +30,14 @@ MERGE_PATCH_HEADERS = {"Content-Type": "application/merge-patch+json"}
 FIELD_MANAGER = "rollback-portal"
 REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 MAX_NAME_LENGTH = 253
+
+
+class PatchOperation(TypedDict):
+    """One operation of a JSON Patch (RFC 6902)."""
+
+    op: str
+    path: str
+    value: NotRequired[object]
 
 
 def _build_auth_headers(access: ConnectionConfig) -> Mapping[str, str]:
@@ -52,12 +60,9 @@ def _build_route(access: ConnectionConfig) -> Route:
     except certificates.InvalidCertificateError as error:
         raise MisconfiguredError(f"{error} Nothing was sent. Update the certificate in the connection.") from None
     cluster_endpoint = get_in_cluster_endpoint()
-    allowed_endpoint = (
-        cluster_endpoint
-        if cluster_endpoint and access.base_url == _build_url(cluster_endpoint) and access.credentials.get("own")
-        else None
-    )
-    policy = EgressPolicy(endpoints=(allowed_endpoint,)) if allowed_endpoint else None
+    policy = None
+    if cluster_endpoint and access.base_url == _build_url(cluster_endpoint) and access.credentials.get("own"):
+        policy = EgressPolicy(endpoints=(cluster_endpoint,))
     # The API server prefers a certificate to a token, but a token that was added later is meant to replace it.
     has_token = access.credentials.get("token") or cloud_credentials.is_in_use(access)
     client_certificate = "" if has_token else access.credentials.get("client_certificate")
@@ -67,10 +72,10 @@ def _build_route(access: ConnectionConfig) -> Route:
 API = ApiClient(PROVIDER_NAME, "", _build_auth_headers, self_hosted=True, route=_build_route)
 
 
-def get_in_cluster_endpoint() -> tuple[str, int] | None:
+def get_in_cluster_endpoint() -> Endpoint | None:
     """Return the API server's host and port if the portal runs inside a cluster, otherwise None."""
     host, port = os.environ.get("KUBERNETES_SERVICE_HOST", ""), os.environ.get("KUBERNETES_SERVICE_PORT", "443")
-    return (host, int(port)) if host and port.isdecimal() and (SERVICE_ACCOUNT_DIR / "token").exists() else None
+    return Endpoint(host, int(port)) if host and port.isdecimal() and (SERVICE_ACCOUNT_DIR / "token").exists() else None
 
 
 def uses_pod_identity(access: ConnectionConfig) -> bool:
@@ -165,13 +170,13 @@ def send_read(access: ConnectionConfig, path: str, query: Query | None = None, *
     return API.read(resolve_config(access), path, query, **kwargs)
 
 
-def list_items(access: ConnectionConfig, path: str, query: Query | None = None) -> list[Any]:
+def list_items(access: ConnectionConfig, path: str, query: Query | None = None) -> list[dict[str, Any]]:
     """Return the items of a list resource. Raises ProviderError."""
     items = dig(get_json(access, path, query), "items")
     return items if isinstance(items, list) else []
 
 
-def patch(access: ConnectionConfig, attempt: AttemptContext, path: str, operations: list[dict[str, Any]]) -> Response:
+def patch(access: ConnectionConfig, attempt: AttemptContext, path: str, operations: list[PatchOperation]) -> Response:
     """Send a JSON Patch, which applies only if its `test` operations pass.
 
     For an object that the team deploys, use `field_ownership.patch`. Raises NotSentError or ResponseLostError.
@@ -182,7 +187,9 @@ def patch(access: ConnectionConfig, attempt: AttemptContext, path: str, operatio
     )
 
 
-def merge_patch(access: ConnectionConfig, attempt: AttemptContext, path: str, changes: dict[str, Any]) -> Response:
+def merge_patch(
+    access: ConnectionConfig, attempt: AttemptContext, path: str, changes: Mapping[str, object]
+) -> Response:
     """Send a JSON Merge Patch. An unknown field is an error. Raises NotSentError or ResponseLostError."""
     query = {"fieldManager": FIELD_MANAGER, "fieldValidation": "Strict"}
     return API.mutate(resolve_config(access), attempt, "PATCH", path, query, body=changes, headers=MERGE_PATCH_HEADERS)
@@ -193,9 +200,11 @@ def extract_error_text(access: ConnectionConfig, response: Response) -> str:
     return API.extract_error_text(resolve_config(access), response)
 
 
-def build_annotation_patch(annotations: Any, updates: Mapping[str, str | None]) -> list[dict[str, Any]]:
+def build_annotation_patch(
+    annotations: Mapping[str, str] | None, updates: Mapping[str, str | None]
+) -> list[PatchOperation]:
     """Return JSON Patch operations that merge `updates` into the annotations. A value of None removes one."""
-    operations: list[dict[str, Any]] = []
+    operations: list[PatchOperation] = []
     if not annotations and any(value is not None for value in updates.values()):
         operations.append({"op": "add", "path": "/metadata/annotations", "value": {}})
     for name, value in updates.items():
@@ -207,12 +216,12 @@ def build_annotation_patch(annotations: Any, updates: Mapping[str, str | None]) 
     return operations
 
 
-def is_valid_name(name: Any) -> bool:
+def is_valid_name(name: object) -> bool:
     """Return True if the value is a valid Kubernetes name, which is safe to use in a path."""
     return bool(re.fullmatch(rf"[a-z0-9]([a-z0-9.-]{{0,{MAX_NAME_LENGTH - 2}}}[a-z0-9])?", str(name or "")))
 
 
-def require_valid_name(value: Any, description: str) -> str:
+def require_valid_name(value: object, description: str) -> str:
     """Return a valid Kubernetes name for use in a path. Raises ProviderError otherwise."""
     name = str(value or "").strip()
     if not is_valid_name(name):
@@ -222,7 +231,7 @@ def require_valid_name(value: Any, description: str) -> str:
     return name
 
 
-def _build_url(endpoint: tuple[str, int]) -> str:
+def _build_url(endpoint: Endpoint) -> str:
     host, port = endpoint
     return f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
 

@@ -11,11 +11,11 @@ import json
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.kubernetes import client, field_ownership, outcomes
 from apps.providers.adapters.kubernetes.action_handler import KubernetesActionHandler
 from apps.providers.adapters.kubernetes.actions import RESTART
+from apps.providers.adapters.kubernetes.client import PatchOperation
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -34,7 +34,7 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 LAST_APPLIED = "last applied"  # used as the source name
 COPY_OF_LABEL = "rollback-portal/copy-of"
 RESOURCE_PLURALS = {"configmap": "configmaps", "cm": "configmaps", "secret": "secrets"}
-Content = dict[str, Any]
+Content = dict[str, dict[str, str]]
 
 
 @dataclass(frozen=True)
@@ -42,7 +42,7 @@ class ConfigObject:
     """A ConfigMap or Secret as returned by the API."""
 
     collection_path: str
-    body: dict[str, Any]
+    body: dict[str, object]
 
     @property
     def name(self) -> str:
@@ -136,7 +136,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
             current.body,
             [
                 {"op": "replace", "path": "/metadata/resourceVersion", "value": current.version.partition("/")[2]},
-                *({"op": "add", "path": f"/{name}", "value": value} for name, value in source.content.items()),
+                *(PatchOperation(op="add", path=f"/{name}", value=value) for name, value in source.content.items()),
             ],
         )
         if not response.ok:
@@ -158,7 +158,7 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     )
 
 
-def _read_object(access: ConnectionConfig, reference: Any) -> ConfigObject:
+def _read_object(access: ConnectionConfig, reference: object) -> ConfigObject:
     """Fetch the object for a reference such as “configmap/web”. Raises ProviderError."""
     kind, slash, name = str(reference).strip().partition("/")
     plural = RESOURCE_PLURALS.get(kind.lower().removesuffix("s"))

@@ -7,7 +7,6 @@ import json
 import ssl
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Any
 
 from cryptography import x509
 from cryptography.x509.oid import NameOID
@@ -105,7 +104,7 @@ def build_setup_guide() -> SetupGuide:
     )
 
 
-def read_claims(token: str) -> Any:
+def read_claims(token: str) -> object:
     """Return the unverified claims of a JWT, or None for any other token."""
     try:
         payload = token.split(".")[1]

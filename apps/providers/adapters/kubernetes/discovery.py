@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from typing import Any
+from collections.abc import Iterable, Mapping, Sequence
 from urllib.parse import quote
 
 from apps.providers.adapters.kubernetes import client, credentials
@@ -55,7 +54,7 @@ def discover_workloads(access: ConnectionConfig) -> Sequence[DiscoveredResource]
 
 
 def _build_helm_releases(
-    access: ConnectionConfig, workloads: Sequence[Any], resources: Sequence[DiscoveredResource]
+    access: ConnectionConfig, workloads: Sequence[Mapping[str, object]], resources: Sequence[DiscoveredResource]
 ) -> list[DiscoveredResource]:
     """Return a resource for each Helm release that owns a workload, with the first public URL among its workloads."""
     urls: dict[tuple[str, str], str] = {}
@@ -78,11 +77,11 @@ def _build_helm_releases(
     ]
 
 
-def _get_release_name(workload: Any) -> str:
+def _get_release_name(workload: Mapping[str, object]) -> str:
     return str(dig(workload, "metadata", "annotations", manifests.RELEASE_NAME_ANNOTATION) or "")
 
 
-def _list_workloads(access: ConnectionConfig, kind: WorkloadKind) -> list[Any]:
+def _list_workloads(access: ConnectionConfig, kind: WorkloadKind) -> Sequence[Mapping[str, object]]:
     """List the workloads of one kind. Rollouts are empty if the CRD is missing or the Role does not cover it."""
     query = {"limit": MAX_DISCOVERED_RESOURCES}
     cluster_response = client.send_read(access, f"{kind.api_path}/{kind.plural}", query)
@@ -130,7 +129,7 @@ def _list_public_endpoints(access: ConnectionConfig, namespace: str) -> list[tup
     ]
 
 
-def _iter_ingress_urls(ingress: Any) -> Iterable[tuple[str, str]]:
+def _iter_ingress_urls(ingress: Mapping[str, object]) -> Iterable[tuple[str, str]]:
     """Yield (service name, URL) for each path of an Ingress, shortest path first."""
     tls_hosts = {host for tls in dig(ingress, "spec", "tls") or [] for host in dig(tls, "hosts") or []}
     for rule in dig(ingress, "spec", "rules") or []:
@@ -145,7 +144,7 @@ def _iter_ingress_urls(ingress: Any) -> Iterable[tuple[str, str]]:
 
 
 def _build_resource(
-    kind: WorkloadKind, workload: Any, endpoints: Sequence[tuple[dict[str, str], str]]
+    kind: WorkloadKind, workload: Mapping[str, object], endpoints: Sequence[tuple[dict[str, str], str]]
 ) -> DiscoveredResource:
     name, namespace = (str(dig(workload, "metadata", field)) for field in ("name", "namespace"))
     labels = dig(workload, "spec", "template", "metadata", "labels") or {}

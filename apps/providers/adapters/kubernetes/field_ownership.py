@@ -10,10 +10,11 @@ Client-side apply has no conflicts, but it removes only the fields in its `last-
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, NamedTuple
 
 from apps.providers.adapters.kubernetes import client
+from apps.providers.adapters.kubernetes.client import PatchOperation
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
@@ -27,27 +28,37 @@ LAST_APPLIED_FIELD = ("f:metadata", "f:annotations", f"f:{LAST_APPLIED_ANNOTATIO
 FieldPath = tuple[str, ...]
 
 
+class PatchResult(NamedTuple):
+    """`warning` is for the outcome's message. It is empty unless the portal still owns the changed fields."""
+
+    response: Response
+    warning: str = ""
+
+
 def patch(
-    access: ConnectionConfig, attempt: AttemptContext, path: str, current: Any, operations: list[dict[str, Any]]
-) -> tuple[Response, str]:
+    access: ConnectionConfig,
+    attempt: AttemptContext,
+    path: str,
+    current: Mapping[str, object],
+    operations: list[PatchOperation],
+) -> PatchResult:
     """Send a JSON Patch for the object `current`, then return the changed fields to their field managers.
 
-    Return the patch's response and a warning to append to the outcome's message, which is empty unless the portal
-    still owns the fields. Raises NotSentError or ResponseLostError for the patch only.
+    Raises NotSentError or ResponseLostError for the patch only.
     """
     response = client.patch(access, attempt, path, operations)
     if not response.ok:
-        return response, ""
+        return PatchResult(response)
     try:
         reason = _transfer_fields(access, attempt, path, current, response.json())
     except ProviderError:  # the change itself is applied, so the step must not fail
         reason = "the request did not complete"
     if not reason:
-        return response, ""
-    return response, f" Could not return the changed fields to their owner ({reason}). {CONFLICT_ADVICE}"
+        return PatchResult(response)
+    return PatchResult(response, f" Could not return the changed fields to their owner ({reason}). {CONFLICT_ADVICE}")
 
 
-def build_last_applied(current: Any, template_path: Iterable[str], template: Any) -> dict[str, str]:
+def build_last_applied(current: object, template_path: Iterable[str], template: object) -> dict[str, str]:
     """Return the annotation update that lets the next client-side apply remove what `template` restores.
 
     `template_path` locates the pod template, such as ("spec", "template"). Empty without client-side apply.
@@ -64,7 +75,7 @@ def build_last_applied(current: Any, template_path: Iterable[str], template: Any
     return {LAST_APPLIED_ANNOTATION: json.dumps(manifest, separators=(",", ":"), sort_keys=True) + "\n"}
 
 
-def blocks_next_apply(resource: Any) -> bool:
+def blocks_next_apply(resource: Mapping[str, object]) -> bool:
     """Return whether the portal still owns fields of an object that is deployed with server-side apply."""
     entries = list_entries(resource)
     portal_fields = {field for entry in entries if _is_portal(entry) for field in get_fields(entry)}
@@ -81,7 +92,13 @@ def get_fields(entry: Mapping[str, Any]) -> set[FieldPath]:
     return _flatten(entry.get("fieldsV1") or {}, ())
 
 
-def _transfer_fields(access: ConnectionConfig, attempt: AttemptContext, path: str, before: Any, after: Any) -> str:
+def _transfer_fields(
+    access: ConnectionConfig,
+    attempt: AttemptContext,
+    path: str,
+    before: Mapping[str, object],
+    after: Mapping[str, object],
+) -> str:
     """Rewrite `managedFields`. Return why that failed, or "". Raises ProviderError."""
     for _ in range(MAX_TRANSFER_ATTEMPTS):
         operations = _build_transfer(before, after)
@@ -96,7 +113,7 @@ def _transfer_fields(access: ConnectionConfig, attempt: AttemptContext, path: st
     return f"the API server returned {response.status}"
 
 
-def _build_transfer(before: Any, after: Any) -> list[dict[str, Any]]:
+def _build_transfer(before: Mapping[str, object], after: Mapping[str, object]) -> list[PatchOperation]:
     """Return the JSON Patch that releases the portal's fields, or nothing if it owns only its annotations.
 
     A field returns to the appliers that owned it. Restored content goes to the applier that deploys the object, so
@@ -140,27 +157,27 @@ def _build_transfer(before: Any, after: Any) -> list[dict[str, Any]]:
     return [*operations, _set_fields(index, retained)]  # the server drops an entry without fields
 
 
-def _test_entry(entries: list[dict[str, Any]], index: int) -> dict[str, Any]:
+def _test_entry(entries: Sequence[Mapping[str, object]], index: int) -> PatchOperation:
     return {"op": "test", "path": f"/metadata/managedFields/{index}", "value": entries[index]}
 
 
-def _set_fields(index: int, fields: set[FieldPath]) -> dict[str, Any]:
+def _set_fields(index: int, fields: set[FieldPath]) -> PatchOperation:
     return {"op": "replace", "path": f"/metadata/managedFields/{index}/fieldsV1", "value": _nest(fields)}
 
 
-def _is_portal(entry: Mapping[str, Any]) -> bool:
+def _is_portal(entry: Mapping[str, object]) -> bool:
     return entry.get("manager") == client.FIELD_MANAGER and not entry.get("subresource")
 
 
-def _is_applier(entry: Mapping[str, Any]) -> bool:
+def _is_applier(entry: Mapping[str, object]) -> bool:
     return entry.get("operation") == "Apply" and not entry.get("subresource")
 
 
-def _is_client_side_applier(entry: Mapping[str, Any]) -> bool:
+def _is_client_side_applier(entry: Mapping[str, object]) -> bool:
     return not _is_portal(entry) and LAST_APPLIED_FIELD in get_fields(entry)
 
 
-def _get_key(entry: Mapping[str, Any]) -> tuple[Any, ...]:
+def _get_key(entry: Mapping[str, object]) -> tuple[object, ...]:
     return entry.get("manager"), entry.get("operation"), entry.get("subresource")
 
 
@@ -180,7 +197,7 @@ def _flatten(tree: Mapping[str, Any], prefix: FieldPath) -> set[FieldPath]:
     return fields.union(*(_flatten(child, (*prefix, key)) for key, child in tree.items() if key != "."))
 
 
-def _nest(fields: set[FieldPath]) -> dict[str, Any]:
+def _nest(fields: set[FieldPath]) -> dict[str, object]:
     tree: dict[str, Any] = {}
     for field in sorted(fields, key=len, reverse=True):
         node = tree
@@ -197,17 +214,22 @@ def _select_applied(applied: Any, live: Any, restored: Any) -> Any:
     The rest consists of server defaults and other tools' additions, which the next apply must not remove.
     """
     if isinstance(restored, dict):
-        applied, live = (value if isinstance(value, dict) else {} for value in (applied, live))
+        applied_fields = applied if isinstance(applied, dict) else {}
+        live_fields = live if isinstance(live, dict) else {}
         return {
-            key: _select_applied(applied.get(key), live.get(key), value)
+            key: _select_applied(applied_fields.get(key), live_fields.get(key), value)
             for key, value in restored.items()
-            if key in applied or live.get(key) != value
+            if key in applied_fields or live_fields.get(key) != value
         }
     if not isinstance(restored, list) or not all(dig(item, "name") for item in restored):
         return restored
-    applied, live = ({dig(item, "name"): item for item in items or []} for items in (applied, live))
-    return [
-        _select_applied(applied[name], live.get(name), item) if name in applied else item
-        for item in restored
-        if (name := item["name"]) in applied or live.get(name) != item
-    ]
+    applied_items = {dig(item, "name"): item for item in applied or []}
+    live_items = {dig(item, "name"): item for item in live or []}
+    selected = []
+    for item in restored:
+        name = item["name"]
+        if name in applied_items:
+            selected.append(_select_applied(applied_items[name], live_items.get(name), item))
+        elif live_items.get(name) != item:
+            selected.append(item)
+    return selected

@@ -13,7 +13,6 @@ import textwrap
 from collections.abc import Mapping
 from dataclasses import replace
 from itertools import pairwise
-from typing import Any
 from urllib.parse import urlsplit
 
 from ruamel.yaml import YAML
@@ -73,7 +72,7 @@ def import_kubeconfig(access: ConnectionConfig) -> ConnectionConfig:
     )
 
 
-def _parse(text: str) -> Mapping[str, Any]:
+def _parse(text: str) -> Mapping[str, object]:
     """Parse YAML or JSON, also if it is base64-encoded (a CI secret), or indented or fenced (from a document)."""
     if len(text) > MAX_LENGTH:
         raise _error(f"The kubeconfig must be at most {MAX_LENGTH:,} characters. {EXPORT_ADVICE}")
@@ -81,12 +80,12 @@ def _parse(text: str) -> Mapping[str, Any]:
     text = re.sub(r"\A```\w*\n|\n```\Z", "", text)
     first_line, _, rest = (_decode_base64(text) or text).partition("\n")
     document = _load(f"{first_line}\n{textwrap.dedent(rest)}")
-    if not isinstance(dig(document, "clusters"), list):
+    if not isinstance(document, dict) or not isinstance(document.get("clusters"), list):
         raise _error(f"This is not a kubeconfig: it has no clusters. {EXPORT_ADVICE}")
     return dict(document)
 
 
-def _load(text: str) -> Any:
+def _load(text: str) -> object:
     yaml = YAML(typ="base", pure=True)  # constructs no objects and expands no merge keys
     yaml.composer.warn_double_anchors = False  # the warning would quote the document
     try:
@@ -98,12 +97,13 @@ def _load(text: str) -> Any:
         raise _error(f"The kubeconfig is not a valid YAML or JSON document{location}. {EXPORT_ADVICE}") from None
 
 
-def _select_context(document: Mapping[str, Any], requested: str) -> Any:
+def _select_context(document: Mapping[str, object], requested: str) -> object:
     """Return the requested context, else the current one, else the only one."""
     names = [name for entry in _list_entries(document, "context") if (name := _get_text(entry, "name"))]
     if not names:
         raise _error(f"The kubeconfig has no contexts. {EXPORT_ADVICE}")
-    name = requested or _get_text(document, "current-context") or (names[0] if len(names) == 1 else "")
+    only_name = names[0] if len(names) == 1 else ""
+    name = requested or _get_text(document, "current-context") or only_name
     if name not in names:
         problem = f"has no context “{sanitise_text(name)}”" if name else "has several contexts and no current one"
         choices = ", ".join(sanitise_text(choice) for choice in names[:MAX_LISTED_CONTEXTS])
@@ -112,7 +112,7 @@ def _select_context(document: Mapping[str, Any], requested: str) -> Any:
     return _find_entry(document, "context", name)
 
 
-def _get_server(cluster: Any) -> str:
+def _get_server(cluster: object) -> str:
     server = _get_text(cluster, "server")
     if not server:
         raise _error("The kubeconfig's cluster has no server. Enter the API server URL.")
@@ -129,7 +129,7 @@ def _get_server(cluster: Any) -> str:
     return url
 
 
-def _get_ca_certificate(cluster: Any) -> dict[str, str]:
+def _get_ca_certificate(cluster: object) -> dict[str, str]:
     if certificate := _get_data(cluster, "certificate-authority"):
         return {"certificate": certificate}
     if _get_text(cluster, "insecure-skip-tls-verify").lower() in ("true", "yes"):
@@ -140,7 +140,7 @@ def _get_ca_certificate(cluster: Any) -> dict[str, str]:
     return {}
 
 
-def _get_user_credentials(document: Mapping[str, Any], name: str) -> dict[str, str]:
+def _get_user_credentials(document: Mapping[str, object], name: str) -> dict[str, str]:
     user = _find_entry(document, "user", name) if name else {}
     if _get_text(user, "as"):  # ignoring it would act with the permissions of the impersonating user
         raise _error(f"The kubeconfig impersonates another user, which is not supported. {SERVICE_ACCOUNT_ADVICE}")
@@ -157,7 +157,7 @@ def _get_user_credentials(document: Mapping[str, Any], name: str) -> dict[str, s
     raise _error(f"The kubeconfig's user has no token, or client certificate and key. {SERVICE_ACCOUNT_ADVICE}")
 
 
-def _get_eks_defaults(document: Mapping[str, Any], context: Any, server: str) -> dict[str, str]:
+def _get_eks_defaults(document: Mapping[str, object], context: object, server: str) -> dict[str, str]:
     """Return the cluster's name and region, from the plugin's arguments and the server's host name.
 
     The plugin's role and profile are the user's own, so they are not taken over.
@@ -184,7 +184,7 @@ def _describe_plugin(command: str) -> str:
     return f"The kubeconfig signs in with “{binary}”, but the portal runs no plugins. {SERVICE_ACCOUNT_ADVICE}"
 
 
-def _get_data(section: Any, key: str) -> str:
+def _get_data(section: object, key: str) -> str:
     """Return the decoded `<key>-data`, or "" if the section has neither that nor a path in `key`."""
     encoded = _get_text(section, f"{key}-data")
     if not encoded and _get_text(section, key):
@@ -209,19 +209,19 @@ def _decode_base64(text: str) -> str:
         return ""
 
 
-def _find_entry(document: Mapping[str, Any], kind: str, name: str) -> Any:
+def _find_entry(document: Mapping[str, object], kind: str, name: str) -> object:
     matches = [entry for entry in _list_entries(document, kind) if _get_text(entry, "name") == name]
     if len(matches) != 1:
         raise _error(f"The kubeconfig has {'more than one' if matches else 'no'} {kind} named “{sanitise_text(name)}”.")
     return dig(matches[0], kind)
 
 
-def _list_entries(document: Mapping[str, Any], kind: str) -> list[Any]:
+def _list_entries(document: Mapping[str, object], kind: str) -> list[object]:
     entries = document.get(f"{kind}s")
     return entries if isinstance(entries, list) else []
 
 
-def _get_text(section: Any, key: str) -> str:
+def _get_text(section: object, key: str) -> str:
     value = dig(section, key)
     text = str(value).strip() if isinstance(value, str | int) else ""
     return "" if text in NULLS else text

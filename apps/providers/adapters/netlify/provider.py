@@ -97,7 +97,7 @@ class Netlify(HostingProvider[Site]):
         sites: list[Any] = []
         for page in range(1, MAX_DISCOVERED_RESOURCES // PAGE_SIZE + 1):
             query: Query = {"filter": "all", "page": page, "per_page": PAGE_SIZE}
-            sites += _fetch(access, "/api/v1/sites", "The list of projects", query)
+            sites += API.read_json(access, "/api/v1/sites", "The list of projects", query)
             if len(sites) < page * PAGE_SIZE:
                 break
         return [
@@ -113,8 +113,10 @@ class Netlify(HostingProvider[Site]):
     def read_state(self, access: ConnectionConfig) -> HostState[Site]:
         """Read the published deploy and the latest production deploys."""
         path = _get_site_path(access)
-        site = _fetch(access, path, "The project")
-        page = _fetch(access, f"{path}/deploys", "The list of deploys", {"production": "true", "per_page": PAGE_SIZE})
+        site = API.read_json(access, path, "The project")
+        page = API.read_json(
+            access, f"{path}/deploys", "The list of deploys", {"production": "true", "per_page": PAGE_SIZE}
+        )
         production = [deploy for deploy in page if deploy["context"] == "production" and not deploy.get("draft")]
         deploys = {deploy["id"]: deploy for deploy in production if deploy["state"] == "ready"}
         published = site.get("published_deploy") or {}
@@ -175,13 +177,6 @@ class Netlify(HostingProvider[Site]):
 
 def _get_site_path(access: ConnectionConfig) -> str:
     return f"/api/v1/sites/{quote_path_segment(access.settings.get('site_id', '').strip(), 'a project ID')}"
-
-
-def _fetch(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> Any:
-    response = API.read(access, path, query)
-    if not response.ok:
-        raise API.build_read_error(access, response, subject)
-    return response.json()
 
 
 def _parse_deploy(deploy: Mapping[str, Any], site_name: str) -> HostedDeployment:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, ErrorCause, Outcome, ProviderError
@@ -25,6 +25,11 @@ PROJECT_TOKEN, ACCOUNT_TOKEN = "project token", "account or workspace token"
 NOT_AUTHORIZED = "Not Authorized"
 
 
+class QueryResult(NamedTuple):
+    data: dict[str, Any]
+    response: Response
+
+
 def uses_project_token(access: ConnectionConfig) -> bool:
     """Return True unless the connection says otherwise. All token types look the same."""
     return access.settings.get("token_type") != ACCOUNT_TOKEN
@@ -38,13 +43,13 @@ def _build_auth_headers(access: ConnectionConfig) -> dict[str, str]:
 API = ApiClient("Railway", "https://backboard.railway.com", _build_auth_headers)
 
 
-def run_query(access: ConnectionConfig, query: str, variables: Mapping[str, Any], subject: str) -> tuple[Any, Response]:
+def run_query(access: ConnectionConfig, query: str, variables: Mapping[str, object], subject: str) -> QueryResult:
     """Return a query's `data` and the response. A nullable field that failed is None. Raises ProviderError."""
     response = API.read(access, GRAPHQL_PATH, method="POST", body={"query": query, "variables": dict(variables)})
     if not response.ok:
         raise API.build_read_error(access, response, subject)
     if isinstance(data := dig(response.json(), "data"), dict):
-        return data, response
+        return QueryResult(data, response)
     error_text = _extract_error_text(access, response)
     if not error_text:
         raise InvalidResponseError("Railway returned a response with no data.")

@@ -46,11 +46,11 @@ def list_services(access: ConnectionConfig) -> list[DiscoveredResource]:
 
 def _iter_environments(access: ConnectionConfig) -> Iterator[tuple[Any, Any]]:
     if uses_project_token(access):
-        token = run_query(access, TOKEN_QUERY, {}, "The token's project")[0]["projectToken"]
+        token = run_query(access, TOKEN_QUERY, {}, "The token's project").data["projectToken"]
         yield token["project"], token["environment"]
         return
-    for workspace in run_query(access, WORKSPACES_QUERY, {}, "The workspaces")[0]["apiToken"]["workspaces"]:
-        data, _ = run_query(access, PROJECTS_QUERY, {"workspace": workspace["id"]}, "The projects")
+    for workspace in run_query(access, WORKSPACES_QUERY, {}, "The workspaces").data["apiToken"]["workspaces"]:
+        data = run_query(access, PROJECTS_QUERY, {"workspace": workspace["id"]}, "The projects").data
         for project in (edge["node"] for edge in data["projects"]["edges"]):
             yield from ((project, edge["node"]) for edge in project["environments"]["edges"])
 

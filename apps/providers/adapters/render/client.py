@@ -23,17 +23,9 @@ def get_service_path(access: ConnectionConfig) -> str:
     return f"/v1/services/{quote_path_segment(access.settings.get('service_id'), 'a Render service ID')}"
 
 
-def fetch_json(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> Any:
-    """GET a path and return the body. Raises ProviderError."""
-    response = API.read(access, path, query)
-    if not response.ok:
-        raise API.build_read_error(access, response, subject)
-    return response.json()
-
-
 def fetch_page(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> list[Json]:
     """GET one page of a list. Each entry wraps an object and its cursor. Raises ProviderError."""
-    entries = fetch_json(access, path, subject, {**(query or {}), "limit": PAGE_SIZE})
+    entries = API.read_json(access, path, subject, {**(query or {}), "limit": PAGE_SIZE})
     if not isinstance(entries, list):
         raise InvalidResponseError(f"{subject} could not be read: Render did not return a list.")
     return entries

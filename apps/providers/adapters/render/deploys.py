@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import takewhile
+from typing import NamedTuple
 
 from apps.providers.adapters.render.client import (
+    API,
     PAGE_SIZE,
     Json,
-    fetch_json,
     fetch_page,
     get_service_path,
     list_event_details,
@@ -58,7 +59,7 @@ class Service:
 def read_service_state(access: ConnectionConfig) -> HostState[Service]:
     """Read the service and its deploys. Raises ProviderError."""
     path = get_service_path(access)
-    settings = fetch_json(access, path, "The service")
+    settings = API.read_json(access, path, "The service")
     deploys = [entry["deploy"] for entry in fetch_page(access, f"{path}/deploys", "The deploys")]
     service = Service(settings, {deploy["id"]: deploy for deploy in deploys})
     targets = _fetch_rollback_targets(access, deploys)
@@ -146,16 +147,23 @@ def _get_source(deploy: Json) -> str:
     return dig(deploy, "commit", "id") or dig(deploy, "image", "ref") or ""
 
 
-def _resolve_references(service: Service, targets: Mapping[str, str]) -> tuple[dict[str, str], dict[str, str]]:
-    """Return each deploy's canonical reference, and the targets of rollbacks that got another image than intended."""
+class DeployReferences(NamedTuple):
+    """Each deploy's canonical reference, and the targets of rollbacks that got another image than intended."""
+
+    references: dict[str, str]
+    moved_tags: dict[str, str]
+
+
+def _resolve_references(service: Service, targets: Mapping[str, str]) -> DeployReferences:
     references: dict[str, str] = {}
     moved_tags: dict[str, str] = {}
     for deploy_id, deploy in reversed(list(service.deploys.items())):
         original_id = references.get(targets.get(deploy_id, ""))
         if original_id and has_different_digest(deploy, service.deploys[original_id]):
-            moved_tags[deploy_id], original_id = original_id, None
+            moved_tags[deploy_id] = original_id
+            original_id = None
         references[deploy_id] = original_id or deploy_id
-    return references, moved_tags
+    return DeployReferences(references, moved_tags)
 
 
 def _build_release(service: Service, deploy: Json, references: Mapping[str, str]) -> HostedDeployment:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from rollback_portal.sdk.api_client import ApiClient, quote_path_segment, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.http_client import Response
@@ -26,7 +24,7 @@ def get_project_segment(access: ConnectionConfig) -> str:
     return quote_path_segment(access.settings.get("project_id"), "a Vercel project ID")
 
 
-def get_deployment_id(deployment: Any) -> str:
+def get_deployment_id(deployment: object) -> str:
     """Return a deployment's ID, which is `uid` in lists and `id` everywhere else."""
     deployment_id = dig(deployment, "id") or dig(deployment, "uid")
     return deployment_id if isinstance(deployment_id, str) else ""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.vercel.client import API, get_deployment_id, get_team_query
 from rollback_portal.sdk.api_client import Query
@@ -60,7 +59,7 @@ def fetch_deployment_page(access: ConnectionConfig, query: Query) -> Page[object
 _MIN_DATETIME = datetime.min.replace(tzinfo=UTC)
 
 
-def _parse_deployment(row: Any) -> HostedDeployment:
+def _parse_deployment(row: object) -> HostedDeployment:
     meta = dig(row, "meta") or {}
     is_candidate = dig(row, "isRollbackCandidate")
     # A deleted deployment is still listed but cannot serve unless restored. A restored one may keep its deletion time.

@@ -8,14 +8,13 @@ attempt. A draft with anyone else's changes is never published. Source: REST ref
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.vercel import client, outcomes, routing_rules
 from apps.providers.adapters.vercel.actions import MAINTENANCE_OFF, MAINTENANCE_ON
 from apps.providers.adapters.vercel.client import API
-from apps.providers.adapters.vercel.routing_rules import RoutingRules
+from apps.providers.adapters.vercel.routing_rules import RoutingRules, Rule
 from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -59,7 +58,7 @@ def validate_call(call: ActionCall) -> str:
     return ""
 
 
-def get_redirect_target(rules: Sequence[Mapping[str, Any]]) -> str:
+def get_redirect_target(rules: Sequence[Rule]) -> str:
     """Return the destination of the maintenance rule, or "off" if it is absent or disabled."""
     rule = _find_maintenance_rule(rules)
     return str(dig(rule, "route", "dest") or OFF) if rule and dig(rule, "enabled") is not False else OFF
@@ -134,12 +133,12 @@ def _get_exempt_paths(call: ActionCall) -> list[str]:
     return [str(path) for path in call.parameters.get("let_through") or ()]
 
 
-def _parse_exempt_paths(rules: Sequence[Mapping[str, Any]]) -> list[str]:
+def _parse_exempt_paths(rules: Sequence[Rule]) -> list[str]:
     """Return the exempt paths recorded in the maintenance rule's description."""
     return str(dig(_find_maintenance_rule(rules), "description") or "").partition(EXEMPT_PATHS_LABEL)[2].split()
 
 
-def _matches_call(rules: Sequence[Mapping[str, Any]], call: ActionCall) -> bool:
+def _matches_call(rules: Sequence[Rule], call: ActionCall) -> bool:
     """Return True if the rules already redirect as the call requests."""
     redirect_target = get_redirect_target(rules)
     if call.action == MAINTENANCE_OFF.name or redirect_target == OFF:
@@ -148,7 +147,7 @@ def _matches_call(rules: Sequence[Mapping[str, Any]], call: ActionCall) -> bool:
     return source_pattern == _build_source_pattern(call) and redirect_target == get_target_page(call)
 
 
-def _find_maintenance_rule(rules: Sequence[Mapping[str, Any]]) -> Mapping[str, Any] | None:
+def _find_maintenance_rule(rules: Sequence[Rule]) -> Rule | None:
     return next((rule for rule in rules if dig(rule, "name") == RULE_NAME), None)
 
 
@@ -157,7 +156,7 @@ def _is_draft_safe_to_publish(rules: RoutingRules) -> bool:
     return _summarize_other_rules(rules.draft or ()) == _summarize_other_rules(rules.live)
 
 
-def _summarize_other_rules(rules: Sequence[Mapping[str, Any]]) -> list[tuple[Any, ...]]:
+def _summarize_other_rules(rules: Sequence[Rule]) -> list[tuple[object, ...]]:
     compared_fields = ("id", "name", "route")
     return [
         (*(dig(rule, name) for name in compared_fields), dig(rule, "enabled") is not False)
@@ -232,7 +231,7 @@ def _build_source_pattern(call: ActionCall) -> str:
     return f"^/(?!(?:{'|'.join(exempt_patterns)})$).*$" if exempt_patterns else "^/.*$"
 
 
-def _build_rule(call: ActionCall) -> dict[str, Any]:
+def _build_rule(call: ActionCall) -> dict[str, object]:
     page, paths = get_target_page(call), " ".join(_get_exempt_paths(call))
     return {
         "name": RULE_NAME,

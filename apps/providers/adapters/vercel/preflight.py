@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
-from typing import Any
 
 from apps.providers.adapters.vercel import client, deployments, maintenance, production_state, routing_rules, variables
 from apps.providers.adapters.vercel.client import API
@@ -48,7 +47,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     return results + [finding for check in checks for finding in check()]
 
 
-def _check_permissions(access: ConnectionConfig, permissions: Mapping[str, Any]) -> list[Finding]:
+def _check_permissions(access: ConnectionConfig, permissions: Mapping[str, object]) -> list[Finding]:
     """Check the token's project permissions, falling back to its team role if Vercel omits them.
 
     It is undocumented whether a denied permission appears as an empty list or is left out.
@@ -228,7 +227,7 @@ def _check_rolling_release(access: ConnectionConfig) -> list[Finding]:
     return []
 
 
-def _fetch_team(access: ConnectionConfig) -> Any:
+def _fetch_team(access: ConnectionConfig) -> object:
     try:
         return _fetch_optional(
             access, f"/v2/teams/{quote_path_segment(access.settings.get('team_id'), 'a Vercel team ID')}"
@@ -237,7 +236,7 @@ def _fetch_team(access: ConnectionConfig) -> Any:
         return None  # malformed team ID; the project request succeeded anyway
 
 
-def _fetch_optional(access: ConnectionConfig, path: str, query: dict[str, str] | None = None) -> Any:
+def _fetch_optional(access: ConnectionConfig, path: str, query: dict[str, str] | None = None) -> object:
     """Return a JSON body, or None on any failure. Adds no team scope, as account endpoints take none."""
     try:
         response = API.read(access, path, query)

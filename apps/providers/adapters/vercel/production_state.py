@@ -10,7 +10,6 @@ import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any
 
 from apps.providers.adapters.vercel import client, deployments
 from rollback_portal.sdk.capabilities.hosting import LiveRelease, ProductionPin
@@ -53,7 +52,7 @@ class ProductionState:
     auto_assigns: bool | None = None  # whether new releases get the production aliases; None if unknown
     skew_protection_hours: float = 0  # how long open pages may use their original deployment
     stages: tuple[float, ...] = ()  # rolling release percentages; empty if releases are not staged
-    permissions: Mapping[str, Any] = field(default_factory=dict)  # the token's, if reported
+    permissions: Mapping[str, object] = field(default_factory=dict)  # the token's, if reported
 
     @property
     def manual_promotion(self) -> bool | None:
@@ -86,7 +85,7 @@ class ProductionState:
         return job_allows and deployment_id in self.live.addresses.values()
 
 
-def fetch_project(access: ConnectionConfig) -> dict[str, Any]:
+def fetch_project(access: ConnectionConfig) -> dict[str, object]:
     """Return Vercel's project object. Raises ProviderError."""
     query = {"rollbackInfo": "true", **client.get_team_query(access)}
     response = client.API.read(access, f"/v9/projects/{client.get_project_segment(access)}", query)
@@ -121,19 +120,19 @@ def fetch_production(access: ConnectionConfig) -> ProductionState:
     )
 
 
-def get_skew_protection_hours(project: Any) -> float:
+def get_skew_protection_hours(project: object) -> float:
     """Return the project's skew protection period in hours, or 0 if it is disabled."""
     seconds = dig(project, "skewProtectionMaxAge")
     return seconds / 3600 if isinstance(seconds, int | float) else 0.0
 
 
-def get_rollout_stages(project: Any) -> tuple[float, ...]:
+def get_rollout_stages(project: object) -> tuple[float, ...]:
     """Return the traffic percentages of the project's rolling release stages, if any."""
     percentages = [dig(stage, "targetPercentage") for stage in dig(project, "rollingRelease", "stages") or []]
     return tuple(float(percent) for percent in percentages if isinstance(percent, int | float))
 
 
-def parse_alias_job(alias_request: Any) -> AliasJob | None:
+def parse_alias_job(alias_request: object) -> AliasJob | None:
     """Parse a `lastAliasRequest` object. Return None if it has no target deployment."""
     target = dig(alias_request, "toDeploymentId")
     if not isinstance(target, str):
@@ -161,7 +160,7 @@ def fetch_failed_aliases(access: ConnectionConfig, kind: str) -> dict[str, str]:
     return failed_aliases
 
 
-def _get_live_from_aliases(body: Mapping[str, Any]) -> LiveRelease | None:
+def _get_live_from_aliases(body: Mapping[str, object]) -> LiveRelease | None:
     """Return what the production domains serve, or None if none are listed. The reference is empty if they differ."""
     deployments_by_domain = {}
     for alias in dig(body, "alias") or []:
@@ -177,7 +176,7 @@ def _get_live_from_aliases(body: Mapping[str, Any]) -> LiveRelease | None:
     )
 
 
-def _get_live_from_project(body: Mapping[str, Any], job: AliasJob | None) -> LiveRelease | None:
+def _get_live_from_project(body: Mapping[str, object], job: AliasJob | None) -> LiveRelease | None:
     deployment_id = dig(body, "targets", "production", "id")
     if isinstance(deployment_id, str):
         return LiveRelease(deployment_id, "the project's production target")

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.vercel import client, outcomes, production_state, rolling_release
 from apps.providers.adapters.vercel.actions import CUT_OFF_PAGES, HOLD_RELEASES, PROMOTE, PROMOTE_BUILD, ROLLBACK
@@ -157,7 +156,7 @@ def _fetch_rollout_state(access: ConnectionConfig) -> RolloutState:
         return RolloutState()  # a rollout started by the promotion is observed later
 
 
-def _observe_active_rollout(live_id: str, release: Any, readings: dict[str, str]) -> Observation:
+def _observe_active_rollout(live_id: str, release: object, readings: dict[str, str]) -> Observation:
     """Build the observation for a rolling release that is replacing the target deployment.
 
     The canary counts as live, because it is what the rollback reverts regardless of the release's progress.

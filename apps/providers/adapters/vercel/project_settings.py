@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.vercel import client, outcomes, production_state
 from apps.providers.adapters.vercel.client import API
@@ -75,13 +74,13 @@ def set_skew_boundary(access: ConnectionConfig, call: ActionCall, attempt: Attem
     )
 
 
-def _build_identity(project: Any) -> dict[str, Any]:
+def _build_identity(project: object) -> dict[str, object]:
     """Return the identity for drift detection: only the project ID, as earlier steps change its settings."""
     return {"project": dig(project, "id")}
 
 
 def _update_setting(
-    access: ConnectionConfig, attempt: AttemptContext, name: str, value: Any, operation: str
+    access: ConnectionConfig, attempt: AttemptContext, name: str, value: object, operation: str
 ) -> Outcome:
     path = f"/v9/projects/{client.get_project_segment(access)}"
     response = API.mutate(access, attempt, "PATCH", path, client.get_team_query(access), body={name: value})

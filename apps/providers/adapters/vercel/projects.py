@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.capabilities.discovery import MAX_DISCOVERED_RESOURCES, DiscoveredResource
@@ -41,7 +40,7 @@ def discover_projects(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
     return sorted(projects_by_id.values(), key=lambda resource: resource.name.casefold())[:MAX_DISCOVERED_RESOURCES]
 
 
-def _list_teams(access: ConnectionConfig) -> list[Any]:
+def _list_teams(access: ConnectionConfig) -> list[object]:
     response = API.read(access, "/v2/teams", {"limit": PAGE_SIZE})
     if response.status == 403:  # a project-scoped token cannot list teams
         return []
@@ -61,12 +60,12 @@ def _iter_team_projects(access: ConnectionConfig, team_id: str, team_name: str) 
     return iter_items(fetch_page, start=None, max_pages=MAX_DISCOVERED_RESOURCES // PAGE_SIZE)
 
 
-def _parse_projects(body: Any, team_id: str, team_name: str) -> Iterator[DiscoveredResource]:
+def _parse_projects(body: object, team_id: str, team_name: str) -> Iterator[DiscoveredResource]:
     projects = body if isinstance(body, list) else dig(body, "projects") or []
     return (resource for resource in (_parse_project(project, team_id, team_name) for project in projects) if resource)
 
 
-def _parse_project(project: Any, team_id: str, team_name: str) -> DiscoveredResource | None:
+def _parse_project(project: object, team_id: str, team_name: str) -> DiscoveredResource | None:
     project_id = dig(project, "id")
     if not isinstance(project_id, str):
         return None
@@ -76,7 +75,7 @@ def _parse_project(project: Any, team_id: str, team_name: str) -> DiscoveredReso
     )
 
 
-def _get_production_url(project: Any) -> str:
+def _get_production_url(project: object) -> str:
     """Return the public production URL, preferring a custom domain to a Vercel or `api.` domain."""
     domains = [domain for domain in dig(project, "targets", "production", "alias") or [] if isinstance(domain, str)]
     ranked_domains = sorted(

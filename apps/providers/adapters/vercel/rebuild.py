@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.vercel import client, deployments, outcomes, production_state, production_switch
 from apps.providers.adapters.vercel.actions import BUILD, PROMOTE, PROMOTE_BUILD, REDEPLOY
@@ -49,7 +48,7 @@ class BuildSource:
 
     name: str
     project: str
-    request_fields: Mapping[str, Any]
+    request_fields: Mapping[str, object]
     prebuilt: bool = False
 
 
@@ -182,7 +181,7 @@ def _resolve_source(access: ConnectionConfig, call: ActionCall) -> BuildSource:
         return _resolve_branch_source(access, call.parameters["branch"])
     deployment_id = quote_path_segment(call.parameters["deployment"], "a deployment ID")
     response = API.read(access, f"/v13/deployments/{deployment_id}", client.get_team_query(access))
-    body: Any = response.json() if response.ok else None
+    body = response.json() if response.ok else None
     if not response.ok or not isinstance(dig(body, "name"), str):
         raise API.build_read_error(access, response, f"Deployment {deployment_id}")
     project_id = str(dig(body, "project", "id") or dig(body, "projectId") or "")
@@ -190,7 +189,7 @@ def _resolve_source(access: ConnectionConfig, call: ActionCall) -> BuildSource:
     if project_id and access.settings.get("project_id") not in project_identifiers:
         raise ProviderError(f"Deployment {deployment_id} belongs to another project ({project_id}).")
     canonical_id = client.get_deployment_id(body) or deployment_id
-    return BuildSource(canonical_id, str(body["name"]), {"deploymentId": canonical_id}, dig(body, "prebuilt") is True)
+    return BuildSource(canonical_id, dig(body, "name"), {"deploymentId": canonical_id}, dig(body, "prebuilt") is True)
 
 
 def _resolve_branch_source(access: ConnectionConfig, branch: str) -> BuildSource:
@@ -206,7 +205,7 @@ def _resolve_branch_source(access: ConnectionConfig, branch: str) -> BuildSource
     return BuildSource(branch, str(dig(project, "name")), request_fields)
 
 
-def _get_alias_error(deployment: Any) -> str:
+def _get_alias_error(deployment: object) -> str:
     """Return the reason Vercel did not assign the deployment's aliases, or an empty string."""
     error = dig(deployment, "aliasError")
     if not error and dig(deployment, "checks", "deploymentAlias", "state") == "failed":
@@ -214,7 +213,7 @@ def _get_alias_error(deployment: Any) -> str:
     return sanitise_text(dig(error, "message") or dig(error, "code") or error or "")
 
 
-def _find_build_by_meta(access: ConnectionConfig, key: str, marker: str) -> Any:
+def _find_build_by_meta(access: ConnectionConfig, key: str, marker: str) -> object:
     """Return the latest deployment whose metadata `key` equals `marker`, or None. Raises ProviderError."""
     query = {"projectId": access.settings.get("project_id"), f"meta-{key}": marker, "limit": 20}
     rows = deployments.fetch_deployment_page(access, query).items

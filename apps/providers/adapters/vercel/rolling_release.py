@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Any
 
 from apps.providers.adapters.vercel import client, outcomes
 from rollback_portal.sdk.api_client import AccessDeniedError
@@ -35,12 +34,12 @@ def fetch_active(access: ConnectionConfig) -> object:
     return release if release and dig(release, "state") in (None, "ACTIVE") else None
 
 
-def get_canary_id(release: Any) -> str:
+def get_canary_id(release: object) -> str:
     """Return the ID of the release's canary deployment, or an empty string if it is not reported."""
     return client.get_deployment_id(dig(release, "canaryDeployment"))
 
 
-def get_canary_percent(release: Any) -> float:
+def get_canary_percent(release: object) -> float:
     """Return the canary's percentage of traffic, or 0 if it is not reported."""
     current_percent = dig(release, "currentCanaryPercentage")  # preferred, as a stage can ramp up gradually
     percent = (

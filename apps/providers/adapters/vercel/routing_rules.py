@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from apps.providers.adapters.vercel import client
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.outcomes import dig
 
-Rule = Mapping[str, Any]
+Rule = Mapping[str, object]
 
 
 @dataclass(frozen=True)

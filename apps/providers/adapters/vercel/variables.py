@@ -11,7 +11,6 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
 
 from apps.providers.adapters.vercel import client
 from apps.providers.adapters.vercel.client import API
@@ -169,7 +168,7 @@ def _fetch_value(access: ConnectionConfig, variable: ProjectVariable) -> str | N
     return value if isinstance(value, str) else None
 
 
-def _parse_variable(row: Any) -> ProjectVariable | None:
+def _parse_variable(row: object) -> ProjectVariable | None:
     """Parse a listed variable if it applies to all of production. `target` may be a string or a list."""
     raw_targets = dig(row, "target") or []
     targets = (raw_targets,) if isinstance(raw_targets, str) else tuple(str(target) for target in raw_targets)

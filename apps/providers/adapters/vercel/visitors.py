@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
 from apps.providers.adapters.vercel import client
 from rollback_portal.sdk.check_support import evaluate_measurement, parse_finite
@@ -45,7 +44,7 @@ def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     )
 
 
-def _get_window_seconds(body: Any) -> float | None:
+def _get_window_seconds(body: object) -> float | None:
     """Return the length of the window that was actually counted, or None if it is not reported."""
     since, until = (parse_timestamp(str(dig(body, "query", name) or "")) for name in ("since", "until"))
     return (until - since).total_seconds() if since and until and until > since else None

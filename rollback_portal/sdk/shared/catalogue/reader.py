@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from typing import Any
 
 from rollback_portal.runner.catalogue_query import (
     CATALOGUE_QUERY,
@@ -74,13 +73,13 @@ def _parse_record(record: str) -> CatalogueObject:
     raise ProviderError(UNEXPECTED_RECORD_MESSAGE)
 
 
-def _is_valid_attribute(name: str, value: Any) -> bool:
+def _is_valid_attribute(name: str, value: object) -> bool:
     if not isinstance(value, ATTRIBUTE_TYPES.get(name, str | int | list)):
         return False
     return not isinstance(value, list) or _is_text_list(value)
 
 
-def _is_text_list(values: list[Any]) -> bool:
+def _is_text_list(values: list[object]) -> bool:
     return all(isinstance(value, str) for value in values)
 
 

@@ -20,6 +20,7 @@ from apps.providers.adapters.kubernetes.gitops.holds import (
     GitState,
     HoldTarget,
     MergePatch,
+    Suspension,
     format_grant,
     hash_settings,
     parse_json_object,
@@ -83,8 +84,8 @@ class Application(HoldTarget):
             coverage = "" if self._resources else " (Argo CD has not listed its resources)"
         return f"Auto-sync is turned off for the whole application{coverage}."
 
-    def build_suspension(self) -> tuple[MergePatch, str]:
-        return {"spec": {"syncPolicy": {"automated": None}}}, json.dumps(dig(self.body, *AUTOMATED_FIELD))
+    def build_suspension(self) -> Suspension:
+        return Suspension({"spec": {"syncPolicy": {"automated": None}}}, json.dumps(dig(self.body, *AUTOMATED_FIELD)))
 
     def build_resumption(self) -> MergePatch:
         return {"spec": {"syncPolicy": {"automated": parse_json_object(self.saved_setting)}}}
@@ -103,7 +104,7 @@ class Application(HoldTarget):
             for entry in self._list_other_resources()
         )
 
-    def tolerates_suspension_of(self, child: dict[str, Any]) -> bool:
+    def tolerates_suspension_of(self, child: dict[str, object]) -> bool:
         """Return True if syncing this Application leaves the sync policy of a child Application alone."""
         if "RespectIgnoreDifferences=true" not in (dig(self.body, "spec", "syncPolicy", "syncOptions") or ()):
             return False
@@ -217,7 +218,7 @@ def format_title(name: str) -> str:
     return f"Argo CD (application {sanitise_text(name.rpartition('_')[2])})"
 
 
-def get_tracking_name(resource: dict[str, Any]) -> str:
+def get_tracking_name(resource: dict[str, object]) -> str:
     """Return the name of the Application that tracks an object, or "". It is NAMESPACE_NAME outside Argo CD's own."""
     labels = dig(resource, "metadata", "labels") or {}
     tracking_id = str(dig(resource, "metadata", "annotations", TRACKING_ANNOTATION) or "")
@@ -226,7 +227,7 @@ def get_tracking_name(resource: dict[str, Any]) -> str:
     return str(name or (labels.get(GENERIC_INSTANCE_LABEL, "") if FIELD_MANAGER in managers else ""))
 
 
-def fetch_application(access: ConnectionConfig, tracking_name: str, resource: dict[str, Any]) -> Application:
+def fetch_application(access: ConnectionConfig, tracking_name: str, resource: dict[str, object]) -> Application:
     """Fetch the Application that tracks `resource`. Raises ApplicationUnavailableError, or another ProviderError."""
     own_namespace, _, name = tracking_name.rpartition("_")
     configured = own_namespace or str(access.settings.get(NAMESPACE_SETTING) or "").strip()
@@ -262,7 +263,7 @@ def fetch_application(access: ConnectionConfig, tracking_name: str, resource: di
     )
 
 
-def _is_entry_for(entry: dict[str, Any], resources: Iterable[dict[str, Any]]) -> bool:
+def _is_entry_for(entry: dict[str, object], resources: Iterable[dict[str, object]]) -> bool:
     return any(
         (entry.get("kind"), entry.get("namespace"), entry.get("name"))
         == (resource.get("kind"), dig(resource, "metadata", "namespace"), dig(resource, "metadata", "name"))
@@ -282,15 +283,15 @@ def _is_ignored(rules: Iterable[dict[str, Any]], field: tuple[str, ...]) -> bool
     )
 
 
-def _format_resource(entry: dict[str, Any]) -> str:
+def _format_resource(entry: dict[str, object]) -> str:
     return f"{str(entry.get('kind')).lower()}/{entry.get('name')}"
 
 
-def _list_revisions(status: Any) -> list[str]:
+def _list_revisions(status: object) -> list[str]:
     return [revision for revision in dig(status, "revisions") or [dig(status, "revision")] if revision]
 
 
-def _list_sources(spec: Any) -> list[dict[str, Any]]:
+def _list_sources(spec: object) -> list[dict[str, Any]]:
     return [source for source in dig(spec, "sources") or [dig(spec, "source")] if dig(source, "repoURL")]
 
 

@@ -15,6 +15,7 @@ from apps.providers.adapters.kubernetes.gitops.holds import (
     GitState,
     HoldTarget,
     MergePatch,
+    Suspension,
     format_grant,
     hash_settings,
     may_patch,
@@ -77,7 +78,7 @@ class FluxRef:
     def __str__(self) -> str:
         return f"Flux ({self.kind.title} {self.namespace}/{self.name})"
 
-    def get_path(self, body: Any = None) -> str:
+    def get_path(self, body: object = None) -> str:
         """Return the API path, in the version of `body` if given."""
         api_version = dig(body, "apiVersion") or f"{self.kind.group}/{self.kind.versions[0]}"
         return f"/apis/{api_version}/namespaces/{self.namespace}/{self.kind.plural}/{self.name}"
@@ -117,8 +118,10 @@ class HelmRelease(HoldTarget):
     def describe_scope(self) -> str:
         return "The whole HelmRelease is suspended: none of the chart's objects are upgraded or corrected."
 
-    def build_suspension(self) -> tuple[MergePatch, str]:
-        return {"spec": {"suspend": True}}, "false" if dig(self.body, "spec", "suspend") is False else "true"
+    def build_suspension(self) -> Suspension:
+        return Suspension(
+            {"spec": {"suspend": True}}, "false" if dig(self.body, "spec", "suspend") is False else "true"
+        )
 
     def build_resumption(self) -> MergePatch:
         return {"spec": {"suspend": False if self.is_suspend_declared else None}}
@@ -153,8 +156,8 @@ class ExcludedWorkload(HoldTarget):
             return "Only drift correction of this object is turned off. A new chart or new values still replace it."
         return "Only this object is excluded. The Kustomization keeps applying its other objects, such as ConfigMaps."
 
-    def build_suspension(self) -> tuple[MergePatch, str]:
-        return {"metadata": {"annotations": {self.owner.kind.exclusion: "disabled"}}}, "true"
+    def build_suspension(self) -> Suspension:
+        return Suspension({"metadata": {"annotations": {self.owner.kind.exclusion: "disabled"}}}, "true")
 
     def build_resumption(self) -> MergePatch:
         return {"metadata": {"annotations": {self.owner.kind.exclusion: None}}}
@@ -214,7 +217,7 @@ class ExcludedParent(ExcludedWorkload):
     annotation_suffix: ClassVar[str] = "-flux"
 
 
-def get_owner(resource: dict[str, Any], kind: FluxKind, default_namespace: str) -> FluxRef | None:
+def get_owner(resource: dict[str, object], kind: FluxKind, default_namespace: str) -> FluxRef | None:
     """Return the Kustomization or HelmRelease that an object's labels name, or None. Raises ProviderError."""
     labels = dig(resource, "metadata", "labels") or {}
     if not labels.get(f"{kind.group}/name"):
@@ -243,7 +246,7 @@ def _read_helm_release_state(access: ConnectionConfig, body: dict[str, Any]) -> 
     return GitState(f"{artifact}/{settings_hash}" if artifact else "", description, bool(spec.get("valuesFrom")))
 
 
-def _read_artifact_revision(access: ConnectionConfig, source_ref: Any, namespace: str) -> str:
+def _read_artifact_revision(access: ConnectionConfig, source_ref: object, namespace: str) -> str:
     """Return the latest revision that Flux has fetched for a source, or "" if it cannot be read."""
     kind, name = SOURCE_KINDS.get(dig(source_ref, "kind")), dig(source_ref, "name")
     namespace = dig(source_ref, "namespace") or namespace
@@ -252,7 +255,7 @@ def _read_artifact_revision(access: ConnectionConfig, source_ref: Any, namespace
     return str(dig(FluxRef(kind, namespace, name).fetch_if_readable(access), "status", "artifact", "revision") or "")
 
 
-def _get_attempted_revision(body: Any) -> str:
+def _get_attempted_revision(body: object) -> str:
     return str(dig(body, "status", "lastAttemptedRevision") or dig(body, "status", "lastAppliedRevision") or "")
 
 
@@ -262,7 +265,7 @@ def _shorten(revision: str) -> str:
     return f"{prefix}:{digest[:12]}" if colon else digest
 
 
-def _verify_reconciled(title: str, body: Any) -> Verification:
+def _verify_reconciled(title: str, body: object) -> Verification:
     """Verify that Flux has handled the latest spec and reconciliation request, and reports the object as ready."""
     status = dig(body, "status") or {}
     conditions = {condition["type"]: condition for condition in status.get("conditions") or ()}

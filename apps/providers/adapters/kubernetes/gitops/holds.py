@@ -9,9 +9,10 @@ from __future__ import annotations
 import hashlib
 import json
 from abc import ABC, abstractmethod
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any, ClassVar, Self
+from typing import Any, ClassVar, NamedTuple, Self
 
 from apps.providers.adapters.kubernetes import client, outcomes
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind, Verification
@@ -23,6 +24,13 @@ UNNAMED_HOLDER = "*"  # earlier versions of the portal wrote only SUSPENDED_ANNO
 CONFLICT_DELAY_SECONDS = 1.0
 
 MergePatch = dict[str, Any]
+
+
+class Suspension(NamedTuple):
+    """The patch that suspends a controller, and the setting to save for resuming it."""
+
+    patch: MergePatch
+    setting: str
 
 
 @dataclass(frozen=True)
@@ -69,8 +77,8 @@ class HoldTarget(ABC):
         """Return what a suspension covers, as sentences for the plan."""
 
     @abstractmethod
-    def build_suspension(self) -> tuple[MergePatch, str]:
-        """Return the patch that suspends the controller, and the setting to save."""
+    def build_suspension(self) -> Suspension:
+        """Return the change that suspends the controller."""
 
     @abstractmethod
     def build_resumption(self) -> MergePatch:
@@ -177,9 +185,10 @@ class HoldTarget(ABC):
         if not self.needs_hold:
             message = f"Asked {self.title} to stop its sync."
             return self.write(access, attempt, termination, "suspend", message) if termination else None
-        patch, setting = self.build_suspension() if self.is_active else ({}, self.saved_setting)
+        patch, setting = self.build_suspension() if self.is_active else Suspension({}, self.saved_setting)
         holds = {} if self.is_active else self.holds  # someone resumed it, which ended the stored holds
-        if (unnamed := holds.pop(UNNAMED_HOLDER, None)) is not None and self.may_hold_other_workloads():
+        unnamed = holds.pop(UNNAMED_HOLDER, None)
+        if unnamed is not None and self.may_hold_other_workloads():
             holds[UNNAMED_HOLDER] = {"excludes": sorted({*(unnamed.get("excludes") or ()), *self.holders})}
         hold = {"revision": self.read_deployed_revision(access)}
         patch = self._add_hold_annotations({**patch, **termination}, setting, dict.fromkeys(self.holders, hold) | holds)
@@ -210,7 +219,7 @@ class HoldTarget(ABC):
             return outcomes.build_failure(access, response, f"{verb} {self.title}")
         return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)
 
-    def _add_hold_annotations(self, patch: MergePatch, setting: str, holds: dict[str, Any]) -> MergePatch:
+    def _add_hold_annotations(self, patch: MergePatch, setting: str, holds: Mapping[str, object]) -> MergePatch:
         annotations = {
             **(dig(patch, "metadata", "annotations") or {}),
             SUSPENDED_ANNOTATION + self.annotation_suffix: setting or None,
@@ -248,7 +257,7 @@ def build_wait(message: str, delay_seconds: float) -> Outcome:
     return Outcome(OutcomeKind.RETRY_LATER, message, retry_after_seconds=delay_seconds, retryable=True)
 
 
-def hash_settings(settings: Any) -> str:
+def hash_settings(settings: object) -> str:
     """Return a short hash of a JSON value. Helm values may be secret, so only this is stored."""
     return hashlib.sha256(json.dumps(settings, sort_keys=True).encode()).hexdigest()[:12]
 

@@ -95,7 +95,7 @@ class Controllers:
         if self._add(target, holder) and target.is_suspend_declared:
             self._add_parents(target, holder)
 
-    def _add_application(self, resource: dict[str, Any], holder: str, depth: int = 0) -> None:
+    def _add_application(self, resource: dict[str, object], holder: str, depth: int = 0) -> None:
         name = argo_cd.get_tracking_name(resource)
         if not name:
             return

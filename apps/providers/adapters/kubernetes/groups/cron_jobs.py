@@ -11,9 +11,9 @@ from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.kubernetes import client, field_ownership, outcomes
+from apps.providers.adapters.kubernetes.client import PatchOperation
 from apps.providers.adapters.kubernetes.groups import matching as group_matching
 from apps.providers.adapters.kubernetes.groups.members import Member, get_repository
 from apps.providers.adapters.kubernetes.groups.spec import CRON_JOB
@@ -73,12 +73,12 @@ def plan_images(cron_job: Member, targets: Sequence[tuple[Member, Revision]], *,
     return plan
 
 
-def get_images(template: Any) -> dict[str, str]:
+def get_images(template: object) -> dict[str, str]:
     """Return the image of each container and init container, by name."""
     return {str(dig(container, "name")): str(dig(container, "image")) for container in images.list_containers(template)}
 
 
-def set_images(template: dict[str, Any], new_images: Mapping[str, str]) -> dict[str, Any]:
+def set_images(template: dict[str, object], new_images: Mapping[str, str]) -> dict[str, object]:
     """Return a copy of the pod template with the given images, by container name."""
     updated = deepcopy(template)
     for container in images.list_containers(updated):
@@ -103,7 +103,7 @@ def apply(cron_job: Member, call: ActionCall, attempt: AttemptContext) -> Outcom
     access, workload = cron_job.access, cron_job.workload
     template = set_images(workload.template, call.parameters["images"])
     last_applied = field_ownership.build_last_applied(workload.body, TEMPLATE_KEYS, template)
-    operations: list[dict[str, Any]] = [
+    operations: list[PatchOperation] = [
         {"op": "test", "path": "/metadata/uid", "value": workload.uid},
         {"op": "test", "path": TEMPLATE_PATH, "value": workload.template},
         {"op": "replace", "path": TEMPLATE_PATH, "value": template},

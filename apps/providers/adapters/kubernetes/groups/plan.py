@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypedDict
+from typing import TypedDict
 
 from apps.providers.adapters.kubernetes.actions import IMAGE_DIGEST, IMMUTABLE_ID, MEMBERS, PIN_DIGEST, ROLLBACK
 from apps.providers.adapters.kubernetes.groups import cron_jobs
@@ -28,8 +28,8 @@ class MemberPlan(TypedDict):
     before: str
     after: str
     changes: bool
-    parameters: dict[str, Any]
-    undo: dict[str, Any]
+    parameters: dict[str, object]
+    undo: dict[str, object]
 
 
 @dataclass
@@ -113,7 +113,7 @@ class GroupPlanner:
             parameters |= {name: value for name, value in self.call.parameters.items() if name in inherited}
         return ActionCall(self.call.action, parameters)
 
-    def _add_unchanged(self, member: Member, parameters: Mapping[str, Any] | None = None) -> None:
+    def _add_unchanged(self, member: Member, parameters: Mapping[str, object] | None = None) -> None:
         self._append(member, member.fingerprint, parameters or {}, {}, changes=False)
         image = member.get_image()
         self.notes.append(("ok", f"{member} stays as it is, on {image}."))
@@ -123,7 +123,7 @@ class GroupPlanner:
             )
 
     def _append(
-        self, member: Member, after: str, parameters: Mapping[str, Any], undo: Mapping[str, Any], *, changes: bool
+        self, member: Member, after: str, parameters: Mapping[str, object], undo: Mapping[str, object], *, changes: bool
     ) -> None:
         self.plans.append(
             MemberPlan(

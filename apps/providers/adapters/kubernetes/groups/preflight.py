@@ -36,9 +36,10 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 def _check_member(member: Member, *, is_selector: bool, is_primary: bool) -> list[Finding]:
     """Return the member's identity and problems. Only the primary must have an earlier revision."""
     names = {"id": member.workload.uid} | ({"workload": str(member)} if is_selector else {})
+    findings = _check_cron_job(member) if member.is_cron_job else preflight.run_checks(member.access)
     problems = [
         replace(finding, message=group_results.label(str(member), finding.message))
-        for finding in (_check_cron_job(member) if member.is_cron_job else preflight.run_checks(member.access))
+        for finding in findings
         if finding.level != "ok" and (is_primary or finding.code != "deployments")
     ]
     return [Finding("ok", f"Found {member}, on {member.get_image()}.", "member", names), *problems]

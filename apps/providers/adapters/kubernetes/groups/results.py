@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Any
 
 from rollback_portal.sdk.contract import (
     Observation,
@@ -22,7 +21,7 @@ from rollback_portal.sdk.outcomes import get_cause, response_lost_outcome
 WORST_FIRST = (VerificationStatus.VIOLATED, VerificationStatus.NOT_YET, VerificationStatus.SATISFIED)
 
 
-def merge_observations(observations: Sequence[Observation], identity: Mapping[str, Any]) -> Observation:
+def merge_observations(observations: Sequence[Observation], identity: Mapping[str, object]) -> Observation:
     """Return the desired state only if every member has reached it."""
     is_desired = all(observation.state is ObservedState.DESIRED for observation in observations)
     return Observation(

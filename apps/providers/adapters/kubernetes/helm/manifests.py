@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from copy import deepcopy
-from typing import Any
+from typing import Any, NamedTuple
 
 from ruamel.yaml import YAML
 from ruamel.yaml.constructor import SafeConstructor
@@ -12,6 +12,7 @@ from ruamel.yaml.error import YAMLError
 from ruamel.yaml.nodes import ScalarNode
 
 from apps.providers.adapters.kubernetes import client, field_ownership, outcomes
+from apps.providers.adapters.kubernetes.client import PatchOperation
 from apps.providers.adapters.kubernetes.workloads.resources import WORKLOAD_KINDS, WorkloadKind, WorkloadRef
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, ProviderError
 from rollback_portal.sdk.http_client import Response
@@ -24,6 +25,15 @@ APPLY_HEADERS = {"Content-Type": "application/apply-patch+yaml"}
 RESOURCE_POLICY_ANNOTATION = "helm.sh/resource-policy"
 YAML_1_1_HEADER = "%YAML 1.1\n---\n"  # so that 0644 is parsed as octal
 Resource = dict[str, Any]
+
+
+class ObjectKey(NamedTuple):
+    """An object's identity, which is independent of its API version."""
+
+    group: str
+    kind: str
+    namespace: str
+    name: str
 
 
 class _HelmYamlConstructor(SafeConstructor):
@@ -53,15 +63,15 @@ def parse_objects(manifest: str) -> list[Resource]:
     ]
 
 
-def get_kind(resource: Any) -> str:
+def get_kind(resource: Mapping[str, object]) -> str:
     return str(dig(resource, "kind") or "")
 
 
-def get_name(resource: Any) -> str:
+def get_name(resource: Mapping[str, object]) -> str:
     return str(dig(resource, "metadata", "name") or "")
 
 
-def is_workload(resource: Any) -> bool:
+def is_workload(resource: Mapping[str, object]) -> bool:
     """Return True if the object is a supported workload kind, whose pods can be monitored."""
     return _get_workload_kind(resource) is not None
 
@@ -74,7 +84,7 @@ def get_workload_refs(resources: Iterable[Resource], release: WorkloadRef) -> li
     ]
 
 
-def _get_workload_kind(resource: Any) -> WorkloadKind | None:
+def _get_workload_kind(resource: Mapping[str, object]) -> WorkloadKind | None:
     group = str(dig(resource, "apiVersion")).partition("/")[0]
     return next((kind for kind in WORKLOAD_KINDS if (kind.title, kind.api_group) == (get_kind(resource), group)), None)
 
@@ -95,15 +105,10 @@ class ObjectReader:
         """Return the live object, or None if it does not exist. Raises ProviderError."""
         return client.read_optional(self.access, self.path_of(resource))
 
-    def key(self, resource: Resource) -> tuple[str, str, str, str]:
-        """Return the object's identity (group, kind, namespace, name), which is independent of its API version."""
+    def key(self, resource: Resource) -> ObjectKey:
         group = str(resource.get("apiVersion")).rpartition("/")[0]
-        return (
-            group,
-            get_kind(resource),
-            str(dig(resource, "metadata", "namespace") or self.release.namespace),
-            get_name(resource),
-        )
+        namespace = str(dig(resource, "metadata", "namespace") or self.release.namespace)
+        return ObjectKey(group, get_kind(resource), namespace, get_name(resource))
 
     def path_of(self, resource: Resource) -> str:
         """Return the object's API path. Raises ProviderError if the cluster does not serve its kind."""
@@ -208,7 +213,7 @@ class ReleaseObjects(ObjectReader):
         if not managed_fields:
             return None
         resource_version = dig(current_response.json(), "metadata", "resourceVersion")
-        operations = [
+        operations: list[PatchOperation] = [
             {"op": "replace", "path": "/metadata/managedFields", "value": managed_fields},
             {"op": "replace", "path": "/metadata/resourceVersion", "value": resource_version},
         ]

@@ -19,12 +19,14 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.adapters.kubernetes import client, outcomes
+from apps.providers.adapters.kubernetes.client import PatchOperation
 from apps.providers.adapters.kubernetes.helm import manifests
 from apps.providers.adapters.kubernetes.workloads import images
 from apps.providers.adapters.kubernetes.workloads.resources import WorkloadRef
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind, ProviderError
 from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
 
 METADATA_ONLY_HEADERS = {"Accept": "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"}
@@ -108,7 +110,7 @@ def set_status(
     """Update a revision's status in its record and labels. Raises ProviderError, NotSentError or ResponseLostError."""
     record = get_record(access, ref, number)
     record["info"] = {**record["info"], "status": status, **({"description": description} if description else {})}
-    operations = [
+    operations: list[PatchOperation] = [
         {"op": "replace", "path": "/data/release", "value": _encode_record(record)},
         {"op": "add", "path": "/metadata/labels/status", "value": status},
         {"op": "add", "path": "/metadata/labels/modifiedAt", "value": _get_unix_timestamp()},
@@ -128,7 +130,7 @@ def get_custom_labels(access: ConnectionConfig, ref: WorkloadRef, number: int) -
 _revision_cache: dict[str, HelmRevision] = {}
 
 
-def _get_cached_revision(access: ConnectionConfig, ref: WorkloadRef, metadata: Any) -> HelmRevision:
+def _get_cached_revision(access: ConnectionConfig, ref: WorkloadRef, metadata: object) -> HelmRevision:
     """Return a revision's summary, cached by Secret UID because only its status ever changes."""
     labels, uid = dig(metadata, "labels") or {}, str(dig(metadata, "uid"))
     if uid not in _revision_cache:
@@ -161,7 +163,7 @@ def _summarise_record(record: Mapping[str, Any], ref: WorkloadRef) -> HelmRevisi
     )
 
 
-def _get_pod_template(resource: manifests.Resource) -> Any:
+def _get_pod_template(resource: manifests.Resource) -> object:
     """Return the pod template of a workload, Job or CronJob, or None for other objects."""
     if manifests.get_kind(resource) == "CronJob":
         return dig(resource, "spec", "jobTemplate", "spec", "template")
@@ -169,7 +171,7 @@ def _get_pod_template(resource: manifests.Resource) -> Any:
     return dig(resource, "spec", "template") if has_template else None
 
 
-def _rank_workload(resource: manifests.Resource, ref: WorkloadRef, chart: Mapping[str, Any]) -> tuple[bool, ...]:
+def _rank_workload(resource: manifests.Resource, ref: WorkloadRef, chart: Mapping[str, object]) -> tuple[bool, ...]:
     """Rank a workload as the release's main one. Criteria that are the same in every revision come first."""
     name, chart_name = manifests.get_name(resource), str(chart.get("name"))
     image = images.get_main_image(dig(resource, "spec", "template"), name)
@@ -183,7 +185,7 @@ def _rank_workload(resource: manifests.Resource, ref: WorkloadRef, chart: Mappin
     )
 
 
-def _decode_record(secret: Any) -> dict[str, Any]:
+def _decode_record(secret: object) -> dict[str, Any]:
     """Decode the record in a Secret: optionally gzipped JSON, base64-encoded twice."""
     try:
         raw = base64.b64decode(base64.b64decode(dig(secret, "data", "release") or ""))
@@ -197,7 +199,7 @@ def _decode_record(secret: Any) -> dict[str, Any]:
     raise ProviderError(f"Could not decode Helm release Secret {dig(secret, 'metadata', 'name')}.")
 
 
-def _encode_record(record: Mapping[str, Any]) -> str:
+def _encode_record(record: Mapping[str, object]) -> str:
     raw = json.dumps(record, separators=(",", ":"), ensure_ascii=False).encode()
     return base64.b64encode(base64.b64encode(gzip.compress(raw))).decode()
 
@@ -210,13 +212,13 @@ def _get_unix_timestamp() -> str:
     return str(int(time.time()))
 
 
-def _build_outcome(access: ConnectionConfig, response: Any, success_message: str, operation: str) -> Outcome:
+def _build_outcome(access: ConnectionConfig, response: Response, success_message: str, operation: str) -> Outcome:
     if not response.ok:
         return outcomes.build_failure(access, response, operation)
     return Outcome(OutcomeKind.SUCCEEDED, success_message, status=response.status)
 
 
-def build_rollback_record(target: Mapping[str, Any], latest: Mapping[str, Any], number: int) -> dict[str, Any]:
+def build_rollback_record(target: Mapping[str, object], latest: Mapping[str, object], number: int) -> dict[str, Any]:
     """Return the pending record of revision `number`, with the content of `target`."""
     info = {
         "first_deployed": dig(latest, "info", "first_deployed"),

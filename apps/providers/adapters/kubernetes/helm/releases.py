@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from apps.providers.adapters.kubernetes.gitops import lookup
 from apps.providers.adapters.kubernetes.helm import manifests
@@ -16,6 +17,14 @@ from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.contract import (
     ConnectionConfig,
 )
+
+
+class RolloutState(NamedTuple):
+    """The main workload's desired and serving images and, if its rollout is stuck, the reason."""
+
+    desired_image: str
+    serving_image: str
+    stuck_reason: str = ""
 
 
 def deployments(access: ConnectionConfig) -> HostedDeployments:
@@ -70,15 +79,13 @@ def _find_live_release(
     reason = f"Helm marked revision {desired.number} as failed." if desired.status == FAILED else ""
     running_image, serving_image, workload_reason = _get_rollout_state(access, workload)
     # A stuck rollout: the spec has the new image, but the pods of an older revision still serve the traffic.
-    if workload_reason and (
-        stuck := next((release for release in (desired, *history) if release.image == running_image), None)
-    ):
+    stuck = next((release for release in (desired, *history) if release.image == running_image), None)
+    if workload_reason and stuck:
         older = (release for release in (deployed, *history) if release.fingerprint != stuck.fingerprint)
         if serving := next((release for release in older if release.image == serving_image), None):
-            source = f"the ready pods of {deployed.workload}"
             return LiveRelease(
                 get_stable_reference(serving, history),
-                source,
+                f"the ready pods of {deployed.workload}",
                 moving_to=get_stable_reference(stuck, history),
                 stuck_reason=workload_reason,
             )
@@ -194,18 +201,19 @@ def _list_pulled_images(revision: HelmRevision, deployed: HelmRevision | None) -
     )
 
 
-def _get_rollout_state(access: ConnectionConfig, workload: resources.Workload | None) -> tuple[str, str, str]:
-    """Return the main workload's desired image, its serving image and, if its rollout is stuck, the reason."""
+def _get_rollout_state(access: ConnectionConfig, workload: resources.Workload | None) -> RolloutState:
     if workload is None:
-        return "", "", ""
+        return RolloutState("", "")
     desired_image = get_running_image(workload)
     if not rollout.get_progress(workload).is_complete:
         history = revisions.list_revisions(access, workload)
         state = releases.live_revision(access, workload, history)
         if state.stuck_reason:
             serving = revisions.resolve(state.reference, history)
-            return desired_image, images.get_main_image(serving.template, workload.ref.name), state.stuck_reason
-    return desired_image, desired_image, ""
+            return RolloutState(
+                desired_image, images.get_main_image(serving.template, workload.ref.name), state.stuck_reason
+            )
+    return RolloutState(desired_image, desired_image)
 
 
 def fetch_main_workload(

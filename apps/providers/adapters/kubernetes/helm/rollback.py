@@ -5,11 +5,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any
 
 from apps.providers.adapters.kubernetes import outcomes
 from apps.providers.adapters.kubernetes.action_handler import KubernetesActionHandler
@@ -103,16 +102,20 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     target, deployed = _resolve_target(ref, call, history), find_deployed(history)
     workload = fetch_main_workload(access, ref, deployed)
     running_image = get_running_image(workload)
-    drift_note = ""
-    if deployed and running_image and running_image != deployed.image:
-        drift_note = f" However, {deployed.workload} is running {running_image}."
-    status_note = f" Revision {history[0].number} is {history[0].status}." if history[0] is not deployed else ""
+    has_drifted = deployed is not None and running_image not in ("", deployed.image)
+    latest = history[0]
     revision_text = f"revision {deployed.number} ({deployed.version})" if deployed else "no revision"
-    reached = deployed is not None and deployed.fingerprint == target.fingerprint and not drift_note and not status_note
-    reached = reached and (workload is None or digests.is_pin_applied(call, workload))
+    summary = f"Helm has deployed {revision_text} of {ref.name}."
+    if deployed and has_drifted:
+        summary += f" However, {deployed.workload} is running {running_image}."
+    if latest is not deployed:
+        summary += f" Revision {latest.number} is {latest.status}."
+    is_target_deployed = latest is deployed and latest.fingerprint == target.fingerprint
+    is_pin_applied = workload is None or digests.is_pin_applied(call, workload)
+    reached = is_target_deployed and is_pin_applied and not has_drifted
     return Observation(
         ObservedState.DESIRED if reached else ObservedState.OTHER,
-        f"Helm has deployed {revision_text} of {ref.name}.{drift_note}{status_note}",
+        summary,
         {"template": deployed.fingerprint if deployed else "", **digests.get_identity(workload)},
         {
             "revision": get_stable_reference(deployed, history) if deployed else "",
@@ -218,18 +221,10 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
         rollout.verify_pods(access, workload, f"revision {target.number} of {ref.name}")
         for workload in target_workloads
     ]
-    worst = next(
-        (
-            result
-            for status in (VerificationStatus.VIOLATED, VerificationStatus.NOT_YET)
-            for result in results
-            if result.status is status
-        ),
-        None,
-    )
     readings = tuple(reading for result in results for reading in result.readings)
-    if worst:
-        return Verification(worst.status, worst.message, readings)
+    for status in (VerificationStatus.VIOLATED, VerificationStatus.NOT_YET):
+        if worst := next((result for result in results if result.status is status), None):
+            return Verification(status, worst.message, readings)
     message = f"Revision {target.number} of {ref.name} is deployed and its pods are ready."
     verification = Verification(VerificationStatus.SATISFIED, message, readings or (("done", message),))
     return digests.verify(access, call, target.image, target_workloads, verification)
@@ -313,7 +308,7 @@ def _observe_with_pods(
 ) -> Observation:
     """Like `observe`, but the step is not done while a broken pod blocks one of the release's StatefulSets."""
     observation = observe(access, call, attempt)
-    if observation.state is not ObservedState.DESIRED or not _blocked_statefulsets(access, call):
+    if observation.state is not ObservedState.DESIRED or not _list_blocked_statefulsets(access, call):
         return observation
     summary = f"{observation.summary} A StatefulSet is blocked by a failing pod."
     return replace(observation, state=ObservedState.OTHER, summary=summary, in_progress=True)
@@ -324,13 +319,13 @@ def _apply_with_pods(access: ConnectionConfig, call: ActionCall, attempt: Attemp
 
     That takes a second attempt: a pod deleted before the controller sees the new template is recreated as it was.
     """
-    if observe(access, call).state is ObservedState.DESIRED and (blocked := _blocked_statefulsets(access, call)):
+    if observe(access, call).state is ObservedState.DESIRED and (blocked := _list_blocked_statefulsets(access, call)):
         return outcomes.run_in_sequence(
             *(partial(stale_pods.delete_pods, access, attempt, *statefulset) for statefulset in blocked)
         )
     outcome = apply(access, call, attempt)
     try:
-        if outcome.kind is not OutcomeKind.SUCCEEDED or not _blocked_statefulsets(access, call):
+        if outcome.kind is not OutcomeKind.SUCCEEDED or not _list_blocked_statefulsets(access, call):
             return outcome
         message = f"{outcome.message} A StatefulSet is blocked by a failing pod. The next attempt will delete the pod."
     except ProviderError as error:  # the release has changed by now, so this must not count as "nothing was sent"
@@ -344,7 +339,9 @@ def _apply_with_pods(access: ConnectionConfig, call: ActionCall, attempt: Attemp
     )
 
 
-def _blocked_statefulsets(access: ConnectionConfig, call: ActionCall) -> list[tuple[resources.Workload, list[Any]]]:
+def _list_blocked_statefulsets(
+    access: ConnectionConfig, call: ActionCall
+) -> list[tuple[resources.Workload, Sequence[Mapping[str, object]]]]:
     """Return the target's StatefulSets that wait for broken pods of another revision, each with those pods."""
     ref = get_workload_ref(access)
     target = _resolve_target(ref, call, helm_records.list_revisions(access, ref))

@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any
 
 from apps.providers.adapters.kubernetes import client, field_ownership, outcomes
+from apps.providers.adapters.kubernetes.client import PatchOperation
 from apps.providers.adapters.kubernetes.workloads.resources import ROLLOUT, Workload
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind
 from rollback_portal.sdk.outcomes import dig, sanitise_text
@@ -104,7 +105,7 @@ def promote_fully(access: ConnectionConfig, attempt: AttemptContext, rollout: Wo
     """Resume the rollout and skip its steps, so the revision gets all traffic as soon as its pods are ready."""
     warning = ""
     if rollout.paused:
-        operations = [
+        operations: list[PatchOperation] = [
             _build_test_operation(rollout, "/metadata/uid"),
             {"op": "replace", "path": "/spec/paused", "value": False},
         ]
@@ -123,7 +124,7 @@ def promote_fully(access: ConnectionConfig, attempt: AttemptContext, rollout: Wo
     return continue_after_change(f"Resumed {rollout.ref}.", promote) if rollout.paused else promote()
 
 
-def get_original_template(replica_set: Any) -> Any:
+def get_original_template(replica_set: Mapping[str, object]) -> Any:
     """Return a ReplicaSet's pod template without the metadata and anti-affinity that Argo Rollouts injects."""
     template = deepcopy(dig(replica_set, "spec", "template"))
     ephemeral_metadata = json.loads(dig(replica_set, "metadata", "annotations", EPHEMERAL_METADATA_ANNOTATION) or "{}")
@@ -150,7 +151,7 @@ def _patch_status(
     message: str,
 ) -> Outcome:
     """Write commands to the status, conditional on the Rollout's UID and pod hash being unchanged."""
-    operations = [
+    operations: list[PatchOperation] = [
         _build_test_operation(rollout, "/metadata/uid"),
         _build_test_operation(rollout, "/status/currentPodHash"),
     ]
@@ -161,7 +162,7 @@ def _patch_status(
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)
 
 
-def _build_test_operation(rollout: Workload, path: str) -> dict[str, Any]:
+def _build_test_operation(rollout: Workload, path: str) -> PatchOperation:
     """Return a JSON Patch precondition that the value at `path` is unchanged since the Rollout was read."""
     return {"op": "test", "path": path, "value": dig(rollout.body, *path.split("/")[1:])}
 

@@ -7,9 +7,8 @@ before, and only the `imageID` of its pods shows which.
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
 
 from apps.providers.adapters.kubernetes.actions import IMAGE_DIGEST, PIN_DIGEST, REJECTED_DIGESTS, ROLLBACK
 from apps.providers.adapters.kubernetes.workloads import argo_rollouts, images, revisions, stale_pods
@@ -30,7 +29,7 @@ logger = logging.getLogger(__name__)
 PIN_KEY = "pinned_digest"  # in `Observation.identity`
 
 
-def list_pods_if_readable(access: ConnectionConfig, workload: Workload) -> list[Any]:
+def list_pods_if_readable(access: ConnectionConfig, workload: Workload) -> Sequence[Mapping[str, object]]:
     """List the workload's pods, or none on an error, which leaves digests unknown instead of failing the caller."""
     try:
         return stale_pods.list_pods(access, workload)
@@ -39,13 +38,13 @@ def list_pods_if_readable(access: ConnectionConfig, workload: Workload) -> list[
         return []
 
 
-def get_serving_digest(pods: Iterable[Any], image: str) -> str:
+def get_serving_digest(pods: Iterable[Mapping[str, object]], image: str) -> str:
     """Return the digest in `image` or the one that all its ready pods run. Return "" if unknown or mixed."""
     serving = {digest for pod in pods if revisions.is_ready(pod) for digest in images.list_pod_digests(pod, image)}
     return images.get_digest(image) or (serving.pop() if len(serving) == 1 else "")
 
 
-def get_revision_digest(workload: Workload, revision: Revision, pods: Iterable[Any]) -> str:
+def get_revision_digest(workload: Workload, revision: Revision, pods: Iterable[Mapping[str, object]]) -> str:
     """Return the digest of the main image that a revision serves, or "" if it is unknown."""
     image = images.get_main_image(revision.template, workload.ref.name)
     return get_serving_digest((pod for pod in pods if revisions.owns_pod(pod, revision)), image)
@@ -84,12 +83,13 @@ def plan(access: ConnectionConfig, call: ActionCall, image: str, workload: Workl
     if not image or images.get_digest(image):
         return ResolvedParameters({PIN_DIGEST.name: False} if get_pin(call) else {})
     current_image, running = _read_current_image(access, workload)
-    is_moving, is_shared = images.has_moving_tag(image), image == current_image
+    is_moving = images.has_moving_tag(image)
+    is_shared = image == current_image
     risks = [f"{image} has a moving tag, which may point to other code by now."] if is_moving else []
     if is_shared:
         risks.append(f"The current revision uses the same image reference, {image}.")
     digest = str(call.parameters.get(IMAGE_DIGEST.name) or "")
-    parameters: dict[str, Any] = {}
+    parameters: dict[str, object] = {}
     if not digest:
         effect = "The target's image digest is unknown, so the portal cannot confirm that it runs the same code again."
         may_have_moved = is_moving or (is_shared and not images.has_exact_tag(image))
@@ -106,7 +106,7 @@ def plan(access: ConnectionConfig, call: ActionCall, image: str, workload: Workl
     return ResolvedParameters(parameters, (("warning" if risks else "ok", " ".join([*risks, effect])),))
 
 
-def warn_about_other_images(templates: Iterable[Any], main_image: str) -> list[tuple[str, str]]:
+def warn_about_other_images(templates: Iterable[object], main_image: str) -> list[tuple[str, str]]:
     """Return a warning for moving tags on other images than the main one, whose digests are not recorded."""
     other_images = {
         str(dig(container, "image") or "") for template in templates for container in images.list_containers(template)
@@ -126,27 +126,37 @@ def verify(
     rejected = set(call.parameters.get(REJECTED_DIGESTS.name) or ())
     if not expected and not rejected:
         return _add_reading(rollout, "The target's image digest is unknown, so it was not verified.")
-    running = {
-        digest
-        for workload in workloads
-        for pod in _filter_current_pods(access, workload, stale_pods.list_pods(access, workload))
-        if revisions.is_ready(pod)
-        for digest in images.list_pod_digests(pod, image)
-    }
-    if unexpected := sorted(running - {expected, ""} if expected else running & rejected):
-        message = (
-            f"The pods run {unexpected[0]}, not the target's digest {expected}. The tag of {image} has moved. "
-            "Propose the rollback again to pin the digest."
-            if expected
-            else f"The pods still run {unexpected[0]}, the digest of the release that was to be rolled back. "
-            f"Point {image} to the target's image, or redeploy the target by digest."
-        )
+    running = _list_ready_digests(access, workloads, image)
+    unexpected = sorted(running - {expected, ""} if expected else running & rejected)
+    if unexpected:
+        message = _describe_wrong_digest(image, unexpected[0], expected)
         return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
     if not running or "" in running:
         return _add_reading(rollout, "The image digest is unknown: the pods do not report it.")
     if expected:
         return _add_reading(rollout, f"The pods run the target's digest, {expected}.")
     return _add_reading(rollout, "The image digest has changed. Whether it is the target's original one is unknown.")
+
+
+def _list_ready_digests(access: ConnectionConfig, workloads: Sequence[Workload], image: str) -> set[str]:
+    digests: set[str] = set()
+    for workload in workloads:
+        pods = _filter_current_pods(access, workload, stale_pods.list_pods(access, workload))
+        for pod in filter(revisions.is_ready, pods):
+            digests.update(images.list_pod_digests(pod, image))
+    return digests
+
+
+def _describe_wrong_digest(image: str, actual: str, expected: str) -> str:
+    if expected:
+        return (
+            f"The pods run {actual}, not the target's digest {expected}. The tag of {image} has moved. "
+            "Propose the rollback again to pin the digest."
+        )
+    return (
+        f"The pods still run {actual}, the digest of the release that was to be rolled back. "
+        f"Point {image} to the target's image, or redeploy the target by digest."
+    )
 
 
 def _read_current_image(access: ConnectionConfig, workload: Workload | None) -> tuple[str, set[str]]:
@@ -158,7 +168,9 @@ def _read_current_image(access: ConnectionConfig, workload: Workload | None) -> 
     return image, {digest for pod in pods for digest in images.list_pod_digests(pod, image) if digest}
 
 
-def _filter_current_pods(access: ConnectionConfig, workload: Workload, pods: Iterable[Any]) -> list[Any]:
+def _filter_current_pods(
+    access: ConnectionConfig, workload: Workload, pods: Iterable[Mapping[str, object]]
+) -> Sequence[Mapping[str, object]]:
     """Return the pods of the workload's spec. Argo Rollouts may keep idle pods of other revisions."""
     if workload.ref.kind is ROLLOUT:
         pod_hash = argo_rollouts.get_current_hash(workload)

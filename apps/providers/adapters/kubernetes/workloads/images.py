@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from copy import deepcopy
 from typing import Any
 
@@ -49,12 +49,12 @@ def has_exact_tag(image: str) -> bool:
     return bool(EXACT_TAG_RE.search(get_tag(image)) or parse_commit(get_tag(image)))
 
 
-def list_containers(template: Any) -> list[Any]:
+def list_containers(template: object) -> list[Any]:
     """Return the containers and init containers of a pod or pod template."""
     return [*(dig(template, "spec", "containers") or []), *(dig(template, "spec", "initContainers") or [])]
 
 
-def list_pulled_images(templates: Iterable[Any], main_image: str, current_image: str) -> tuple[ContainerImage, ...]:
+def list_pulled_images(templates: Iterable[object], main_image: str, current_image: str) -> tuple[ContainerImage, ...]:
     """Return each image that the pod templates pull, with the main image first.
 
     `current_image` is the main image in the workload's spec. A rollback pins the digest if that has the same tag.
@@ -78,7 +78,7 @@ def _get_default_pull_policy(image: str) -> str:
     return "Always" if is_latest else "IfNotPresent"
 
 
-def list_pod_digests(pod: Any, image: str) -> list[str]:
+def list_pod_digests(pod: Mapping[str, object], image: str) -> list[str]:
     """Return the digest of each container of the pod that uses `image`, pinned or not; "" where it is unknown."""
     image_ids = {
         dig(status, "name"): dig(status, "imageID") for status in dig(pod, "status", "containerStatuses") or []
@@ -90,7 +90,7 @@ def list_pod_digests(pod: Any, image: str) -> list[str]:
     ]
 
 
-def get_pinned_digest(template: Any) -> str:
+def get_pinned_digest(template: object) -> str:
     """Return the digest that the portal pinned in a pod template, or "" once a deployment has replaced it."""
     digest = str(dig(template, "metadata", "annotations", PIN_ANNOTATION) or "")
     in_use = any(get_digest(str(dig(container, "image"))) == digest for container in list_containers(template))
@@ -109,7 +109,7 @@ def pin(template: dict[str, Any], image: str, digest: str) -> dict[str, Any]:
     return pinned
 
 
-def unpin(template: dict[str, Any]) -> dict[str, Any]:
+def unpin(template: dict[str, object]) -> dict[str, Any]:
     """Return the pod template with its images as they were before `pin`."""
     digest = get_pinned_digest(template)
     if not digest:
@@ -120,14 +120,14 @@ def unpin(template: dict[str, Any]) -> dict[str, Any]:
     return unpinned
 
 
-def get_main_image(template: Any, workload_name: str) -> str:
+def get_main_image(template: object, workload_name: str) -> str:
     """Return the image of the container named after the workload, or of the first container."""
     containers = dig(template, "spec", "containers") or [{}]
     container = next((candidate for candidate in containers if dig(candidate, "name") == workload_name), containers[0])
     return str(dig(container, "image") or "")
 
 
-def get_version(template: Any, workload_name: str) -> str:
+def get_version(template: object, workload_name: str) -> str:
     """Return the image tag or, if the tag is floating, the pods' version label. Return "" if there is neither."""
     tag = get_tag(get_main_image(template, workload_name))
     if tag.lower() not in FLOATING_TAGS:

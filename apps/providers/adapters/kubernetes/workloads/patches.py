@@ -10,6 +10,7 @@ from typing import Any
 from apps.providers.adapters.kubernetes import client, field_ownership, outcomes
 from apps.providers.adapters.kubernetes.action_handler import KubernetesActionHandler
 from apps.providers.adapters.kubernetes.actions import PAUSE_ROLLOUT, RESUME_ROLLOUT, SCALE
+from apps.providers.adapters.kubernetes.client import PatchOperation
 from apps.providers.adapters.kubernetes.field_ownership import RESTARTED_ANNOTATION
 from apps.providers.adapters.kubernetes.gitops import lookup
 from apps.providers.adapters.kubernetes.workloads import rollout
@@ -46,7 +47,7 @@ class WorkloadSetting:
     name: str
     get_current: Callable[[Workload], Any]
     get_desired: Callable[[ActionCall, AttemptContext | None], Any]
-    build_patch: Callable[[Workload, Any], list[dict[str, Any]]]
+    build_patch: Callable[[Workload, Any], list[PatchOperation]]
     describe: Callable[[Workload, Any], str]
     get_unsupported_reason: Callable[[Workload], str] = lambda workload: ""
     waits_for_pods: Callable[[Workload], bool] = lambda workload: True  # during verification
@@ -63,7 +64,7 @@ class WorkloadSetting:
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Patch the setting, with a precondition on the workload's UID."""
         workload, desired = self._fetch_supported_workload(access), self.get_desired(call, attempt)
-        uid_precondition = {"op": "test", "path": "/metadata/uid", "value": workload.uid}
+        uid_precondition: PatchOperation = {"op": "test", "path": "/metadata/uid", "value": workload.uid}
         response, warning = field_ownership.patch(
             access, attempt, workload.ref.path, workload.body, [uid_precondition, *self.build_patch(workload, desired)]
         )
@@ -99,9 +100,9 @@ def _get_restart_marker(workload: Workload) -> str:
     return str(dig(annotations, RESTARTED_ANNOTATION) or "")
 
 
-def _build_restart_patch(workload: Workload, marker: str) -> list[dict[str, Any]]:
+def _build_restart_patch(workload: Workload, marker: str) -> list[PatchOperation]:
     if workload.ref.kind is ROLLOUT:  # a template change would run all release steps
-        restart_operation = {
+        restart_operation: PatchOperation = {
             "op": "add",
             "path": "/spec/restartAt",
             "value": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),

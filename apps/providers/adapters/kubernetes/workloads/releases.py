@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
 
 from apps.providers.adapters.kubernetes.gitops import lookup
 from apps.providers.adapters.kubernetes.workloads import argo_rollouts, digests, images, revisions
@@ -107,7 +106,12 @@ def _get_traffic_shares(weights: Mapping[str, int]) -> dict[str, float]:
 
 
 def _build_hosted_deployment(
-    revision: Revision, version_labels: Mapping[str, str], workload: Workload, pods: Sequence[Any], *, is_live: bool
+    revision: Revision,
+    version_labels: Mapping[str, str],
+    workload: Workload,
+    pods: Sequence[Mapping[str, object]],
+    *,
+    is_live: bool,
 ) -> HostedDeployment:
     image = images.get_main_image(revision.template, workload.ref.name)
     current_image = images.get_main_image(images.unpin(workload.template), workload.ref.name)

@@ -175,7 +175,7 @@ def fetch_by_ref(access: ConnectionConfig, ref: WorkloadRef) -> Workload:
     return Workload(ref, body, _fetch_template_source(access, ref, dig(body, "spec", "workloadRef")))
 
 
-def _fetch_template_source(access: ConnectionConfig, ref: WorkloadRef, source_ref: Any) -> Workload | None:
+def _fetch_template_source(access: ConnectionConfig, ref: WorkloadRef, source_ref: object) -> Workload | None:
     """Fetch the Deployment in a Rollout's `workloadRef`, or return None. Raises ProviderError."""
     if not source_ref:
         return None

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
@@ -41,7 +41,7 @@ RESTART_ANNOTATIONS = ("kubectl.kubernetes.io/restartedAt", RESTARTED_ANNOTATION
 class RevisionGoneError(ProviderError):
     """No retained revision has the requested identity. Its number may belong to other code by now."""
 
-    def __init__(self, reference: Any, owner: object) -> None:
+    def __init__(self, reference: object, owner: object) -> None:
         super().__init__(
             f"Revision {sanitise_text(reference)} is no longer available: {owner} was recreated, or the revision was "
             "pruned from its history. Select another release."
@@ -119,7 +119,7 @@ def get_spec_fingerprint(workload: Workload, history: Iterable[Revision]) -> str
     return current.fingerprint
 
 
-def resolve(reference: Any, history: Sequence[Revision]) -> Revision:
+def resolve(reference: object, history: Sequence[Revision]) -> Revision:
     """Return the revision with this current or former number, or object name. Raises ProviderError."""
     requested = str(reference or "").strip()
     match = next(
@@ -141,13 +141,13 @@ def find_by_immutable_id(immutable_id: str, workload: Workload, history: Iterabl
     return next((revision for revision in history if revision.get_immutable_id(workload) == immutable_id), None)
 
 
-def compute_fingerprint(template: Any) -> str:
+def compute_fingerprint(template: object) -> str:
     """Hash a pod template, ignoring what Kubernetes adds to it."""
     canonical_json = json.dumps(normalise_template(template), sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(canonical_json.encode()).hexdigest()[:16]
 
 
-def normalise_template(template: Any) -> dict[str, Any]:
+def normalise_template(template: object) -> dict[str, Any]:
     """Return a pod template without hash labels, restart annotations, the portal's digest pin and empty values."""
     cleaned = {name: value for name, value in images.unpin(_strip_nulls(template or {})).items() if name != "$patch"}
     metadata = cleaned.get("metadata") or {}
@@ -181,7 +181,7 @@ def _merge_duplicates(latest_first: Iterable[Revision]) -> list[Revision]:
     return list(by_fingerprint.values())
 
 
-def _strip_nulls(value: Any) -> Any:
+def _strip_nulls(value: object) -> Any:
     if isinstance(value, list):
         return [_strip_nulls(child) for child in value]
     if isinstance(value, dict):
@@ -195,7 +195,7 @@ def serialize_numbers(history: Iterable[Revision]) -> str:
     return json.dumps(numbers_by_name, separators=(",", ":"), sort_keys=True)
 
 
-def _list_owned(access: ConnectionConfig, workload: Workload, plural: str) -> list[Any]:
+def _list_owned(access: ConnectionConfig, workload: Workload, plural: str) -> Sequence[Mapping[str, object]]:
     """List the objects of a kind that the workload owns, excluding others that match the same selector."""
     candidates = client.list_items(
         access, workload.ref.get_collection_path(plural), {"labelSelector": workload.selector}
@@ -207,7 +207,7 @@ def _list_owned(access: ConnectionConfig, workload: Workload, plural: str) -> li
     ]
 
 
-def _parse_replica_set(replica_set: Any, annotation: str) -> Revision:
+def _parse_replica_set(replica_set: Mapping[str, object], annotation: str) -> Revision:
     annotations = dig(replica_set, "metadata", "annotations") or {}
     raw_numbers = [annotations.get(annotation, ""), *str(annotations.get(f"{annotation}-history", "")).split(",")]
     return Revision(
@@ -221,7 +221,9 @@ def _parse_replica_set(replica_set: Any, annotation: str) -> Revision:
     )
 
 
-def _parse_controller_revision(controller_revision: Any, workload: Workload, pods: Sequence[Any]) -> Revision:
+def _parse_controller_revision(
+    controller_revision: Mapping[str, object], workload: Workload, pods: Sequence[Mapping[str, object]]
+) -> Revision:
     name, number = str(dig(controller_revision, "metadata", "name")), dig(controller_revision, "revision")
     revision_pods = [pod for pod in pods if _get_revision_hash(pod) and name.endswith(_get_revision_hash(pod))]
     return Revision(
@@ -243,18 +245,18 @@ def _get_saved_numbers(workload: Workload, name: str) -> list[int]:
     return [number for number in saved if isinstance(number, int)] if isinstance(saved, list) else []
 
 
-def _get_revision_hash(pod: Any) -> str:
+def _get_revision_hash(pod: Mapping[str, object]) -> str:
     return str(dig(pod, "metadata", "labels", "controller-revision-hash") or "")
 
 
-def owns_pod(pod: Any, revision: Revision | None) -> bool:
+def owns_pod(pod: Mapping[str, object], revision: Revision | None) -> bool:
     """Return True if the pod was created from this revision."""
     labels = dig(pod, "metadata", "labels") or {}
     hashes = [str(labels[name]) for name in HASH_LABELS if labels.get(name)]
     return revision is not None and any(name.endswith(pod_hash) for name in revision.names for pod_hash in hashes)
 
 
-def is_ready(pod: Any) -> bool:
+def is_ready(pod: Mapping[str, object]) -> bool:
     """Return True if the pod receives traffic: it is Ready and not terminating."""
     conditions = dig(pod, "status", "conditions") or []
     ready = any(dig(condition, "type") == "Ready" and dig(condition, "status") == "True" for condition in conditions)

@@ -7,8 +7,8 @@ workload, and the controller replaces the pods.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.kubernetes import client, field_ownership, outcomes
 from apps.providers.adapters.kubernetes.action_handler import KubernetesActionHandler
@@ -21,6 +21,7 @@ from apps.providers.adapters.kubernetes.actions import (
     ROLLBACK,
     UNDO_DELETES,
 )
+from apps.providers.adapters.kubernetes.client import PatchOperation
 from apps.providers.adapters.kubernetes.gitops import lookup
 from apps.providers.adapters.kubernetes.gitops import rollback as gitops_rollback
 from apps.providers.adapters.kubernetes.workloads import argo_rollouts, digests, images, revisions, rollout, stale_pods
@@ -42,6 +43,25 @@ from rollback_portal.sdk.outcomes import continue_later_outcome
 
 RECONCILE_DELAY_SECONDS = 1.0  # a pod deleted sooner is recreated from the old template
 INVERSE_ACTIONS = {ROLLBACK.name: PROMOTE.name, PROMOTE.name: ROLLBACK.name}
+
+
+@dataclass(frozen=True)
+class BaselineRevision:
+    """The revision that was in the workload's spec before a step. Fields that were not observed are None."""
+
+    reference: str | None
+    fingerprint: str | None  # of its pod template
+    digest: str | None  # of the image that its pods ran
+    is_pinned: bool  # its template named the image by digest
+
+    @classmethod
+    def from_observation(cls, observation: Observation) -> BaselineRevision:
+        return cls(
+            reference=observation.readings.get("revision"),
+            fingerprint=observation.identity.get("template"),
+            digest=observation.readings.get(IMAGE_DIGEST.name),
+            is_pinned=bool(observation.identity.get(digests.PIN_KEY)),
+        )
 
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
@@ -174,18 +194,21 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
 
 
 def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
-    """Return the call that restores the previous revision, or None."""
-    revision, fingerprint = baseline.readings.get("revision"), baseline.identity.get("template")
-    digest, pin = baseline.readings.get(IMAGE_DIGEST.name), digests.get_pin(call)
-    changes_digest = pin and digest and pin != digest
-    if not revision or (fingerprint == call.parameters.get("template") and not changes_digest):
+    """Return the call that restores the previous revision, or None if it is unknown or the call changes nothing."""
+    previous = BaselineRevision.from_observation(baseline)
+    if not previous.reference:
         return None
-    parameters = {"deployment": revision, "template": fingerprint}
-    if digest:
-        parameters[IMAGE_DIGEST.name] = digest
-        parameters[PIN_DIGEST.name] = bool(pin or baseline.identity.get(digests.PIN_KEY))
-    if undo_deletes := call.parameters.get(UNDO_DELETES.name):
-        parameters[DELETES.name] = undo_deletes
+    pinned_digest = digests.get_pin(call)
+    changes_template = previous.fingerprint != call.parameters.get("template")
+    changes_digest = bool(pinned_digest and previous.digest) and pinned_digest != previous.digest
+    if not changes_template and not changes_digest:
+        return None
+    parameters: dict[str, object] = {"deployment": previous.reference, "template": previous.fingerprint}
+    if previous.digest:
+        parameters[IMAGE_DIGEST.name] = previous.digest
+        parameters[PIN_DIGEST.name] = bool(pinned_digest) or previous.is_pinned
+    if created_objects := call.parameters.get(UNDO_DELETES.name):
+        parameters[DELETES.name] = created_objects
     return ActionCall(INVERSE_ACTIONS[call.action], parameters)
 
 
@@ -211,9 +234,9 @@ def resolve_target(workload: Workload, call: ActionCall, history: list[Revision]
     return target
 
 
-def _build_patch(workload: Workload, template: Any, annotations: Mapping[str, str | None]) -> list[dict[str, Any]]:
+def _build_patch(workload: Workload, template: object, annotations: Mapping[str, str | None]) -> list[PatchOperation]:
     """Return the JSON Patch, with `test` preconditions on the UID and the current template."""
-    operations: list[dict[str, Any]] = [
+    operations: list[PatchOperation] = [
         {"op": "test", "path": "/metadata/uid", "value": workload.template_owner.uid},
         {"op": "test", "path": "/spec/template", "value": workload.template},
         {"op": "replace", "path": "/spec/template", "value": template},

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -75,18 +75,13 @@ def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str)
     pods = client.list_items(
         access, workload.ref.get_collection_path("pods", "/api/v1"), {"labelSelector": workload.selector}
     )
-    pod_errors = [
-        (get_pod_name(pod), reason)
-        for pod in pods
-        if revisions.owns_pod(pod, current) and (reason := get_pod_error(pod))
-    ]
+    errors_by_pod = {get_pod_name(pod): get_pod_error(pod) for pod in pods if revisions.owns_pod(pod, current)}
+    pod_errors = [f"{name}: {reason}" for name, reason in errors_by_pod.items() if reason]
     rollout_errors = get_rollout_errors(workload)
-    headline = f"{current.ready if current else 0} of {progress.desired} pods are ready on {target_label}"
-    readings = [("running", f"{headline}.")]
-    readings += [("failed", message) for message in rollout_errors.values()]
-    readings += [("failed", f"{name}: {reason}") for name, reason in pod_errors[:MAX_REPORTED_PODS]]
-    cause = next(iter(rollout_errors.values()), "") or (f"{pod_errors[0][0]}: {pod_errors[0][1]}" if pod_errors else "")
-    message = f"{headline}{'. ' + cause if cause else '.'}"
+    errors = [*rollout_errors.values(), *pod_errors[:MAX_REPORTED_PODS]]
+    headline = f"{current.ready if current else 0} of {progress.desired} pods are ready on {target_label}."
+    readings = [("running", headline), *(("failed", error) for error in errors)]
+    message = f"{headline} {errors[0]}" if errors else headline
     timed_out = progress.observed and DEADLINE_EXCEEDED_REASON in rollout_errors
     return Verification(
         VerificationStatus.VIOLATED if timed_out else VerificationStatus.NOT_YET, message, tuple(readings)
@@ -106,7 +101,7 @@ def get_rollout_errors(workload: Workload) -> dict[str, str]:
     return errors
 
 
-def get_pod_error(pod: Any) -> str:
+def get_pod_error(pod: Mapping[str, object]) -> str:
     """Return why a pod is not ready, or "". Terminating and completed pods have no error."""
     if is_ready(pod) or dig(pod, "metadata", "deletionTimestamp") or dig(pod, "status", "phase") == "Succeeded":
         return ""
@@ -121,11 +116,11 @@ def get_pod_error(pod: Any) -> str:
     )
 
 
-def get_pod_name(pod: Any) -> str:
+def get_pod_name(pod: Mapping[str, object]) -> str:
     return str(dig(pod, "metadata", "name") or "a pod")
 
 
-def _get_container_error(statuses: Sequence[Any]) -> str:
+def _get_container_error(statuses: Sequence[Mapping[str, object]]) -> str:
     """Return the reason of the first waiting or failed container, ignoring those still being created."""
     for status in statuses:
         waiting, terminated = dig(status, "state", "waiting"), dig(status, "state", "terminated")
@@ -140,7 +135,7 @@ def _get_container_error(statuses: Sequence[Any]) -> str:
     return ""
 
 
-def _format_container_error(reason: str, message: Any, termination: Any) -> str:
+def _format_container_error(reason: str, message: object, termination: object) -> str:
     exit_code = dig(termination, "exitCode")
     exit_note = (
         f" Exited with code {exit_code} ({dig(termination, 'reason') or 'no reason given'})." if exit_code else ""
@@ -148,7 +143,7 @@ def _format_container_error(reason: str, message: Any, termination: Any) -> str:
     return f"{reason}{': ' + sanitise_text(message) if message else '.'}{exit_note}"
 
 
-def _get_condition_error(conditions: Iterable[Any]) -> str:
+def _get_condition_error(conditions: Iterable[Mapping[str, object]]) -> str:
     failing_by_type = {str(dig(entry, "type")): entry for entry in conditions if dig(entry, "status") == "False"}
     for condition_type in ("PodScheduled", "Initialized", "ContainersReady", "Ready"):
         if condition := failing_by_type.get(condition_type):
@@ -157,7 +152,7 @@ def _get_condition_error(conditions: Iterable[Any]) -> str:
     return ""
 
 
-def _get_phase_error(pod: Any) -> str:
+def _get_phase_error(pod: Mapping[str, object]) -> str:
     reason, phase = dig(pod, "status", "reason"), str(dig(pod, "status", "phase") or "unknown")
     return f"{reason}: {sanitise_text(dig(pod, 'status', 'message'))}" if reason else f"Pod status: {phase.lower()}."
 

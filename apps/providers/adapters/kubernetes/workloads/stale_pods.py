@@ -6,10 +6,9 @@ A StatefulSet waits for a broken pod to become ready before replacing it, even a
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Any
 
 from apps.providers.adapters.kubernetes import client, outcomes
 from apps.providers.adapters.kubernetes.action_handler import KubernetesActionHandler
@@ -62,7 +61,9 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     return delete_pods(access, attempt, workload, _list_revision_pods(access, workload, revision, call))
 
 
-def list_blocking_pods(access: ConnectionConfig, workload: Workload, target: Revision) -> list[Any]:
+def list_blocking_pods(
+    access: ConnectionConfig, workload: Workload, target: Revision
+) -> Sequence[Mapping[str, object]]:
     """Return the broken pods that block a StatefulSet from moving to `target`. Raises ProviderError."""
     if workload.ref.kind is not STATEFUL_SET or dig(workload.body, "spec", "podManagementPolicy") == "Parallel":
         return []
@@ -70,7 +71,9 @@ def list_blocking_pods(access: ConnectionConfig, workload: Workload, target: Rev
     return [pod for pod in pods if not revisions.is_ready(pod) and not revisions.owns_pod(pod, target)]
 
 
-def delete_pods(access: ConnectionConfig, attempt: AttemptContext, workload: Workload, pods: Sequence[Any]) -> Outcome:
+def delete_pods(
+    access: ConnectionConfig, attempt: AttemptContext, workload: Workload, pods: Sequence[Mapping[str, object]]
+) -> Outcome:
     """Delete the pods, with a UID precondition so that a replacement with the same name is spared.
 
     Raises NotSentError or ResponseLostError.
@@ -100,7 +103,7 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     )
 
 
-def list_pods(access: ConnectionConfig, workload: Workload) -> list[Any]:
+def list_pods(access: ConnectionConfig, workload: Workload) -> Sequence[Mapping[str, object]]:
     """List the workload's pods. Raises ProviderError."""
     return client.list_items(
         access, workload.ref.get_collection_path("pods", "/api/v1"), {"labelSelector": workload.selector}
@@ -129,7 +132,7 @@ def _get_replaced_digest(workload: Workload, revision: Revision, call: ActionCal
 
 def _list_revision_pods(
     access: ConnectionConfig, workload: Workload, revision: Revision | None, call: ActionCall
-) -> list[Any]:
+) -> Sequence[Mapping[str, object]]:
     if revision is None or not revision.pods:
         return []
     pods = [pod for pod in list_pods(access, workload) if revisions.owns_pod(pod, revision)]

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
 from apps.providers.adapters.kubernetes.workloads import argo_rollouts, revisions, rollout, stale_pods
 from apps.providers.adapters.kubernetes.workloads.resources import DAEMON_SET, ROLLOUT, STATEFUL_SET, Workload
@@ -43,7 +43,7 @@ def stuck_reason(access: ConnectionConfig, workload: Workload, desired: Revision
     )
 
 
-def _has_failed(pod: Any, workload: Workload) -> bool:
+def _has_failed(pod: Mapping[str, object], workload: Workload) -> bool:
     """Return whether a pod that is not ready has failed, rather than still starting."""
     for group in ("initContainerStatuses", "containerStatuses"):
         for container in dig(pod, "status", group) or []:
