@@ -108,11 +108,12 @@ def _serialize_engine_status(engine: EngineStatus | None) -> dict[str, object]:
     if engine is None:
         return {"workers": 0, "healthy_workers": 0, "self_test_age_seconds": None, "freeze": "unknown"}
     age_seconds = engine.self_test_age_seconds
+    freeze_counts = {"restore": engine.restore_freeze_count, "user": engine.user_freeze_count}
     return {
         "workers": len(engine.workers),
         "healthy_workers": engine.healthy_worker_count,
         "self_test_age_seconds": None if age_seconds is None else round(age_seconds, 1),
-        "freeze": "restore" if engine.restore_freeze_count else "user" if engine.user_freeze_count else "none",
+        "freeze": next((kind for kind, count in freeze_counts.items() if count), "none"),
     }
 
 

@@ -14,7 +14,7 @@ from django.conf import settings
 from django.contrib.sessions.models import Session
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connection
-from django.db.models import QuerySet
+from django.db.models import Model, QuerySet
 
 from apps.accounts.models import IdempotentResponse
 from apps.core.clock import database_now
@@ -105,18 +105,6 @@ def _delete_attempt_counters(before: datetime) -> int:
         return int(cursor.rowcount)
 
 
-def _delete_webhook_bodies(before: datetime) -> int:
-    return _delete_batch(Receipt.objects.filter(received_at__lt=before))
-
-
-def _delete_deliveries(before: datetime) -> int:
-    return _delete_batch(Delivery.objects.filter(processed_at__lt=before))
-
-
-def _delete_rejected_deliveries(before: datetime) -> int:
-    return _delete_batch(RejectedDelivery.objects.filter(last_received_at__lt=before))
-
-
 def _delete_alerts(before: datetime) -> int:
     return _delete_batch(alert_storage.get_expired_without_incident(before))
 
@@ -135,27 +123,12 @@ def _delete_verification_samples(before: datetime) -> int:
     return _delete_batch(VerificationSample.objects.filter(measured_at__lt=before, observation__finished_at__lt=before))
 
 
-def _delete_row_counts(before: datetime) -> int:
-    return _delete_batch(RowCount.objects.filter(counted_at__lt=before))
+def _by_age(model: type[Model], timestamp_field: str) -> Callable[[datetime], int]:
+    """Return a `delete_batch` function for the rows whose timestamp is before the cutoff."""
+    return lambda before: _delete_batch(model._default_manager.filter(**{f"{timestamp_field}__lt": before}))
 
 
-def _delete_image_lookups(before: datetime) -> int:
-    return _delete_batch(RegistryImage.objects.filter(checked_at__lt=before))
-
-
-def _delete_log_lines(before: datetime) -> int:
-    return _delete_batch(LogLine.objects.filter(rollback__finished_at__lt=before))
-
-
-def _delete_runner_jobs(before: datetime) -> int:
-    return _delete_batch(RunnerJob.objects.filter(created_at__lt=before))
-
-
-def _delete_idempotent_responses(before: datetime) -> int:
-    return _delete_batch(IdempotentResponse.objects.filter(created_at__lt=before))
-
-
-def _delete_batch(rows: QuerySet) -> int:  # type: ignore[type-arg]
+def _delete_batch(rows: QuerySet[Model]) -> int:
     batch_ids = list(rows.values_list("pk", flat=True)[:DELETE_BATCH_SIZE])
     deleted_count, _ = rows.model._base_manager.filter(pk__in=batch_ids).delete()
     return deleted_count
@@ -164,16 +137,16 @@ def _delete_batch(rows: QuerySet) -> int:  # type: ignore[type-arg]
 RETENTION_RULES: Mapping[str, RetentionRule] = {
     "sessions": RetentionRule(0, _delete_sessions),  # after expiry
     "rate-limit-counters": RetentionRule(0, _delete_attempt_counters),  # after expiry
-    "idempotency-keys": RetentionRule(7, _delete_idempotent_responses),  # replayed for an Idempotency-Key
-    "webhook-bodies": RetentionRule(30, _delete_webhook_bodies),  # webhook bodies
-    "deliveries": RetentionRule(400, _delete_deliveries, min_days=7),  # senders may retry for days
-    "rejected-deliveries": RetentionRule(30, _delete_rejected_deliveries),
+    "idempotency-keys": RetentionRule(7, _by_age(IdempotentResponse, "created_at")),  # replayed for an Idempotency-Key
+    "webhook-bodies": RetentionRule(30, _by_age(Receipt, "received_at")),
+    "deliveries": RetentionRule(400, _by_age(Delivery, "processed_at"), min_days=7),  # senders may retry for days
+    "rejected-deliveries": RetentionRule(30, _by_age(RejectedDelivery, "last_received_at")),
     "alerts": RetentionRule(30, _delete_alerts, min_days=14),  # a suppressed alert must outlast its maintenance
     "incident-alerts": RetentionRule(400, _delete_incident_alerts, min_days=7),  # after the incident ends
     "probes": RetentionRule(8, _delete_probe_rounds, min_days=1),  # baselines span up to a week
     "verification-samples": RetentionRule(90, _delete_verification_samples, min_days=1),  # verdicts are kept
-    "row-counts": RetentionRule(30, _delete_row_counts, min_days=1),  # counts from before a release
-    "image-lookups": RetentionRule(30, _delete_image_lookups, min_days=1),  # after the last check
-    "log-lines": RetentionRule(400, _delete_log_lines),  # after the rollback ends
-    "runner-jobs": RetentionRule(400, _delete_runner_jobs, min_days=7),  # a late result needs its job
+    "row-counts": RetentionRule(30, _by_age(RowCount, "counted_at"), min_days=1),  # counts from before a release
+    "image-lookups": RetentionRule(30, _by_age(RegistryImage, "checked_at"), min_days=1),  # after the last check
+    "log-lines": RetentionRule(400, _by_age(LogLine, "rollback__finished_at")),  # after the rollback ends
+    "runner-jobs": RetentionRule(400, _by_age(RunnerJob, "created_at"), min_days=7),  # a late result needs its job
 }

@@ -100,7 +100,8 @@ def sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> Dr
         if revision in detached:
             latest_hash = content_hash(replace(definition, slug=record["slug"])) if definition else ""
             records[key] = record | {"latest": latest_hash}
-            blocked += [revision] if latest_hash not in (record["hash"], record.get("latest")) else []
+            if latest_hash not in (record["hash"], record.get("latest")):
+                blocked.append(revision)
         elif revision and definition and record.get("name", definition.name) == definition.name:
             records[key] = record
         elif revision:  # a renamed draft is created again, so that its slug matches its name

@@ -160,7 +160,9 @@ class GitSource(OrganisationRow):
             return self.repository
         if "/_git/" in parts.path:  # Azure Repos
             return f"{self.repository}?path=/{quote(self.path)}&version=GC{self.commit}"
-        view = "-/blob" if "gitlab" in parts.netloc else "src" if parts.netloc == "bitbucket.org" else "blob"
+        view = "src" if parts.netloc == "bitbucket.org" else "blob"
+        if "gitlab" in parts.netloc:
+            view = "-/blob"
         return f"{self.repository}/{view}/{self.commit}/{quote(self.path)}"
 
 

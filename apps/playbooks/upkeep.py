@@ -80,8 +80,9 @@ def list_current_stale_reasons(playbook: Playbook) -> dict[str, str]:
 
 
 def _format_days_ago(elapsed: timedelta) -> str:
-    days = elapsed.days
-    return "today" if days < 1 else "yesterday" if days == 1 else f"{days} days ago"
+    if elapsed.days < 1:
+        return "today"
+    return "yesterday" if elapsed.days == 1 else f"{elapsed.days} days ago"
 
 
 MAX_REASON_LENGTH = 500

@@ -84,14 +84,12 @@ def _render_future_area(frame: ChartFrame, now: datetime) -> SafeString:
 def _render_grid(frame: ChartFrame, unit: str, limit: float | None) -> SafeString:
     """Render the grid lines and their values, omitting a value that would overlap the limit's label."""
     limit_y = frame.y(limit) if limit is not None else -LINE_HEIGHT_PX
-    rows = [
-        (
-            frame.y(value),
-            frame.y(value) - 5,
-            _with_unit(f"{value:g}", unit) if abs(frame.y(value) - limit_y) >= LINE_HEIGHT_PX else "",
-        )
-        for value in (frame.max_value * quarter / 4 for quarter in (1, 2, 3))
-    ]
+    rows = []
+    for quarter in (1, 2, 3):
+        value = frame.max_value * quarter / 4
+        y = frame.y(value)
+        overlaps_limit = abs(y - limit_y) < LINE_HEIGHT_PX
+        rows.append((y, y - 5, "" if overlaps_limit else _with_unit(f"{value:g}", unit)))
     lines = format_html_join(
         "", '<rect class="hairline" y="{}" width="100%" height="1"/><text x="0" y="{}">{}</text>', rows
     )

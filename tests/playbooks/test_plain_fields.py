@@ -52,7 +52,7 @@ def _extra_fields(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         (
             "ringers",
             int,
-            integer_field("How many ring the bell", maximum=12, page="cost", changed="The ringers of the bell"),
+            integer_field("How many ring the bell", maximum=12, page="cost"),
         ),
         ("sung", bool, boolean_field("It is sung", page="messages")),
         ("loudness", TriggerLevel, choice_field(TriggerLevel.WARNING, "How loud", page="afterwards")),
@@ -84,9 +84,9 @@ def test_new_field_round_trips_and_is_in_schema() -> None:
 @pytest.mark.usefixtures("_extra_fields")
 def test_new_field_appears_in_diff() -> None:
     sentences = diff_playbooks(parse(MINIMAL_PLAYBOOK), parse(MINIMAL_PLAYBOOK + EXTRA_YAML)).sentences
-    assert "Motto changed from none to Calm is contagious." in sentences
-    assert "Proverbs: added One step at a time." in sentences
-    assert "The ringers of the bell changed from none to 3." in sentences
+    assert "What people say then changed from none to Calm is contagious." in sentences
+    assert "Wise words: added One step at a time." in sentences
+    assert "How many ring the bell changed from none to 3." in sentences
 
 
 @pytest.mark.usefixtures("_extra_fields")

@@ -96,9 +96,10 @@ def _strip_prefixes(words: list[str]) -> Words:
     index = 0
     while index < len(words):
         word = words[index]
-        if " ".join(words[index : index + 2]) in WRAPPERS or (index and word in ("-u", "--user")):
+        is_wrapper_option = index > 0 and word.startswith("-")
+        if " ".join(words[index : index + 2]) in WRAPPERS or (is_wrapper_option and word in ("-u", "--user")):
             index += 2
-        elif word in WRAPPERS or word in KEYWORDS or ASSIGNMENT_RE.match(word) or (index and word.startswith("-")):
+        elif word in WRAPPERS or word in KEYWORDS or ASSIGNMENT_RE.match(word) or is_wrapper_option:
             index += 1
         else:
             return (word.rpartition("/")[2].partition("@")[0].removesuffix(".exe"), *words[index + 1 :])

@@ -7,9 +7,9 @@ declaration. Fields with nested structure or special rules have dedicated code i
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import dataclass, field, fields
 from enum import StrEnum
-from typing import Any, TypedDict, Unpack
+from typing import Any
 
 METADATA_KEY = "plain field"
 
@@ -22,7 +22,7 @@ class PlainField:
     member of the enum of `default`).
 
     `label` and `hint` appear on the editor page named by `page`. If `page` is empty, the editor places the field
-    explicitly because its position matters. `changed` starts the sentence that describes a change to it.
+    explicitly because its position matters. `label` also names it in descriptions of changes.
     """
 
     kind: str
@@ -30,7 +30,6 @@ class PlainField:
     label: str
     hint: str = ""
     page: str = ""
-    changed: str = ""
     minimum: int = 0
     maximum: int = 0
 
@@ -40,66 +39,53 @@ class PlainField:
         return self.kind in ("texts", "slugs")
 
 
-class FieldOptions(TypedDict, total=False):
-    page: str
-    changed: str
-
-
-def line_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
+def line_field(label: str, hint: str = "", *, page: str = "") -> Any:
     """Declare a single-line text field."""
-    return _to_dataclass_field(PlainField("line", "", label, hint, **options))
+    return _to_dataclass_field(PlainField("line", "", label, hint, page))
 
 
-def text_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
+def text_field(label: str, hint: str = "", *, page: str = "") -> Any:
     """Declare a text field of any length."""
-    return _to_dataclass_field(PlainField("text", "", label, hint, **options))
+    return _to_dataclass_field(PlainField("text", "", label, hint, page))
 
 
-def text_list_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
+def text_list_field(label: str, hint: str = "", *, page: str = "") -> Any:
     """Declare a list of strings."""
-    return _to_dataclass_field(PlainField("texts", (), label, hint, **options))
+    return _to_dataclass_field(PlainField("texts", (), label, hint, page))
 
 
-def slug_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
+def slug_field(label: str, hint: str = "", *, page: str = "") -> Any:
     """Declare a slug field."""
-    return _to_dataclass_field(PlainField("slug", "", label, hint, **options))
+    return _to_dataclass_field(PlainField("slug", "", label, hint, page))
 
 
-def slug_list_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
+def slug_list_field(label: str, hint: str = "", *, page: str = "") -> Any:
     """Declare a list of slugs."""
-    return _to_dataclass_field(PlainField("slugs", (), label, hint, **options))
+    return _to_dataclass_field(PlainField("slugs", (), label, hint, page))
 
 
-def integer_field(
-    label: str, hint: str = "", *, maximum: int, minimum: int = 1, **options: Unpack[FieldOptions]
-) -> Any:
+def integer_field(label: str, hint: str = "", *, maximum: int, minimum: int = 1, page: str = "") -> Any:
     """Declare an optional integer field."""
-    return _to_dataclass_field(PlainField("whole", None, label, hint, minimum=minimum, maximum=maximum, **options))
+    return _to_dataclass_field(PlainField("whole", None, label, hint, page, minimum, maximum))
 
 
-def boolean_field(label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
+def boolean_field(label: str, hint: str = "", *, page: str = "") -> Any:
     """Declare a boolean field that defaults to False."""
-    return _to_dataclass_field(PlainField("yes_no", False, label, hint, **options))
+    return _to_dataclass_field(PlainField("yes_no", False, label, hint, page))
 
 
-def choice_field(default: StrEnum, label: str, hint: str = "", **options: Unpack[FieldOptions]) -> Any:
+def choice_field(default: StrEnum, label: str, hint: str = "", *, page: str = "") -> Any:
     """Declare a choice from the enum that `default` belongs to."""
-    return _to_dataclass_field(PlainField("choice", default, label, hint, **options))
+    return _to_dataclass_field(PlainField("choice", default, label, hint, page))
 
 
 def get_declared_fields(dataclass_type: type) -> Mapping[str, PlainField]:
     """Return a dataclass's declared fields by name, in declaration order."""
     return {
-        dataclass_field.name: _with_change_label(dataclass_field.metadata[METADATA_KEY], dataclass_field.name)
+        dataclass_field.name: dataclass_field.metadata[METADATA_KEY]
         for dataclass_field in fields(dataclass_type)
         if METADATA_KEY in dataclass_field.metadata
     }
-
-
-def _with_change_label(declaration: PlainField, name: str) -> PlainField:
-    """Return the declaration with a `changed` derived from the field name, unless it has one."""
-    readable_name = name.replace("_", " ")
-    return replace(declaration, changed=declaration.changed or readable_name.capitalize())
 
 
 def _to_dataclass_field(declaration: PlainField) -> Any:

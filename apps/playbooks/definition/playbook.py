@@ -236,49 +236,33 @@ class Definition:
     slug: str
     name: str
     kind: PlaybookKind = choice_field(  # noqa: RUF009
-        PlaybookKind.ROLLBACK,
-        "Direction",
-        "Roll back to a known-good release, or roll forward after a fix.",
-        changed="Direction",
+        PlaybookKind.ROLLBACK, "Direction", "Roll back to a known-good release, or roll forward after a fix."
     )
     summary: str = text_field("Summary", "One or two sentences, shown when selecting a playbook.")
-    background: str = text_field(
-        "Background", "Additional context. Markdown is supported.", page="about", changed="Background"
-    )
+    background: str = text_field("Background", "Additional context. Markdown is supported.", page="about")
     owner: str = line_field("Owner", page="about")
     edition: str = line_field(
         "Document version", "Your own version number. Revisions are numbered automatically.", page="about"
     )
     reviewers: tuple[str, ...] = slug_list_field(
-        "Required reviewers",
-        "One user from each role must approve a draft before it is published.",
-        page="about",
+        "Required reviewers", "One user from each role must approve a draft before it is published.", page="about"
     )
     review_every_days: int | None = integer_field(
         "Review interval (days)",
         "The playbook is marked as stale when a review is overdue.",
         page="about",
-        changed="Review interval (days)",
         maximum=MAX_INTERVAL_DAYS,
     )
     drill_every_days: int | None = integer_field(
-        "Drill interval (days)",
-        "Drills run in non-production environments.",
-        page="about",
-        changed="Drill interval (days)",
-        maximum=MAX_INTERVAL_DAYS,
+        "Drill interval (days)", "Drills run in non-production environments.", page="about", maximum=MAX_INTERVAL_DAYS
     )
     only_practice: bool = boolean_field(
-        "Drill only",
-        "The playbook cannot be selected or run in production.",
-        page="about",
-        changed="Drill only",
+        "Drill only", "The playbook cannot be selected or run in production.", page="about"
     )
     keeps_release: bool = boolean_field(
         "Keep the current release",
         "No rollback target is required. Use for configuration changes, data restores and hotfixes.",
         page="about",
-        changed="Keep the current release",
     )
     language: str = line_field("Language", "Language code, such as en or en-AU.")
     tags: tuple[str, ...] = slug_list_field("Tags", "One per line, in lowercase.")
@@ -286,47 +270,30 @@ class Definition:
     contacts: tuple[Contact, ...] = ()
     fits: Applicability = UNRESTRICTED
     recovery: Recovery | None = None
-    when_to_use: tuple[str, ...] = text_list_field("When to use", "One per line.", changed="When to use")
-    when_not_to_use: tuple[str, ...] = text_list_field("When not to use", "One per line.", changed="When not to use")
+    when_to_use: tuple[str, ...] = text_list_field("When to use", "One per line.")
+    when_not_to_use: tuple[str, ...] = text_list_field("When not to use", "One per line.")
     triggers: tuple[Trigger, ...] = ()
     decisions: tuple[DecisionRule, ...] = ()
     safeguards: tuple[str, ...] = text_list_field(
         "Prerequisites and precautions", "One per line. Shown to requesters, approvers and operators."
     )
     targets: Targets | None = None
-    target_minutes: int | None = integer_field(
-        "Target duration (minutes)", page="cost", changed="Target duration (minutes)", maximum=MAX_TARGET_MINUTES
-    )
-    rto_minutes: int | None = integer_field(
-        "RTO (minutes)",
-        page="cost",
-        changed="RTO (minutes)",
-        maximum=MAX_TARGET_MINUTES,
-    )
+    target_minutes: int | None = integer_field("Target duration (minutes)", page="cost", maximum=MAX_TARGET_MINUTES)
+    rto_minutes: int | None = integer_field("RTO (minutes)", page="cost", maximum=MAX_TARGET_MINUTES)
     update_cadence_minutes: int | None = integer_field(
-        "Update interval (minutes)",
-        page="messages",
-        changed="Update interval (minutes)",
-        maximum=MAX_TARGET_MINUTES,
+        "Update interval (minutes)", page="messages", maximum=MAX_TARGET_MINUTES
     )
     approvals: Approvals = DEFAULT_APPROVALS
     approvals_by_severity: Mapping[str, Approvals] = field(default_factory=dict)
     inputs: tuple[Input, ...] = ()
     losses: tuple[Loss, ...] = ()
     steps: tuple[Step, ...]
-    if_it_fails: str = slug_field(
-        "Fallback playbook",
-        "The playbook to use if this one fails.",
-        changed="Fallback playbook",
-    )
+    if_it_fails: str = slug_field("Fallback playbook", "The playbook to use if this one fails.")
     verification: tuple[Stage, ...] = ()
     messages: tuple[Message, ...] = ()
     checklists: tuple[Checklist, ...] = ()
     records: tuple[str, ...] = text_list_field(
-        "Records to update",
-        "One per line. Each becomes a checklist item.",
-        page="afterwards",
-        changed="Records to update",
+        "Records to update", "One per line. Each becomes a checklist item.", page="afterwards"
     )
     source_map: SourceMap = field(default=EMPTY_SOURCE_MAP, compare=False, repr=False)
 

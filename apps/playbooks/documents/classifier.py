@@ -228,7 +228,8 @@ class _StepSegmenter:
         if self.is_head and has_only_facts(block.text):
             return BlockCategory.SUMMARY
         label = BOLD_LABEL_RE.match(block.text)
-        role = detect_role(clean_title(label[1] if label else block.text)) if label or is_lead_in(block) else None
+        title = label[1] if label else block.text
+        role = detect_role(clean_title(title)) if label or is_lead_in(block) else None
         if category := self._apply_label(block, following, role):
             return category
         if following is not None and is_instruction(following):

@@ -64,7 +64,7 @@ def _find_filled_steps(parent: Section) -> set[Section]:
         return set()
     if sum(map(_is_imperative, steps)) * 2 > len(steps):
         return steps
-    if _read_as_ways(steps):
+    if _read_as_methods(steps):
         return set()
     are_chapters = any(
         child.is_subchapter or (child not in steps and child.title_role in CHAPTER_ROLES) for child in numbered
@@ -78,30 +78,36 @@ def find_alternatives(parent: Section, candidates: Sequence[Section], sequence: 
     mains = [child for child in candidates if not _is_supporting(child)]
     if parent.role is Role.GROUP:
         return Alternatives(mains)
-    recoveries = [child for child in mains if recovers(child)]
     options = [child for child in mains if child.is_option or (not sequence and recovers(child))]
     if len(options) > 1 and any(child.is_option for child in options):
         return Alternatives(options, is_certain=sum(child.is_option for child in options) > 1)
     if sequence or parent.is_step:
         steps = [child for child in mains if child in sequence or not sequence]
-        separate, is_certain = _find_competing(steps), False
-    elif _is_group(parent):
-        separate = [child for child in mains if recovers(child) or not (recoveries and _is_imperative(child))]
-        is_certain = separate == recoveries
-    elif all(child.is_numbered for child in mains) and _read_as_ways(mains) and not parent.is_document:
-        separate, is_certain = mains, mains == recoveries and all(map(_names_rollback, mains))
-    elif recoveries or is_complete(parent) or _find_body(mains):
-        is_beside_rollback = bool(recoveries) and has_rollback_title(parent) and not parent.is_document
-        separate = [child for child in mains if recovers(child) or (is_beside_rollback and _is_self_contained(child))]
-        is_certain = all(map(_names_rollback, separate))
+        guess = Alternatives(_find_competing(steps), is_certain=False)
     else:
-        separate, is_certain = [child for child in mains if not _is_imperative(child)], False
+        guess = _guess_alternatives(parent, mains)
+    separate = guess.sections
     if len(separate) < 2:
         return Alternatives()
     # The author may want several rollback commands, or all numbered sections, to run in order.
     has_several_rollbacks = sum(bool(child.effects) for child in separate) > 1
     skips_steps = separate[0].is_numbered and not set(list_numbered_steps(parent)) <= set(separate)
-    return Alternatives(separate, is_certain=is_certain and not has_several_rollbacks and not skips_steps)
+    return Alternatives(separate, is_certain=guess.is_certain and not has_several_rollbacks and not skips_steps)
+
+
+def _guess_alternatives(parent: Section, mains: list[Section]) -> Alternatives:
+    """Return the main subsections that may be separate procedures, where no heading says “Option” or “Step”."""
+    recoveries = [child for child in mains if recovers(child)]
+    if _is_group(parent):
+        separate = [child for child in mains if recovers(child) or not (recoveries and _is_imperative(child))]
+        return Alternatives(separate, is_certain=separate == recoveries)
+    if all(child.is_numbered for child in mains) and _read_as_methods(mains) and not parent.is_document:
+        return Alternatives(mains, is_certain=mains == recoveries and all(map(_names_rollback, mains)))
+    if recoveries or is_complete(parent) or _find_body(mains):
+        is_beside_rollback = bool(recoveries) and has_rollback_title(parent) and not parent.is_document
+        separate = [child for child in mains if recovers(child) or (is_beside_rollback and _is_self_contained(child))]
+        return Alternatives(separate, is_certain=all(map(_names_rollback, separate)))
+    return Alternatives([child for child in mains if not _is_imperative(child)], is_certain=False)
 
 
 def find_fallbacks(candidates: Sequence[Section]) -> Alternatives:
@@ -176,7 +182,7 @@ def is_about_rollback(section: Section) -> bool:
     return any(ROLLBACK_RE.search(ancestor.title) for ancestor in section.path)
 
 
-def _read_as_ways(numbered: Collection[Section]) -> bool:
+def _read_as_methods(numbered: Collection[Section]) -> bool:
     """Return True if numbered sections have numbered parts, or if one is “a rollback” and none is an instruction."""
     if sum(any(child.is_subchapter for child in section.sections) for section in numbered) > 1:
         return True

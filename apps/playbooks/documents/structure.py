@@ -195,13 +195,16 @@ class _RoleAssigner:
     def _arrange_sequence(
         self, parent: Section, candidates: Sequence[Section], sequence: set[Section], options: Sequence[Section]
     ) -> dict[Section, Role]:
-        """Return the roles of subsections that are steps of the parent, apart from last resorts and doubtful lists."""
+        """Return the roles of subsections that are steps of the parent, apart from last resorts and doubtful lists.
+
+        A parent that only wraps one such subsection becomes a group, and the subsection becomes the procedure.
+        """
         mains = [] if is_complete(parent) else find_main_sections(candidates)
         is_chosen = self._is_chosen_as_steps(parent)
-        order_question = self.questions.get(QuestionKind.ALTERNATIVES.make_id(parent.line))
-        confirmed_lines = order_question.lines if order_question and order_question.answer == IN_ORDER else ()
+        confirmed_lines = self._get_lines_confirmed_in_order(parent)
         roles = dict.fromkeys(options, Role.ALTERNATIVE)
-        effects, follows_steps = set(parent.own_effects), has_own_steps(parent)
+        effects = set(parent.own_effects)  # of the steps so far
+        follows_steps = has_own_steps(parent)
         procedure = sorted(sequence, key=lambda step: step.line) or mains
         for child in candidates:
             if child in options:
@@ -217,15 +220,22 @@ class _RoleAssigner:
                 roles[child] = self._ask_about_section(child, Role.PROCEDURE, kind)
             elif is_in_order or is_main or continues(child, parent, mains):
                 roles[child] = Role.STEPS
-                effects, follows_steps = effects | child.effects, True
+                effects |= child.effects
+                follows_steps = True
             else:
                 roles[child] = self._place_beside(child, procedure)
         steps = [child for child in candidates if roles[child] is Role.STEPS]
         has_text_steps = has_own_steps(parent) or (parent.has_own_instructions and not any(map(recovers, mains)))
         is_only_wrapper = len(steps) == 1 and not has_text_steps and not options
         if is_only_wrapper and parent.role is Role.PROCEDURE and not is_chosen:
-            parent.role, roles[steps[0]] = Role.GROUP, Role.PROCEDURE
+            parent.role = Role.GROUP
+            roles[steps[0]] = Role.PROCEDURE
         return roles
+
+    def _get_lines_confirmed_in_order(self, parent: Section) -> Sequence[int]:
+        """Return the heading lines of the subsections that the author has said run in order."""
+        question = self.questions.get(QuestionKind.ALTERNATIVES.make_id(parent.line))
+        return question.lines if question and question.answer == IN_ORDER else ()
 
     def _place_beside(self, section: Section, procedures: Sequence[Section]) -> Role:
         """Return the role of a section next to the procedures. Only preparation and verification are shared."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from difflib import SequenceMatcher
 
@@ -82,13 +82,13 @@ def _describe_changes(old: Definition, new: Definition) -> Iterator[str]:
     before, after = to_document(old), to_document(new)
     plain_specs = playbook.get_plain_fields()
     scalar_labels = {"name": "Name"} | {
-        name: plain_field.changed for name, plain_field in plain_specs.items() if not plain_field.is_list
+        name: plain_field.label for name, plain_field in plain_specs.items() if not plain_field.is_list
     }
     for field, label in scalar_labels.items():
         if before.get(field) != after.get(field):
             yield format_change(label, before.get(field), after.get(field))
     list_labels = LIST_FIELD_LABELS | {
-        name: plain_field.changed for name, plain_field in plain_specs.items() if plain_field.is_list
+        name: plain_field.label for name, plain_field in plain_specs.items() if plain_field.is_list
     }
     for field, label in playbook.order_by_field(list_labels).items():
         yield from _describe_list_changes(label, before.get(field, []), after.get(field, []))
@@ -137,15 +137,14 @@ def _summarise_approver_change(old: Approvals, new: Approvals) -> str:
     return f"{count} required approver{'' if count == 1 else 's'} {'removed' if removed else 'added'}"
 
 
-def format_approvers(rule: Approvals) -> str:
+def format_approvers(rule: Approvals, role_names: Mapping[str, str] | None = None) -> str:
     """Format a rule's approvers: `founder and client-success-lead`, `2 of cto, founder, owner` or `no one`."""
     if rule.needs_no_approval:
         return "no one"
+    roles = [(role_names or {}).get(slug, slug) for slug in rule.roles]
     if rule.all_of:
-        return " and ".join(rule.all_of)
-    if rule.needed == 1:
-        return " or ".join(rule.any_of)
-    return f"{rule.needed} of {', '.join(rule.any_of)}"
+        return " and ".join(roles)
+    return " or ".join(roles) if rule.needed == 1 else f"{rule.needed} of {', '.join(roles)}"
 
 
 def _describe_list_changes(label: str, old: list[object], new: list[object]) -> Iterator[str]:

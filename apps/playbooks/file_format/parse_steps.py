@@ -71,22 +71,17 @@ def parse_step(node: Node, position: int, context: ParseContext) -> Step:
     if fields.is_mapping and len(kinds) != 1 and not is_gate:
         message = f"Step {position} must have exactly one of “use”, “check” or “manual”, or only “approvals”."
         context.report(node, message)
-    if kinds:
-        parse_kind = {"use": _parse_action_step, "check": _parse_check_step, "manual": _parse_manual_step}[kinds[0]]
-    else:
-        parse_kind = _parse_gate_step if is_gate else _parse_manual_step
-    step = parse_kind(fields, _parse_common_fields(fields, kinds))
+    common = _parse_common_fields(fields)
+    parsers = {"use": _parse_action_step, "check": _parse_check_step, "manual": _parse_manual_step}
+    parse_kind = parsers[kinds[0]] if kinds else _parse_manual_step
+    step = GateStep(**vars(common)) if is_gate else parse_kind(fields, common)
     fields.finish(also_allowed=(*STEP_KINDS, "with") if len(kinds) != 1 and not is_gate else ())
     return step
 
 
-def _parse_gate_step(fields: FieldReader, common: Step) -> Step:
-    return GateStep(**vars(common))
-
-
-def _parse_common_fields(fields: FieldReader, kinds: list[str]) -> Step:
+def _parse_common_fields(fields: FieldReader) -> Step:
     use = fields.nodes.get("use")
-    is_message = use is not None and str(use.value).partition(".")[0] in MESSAGE_ROLES and "use" in kinds
+    is_message = use is not None and str(use.value).partition(".")[0] in MESSAGE_ROLES
     return Step(
         name=fields.read_text("name", required=True),
         on_failure=fields.read_choice("on_failure", OnFailure, OnFailure.CONTINUE if is_message else OnFailure.HALT),

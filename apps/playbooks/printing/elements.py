@@ -68,11 +68,13 @@ def parse_instructions(markdown: str) -> list[PageElement]:
 
 def instructions_to_text(markdown: str) -> str:
     """Return instructions as plain text, without code fences or inline markup. A link keeps its URL."""
-    lines = (line.strip() for line in markdown.split("\n") if line.strip() and not FENCE_RE.fullmatch(line))
-    return "\n".join(
-        "".join(span.text if span.url in ("", span.text) else f"{span.text} ({span.url})" for span in spans)
-        for spans in map(_parse_spans, lines)
-    )
+    lines = []
+    for line in markdown.split("\n"):
+        if line.strip() and not FENCE_RE.fullmatch(line):
+            spans = _parse_spans(line.strip())
+            texts = [span.text if span.url in ("", span.text) else f"{span.text} ({span.url})" for span in spans]
+            lines.append("".join(texts))
+    return "\n".join(lines)
 
 
 def _parse_spans(text: str, *, default_kind: str = "") -> Spans:

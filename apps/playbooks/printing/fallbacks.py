@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from apps.playbooks.commands.matching import is_allowed, match_pattern
 from apps.playbooks.definition.catalogue import ProviderAction, get_installed_catalogue
-from apps.playbooks.printing.manual_instructions import format_manual_instruction
+from apps.playbooks.printing.manual_instructions import format_manual_instruction, format_parameter
 from apps.providers.registry import get_provider
 from rollback_portal.sdk.command_lines import FIELD_RE, Argument
 from rollback_portal.sdk.contract import CommandLine
@@ -93,7 +93,7 @@ def _format_fallback(
             blank_names = [setting.name for setting in get_provider(action.provider).settings if settings is None]
             lines = [f"`{format_command(command, variant, blank_names)}`" for variant in _expand_list(command, values)]
             return _fill_text(command.instructions, {**values, "command": " and ".join(lines)})
-    details = ", ".join(f"{name}: {_format_value(value)}" for name, value in parameters.items())
+    details = ", ".join(f"{name}: {format_parameter(value)}" for name, value in parameters.items())
     generic_text = f"In {action.name}: {action.action.title}{f' ({details})' if details else ''}."
     return _fill_text(action.action.manual_instructions, known) or generic_text
 
@@ -112,7 +112,7 @@ def _resolve_fields(command: CommandLine, known: Mapping[str, object]) -> dict[s
     values = dict(known)
     for name, pattern in command.values.items():
         if name in known and f"{{{name}}}" not in command.template:
-            fields = match_pattern(pattern, _format_value(known[name]))
+            fields = match_pattern(pattern, format_parameter(known[name]))
             if fields is None:
                 return None
             values |= fields
@@ -145,7 +145,7 @@ def _iter_words(argument: Argument, values: Mapping[str, object], blank_names: S
 
 def _fill_word(pattern: str, values: Mapping[str, object]) -> str:
     """Fill in one word of a command, quoted if the shell needs it. A value that would break the Markdown is blank."""
-    printable = {name: value for name, value in values.items() if not set(_format_value(value)) & set("`\n")}
+    printable = {name: value for name, value in values.items() if not set(format_parameter(value)) & set("`\n")}
     word = _fill_text(pattern, printable)
     without_blanks = BLANK_RE.sub("x", word)
     return word if shlex.quote(without_blanks) == without_blanks else shlex.quote(word)
@@ -153,14 +153,8 @@ def _fill_word(pattern: str, values: Mapping[str, object]) -> str:
 
 def _fill_text(text: str, values: Mapping[str, object]) -> str:
     return FIELD_RE.sub(
-        lambda match: _format_value(values.get(match[1], "")) or f"<{match[1].replace('_', ' ')}>", text
+        lambda match: format_parameter(values.get(match[1], "")) or f"<{match[1].replace('_', ' ')}>", text
     )
-
-
-def _format_value(value: object) -> str:
-    if isinstance(value, list | tuple):
-        return ", ".join(map(_format_value, value))
-    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, default=dict)
 
 
 def dump_connections(connections: Sequence[PrintedConnection]) -> str:

@@ -114,7 +114,7 @@ def format_manual_instruction(use: str, parameters: Mapping[str, object], *, ver
 
     `verb` begins the generic sentence that is used when there are no specific instructions.
     """
-    formatted = {name: _format_parameter(value) for name, value in parameters.items()}
+    formatted = {name: format_parameter(value) for name, value in parameters.items()}
     if use.partition(".")[2] in HTTP_ACTIONS and "path" in formatted:
         body = f" with `{formatted['json']}`" if "json" in formatted else ""
         request_line = f"{formatted.get('method', 'POST')} {formatted['path']}"
@@ -129,9 +129,9 @@ def format_manual_instruction(use: str, parameters: Mapping[str, object], *, ver
     )
 
 
-def _format_parameter(value: object) -> str:
+def format_parameter(value: object) -> str:
     if isinstance(value, str):
         return value
     if isinstance(value, (list, tuple)):
-        return ", ".join(_format_parameter(element) for element in value)
+        return ", ".join(format_parameter(element) for element in value)
     return json.dumps(value, ensure_ascii=False, default=dict)

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from datetime import datetime
-from uuid import UUID
 
 from django.forms import BaseForm
 from django.urls import reverse
 
-from apps.accounts.models import Person, Role
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
 from apps.accounts.permissions import may_in_any_scope
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.permissions import get_role_names
 from apps.core.exceptions import ApplicationError
 from apps.core.list_pages import ListPage
 from apps.playbooks import library, permissions, upkeep
@@ -250,11 +250,6 @@ def _list_input_errors(form: BaseForm | None, error: ApplicationError | None) ->
     if error:
         rows.append(FindingRow("stop", error.message))
     return rows
-
-
-def get_role_names(organisation_id: UUID) -> dict[str, str]:
-    """Return the names of the organisation's roles by slug."""
-    return dict(Role.objects.filter(organisation_id=organisation_id).values_list("slug", "name"))
 
 
 def _build_definition_context(playbook: Playbook, revision: Revision) -> dict[str, object]:

@@ -12,9 +12,9 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
+from apps.approvals.permissions import get_role_names
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.playbooks import library, permissions
+from apps.playbooks import library
 from apps.playbooks.definition.playbook import HumanStep
 from apps.playbooks.editor import conversion, conversion_choices, drafts
 from apps.playbooks.editor.conversion import Conversion
@@ -24,8 +24,8 @@ from apps.playbooks.editor.step_actions import compute_steps_digest
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
-from apps.playbooks.views import contexts, presenters
-from apps.playbooks.views.playbooks import PLAYBOOK_QUERYSET
+from apps.playbooks.views import presenters
+from apps.playbooks.views.playbooks import get_editable_playbook
 
 SESSION_KEY = "converted_step"
 
@@ -50,8 +50,7 @@ class ConversionForm(forms.Form):
 @require_http_methods(["GET", "POST"])
 def convert_step(request: Request, slug: str, position: int) -> HttpResponse:
     """Show the actions that can replace a manual step. A POST converts the step and opens the new one."""
-    permissions.may_edit(request.person).raise_if_denied()
-    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
+    playbook = get_editable_playbook(request, slug)
     content = drafts.get_editor_content(playbook).text
     form = ConversionForm(request.POST if request.method == "POST" else request.GET, len(parse(content).steps))
     try:
@@ -70,8 +69,7 @@ def convert_step(request: Request, slug: str, position: int) -> HttpResponse:
 @require_POST
 def undo_conversion(request: Request, slug: str) -> HttpResponse:
     """Undo the user's most recent conversion in this draft."""
-    permissions.may_edit(request.person).raise_if_denied()
-    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
+    playbook = get_editable_playbook(request, slug)
     latest = _find_latest_conversion(request, playbook)
     if latest is None:
         return redirect_with_error(request, slug, ApplicationError("There is no recent conversion to undo."))
@@ -144,7 +142,7 @@ def _render_picker(
     step = conversion.get_manual_step(steps, position)
     surroundings = conversion_choices.get_surroundings(steps, position)
     groups = conversion_choices.list_groups(step, list_connections(playbook.organisation_id), surroundings)
-    step_rows = presenters.build_step_rows(definition, contexts.get_role_names(playbook.organisation_id))
+    step_rows = presenters.build_step_rows(definition, get_role_names(playbook.organisation_id))
     shown_positions = {position, *conversion.list_absorbable(steps, position)}
     context = {
         "playbook": playbook,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -16,13 +16,11 @@ from apps.playbooks.documents.import_document import Outline
 from apps.playbooks.documents.instructions import Effect
 from apps.playbooks.documents.placeholders import BlankConverter
 from apps.playbooks.documents.steps import DraftStep
-from apps.playbooks.editor.conversion_choices import ROLLBACK_USE
+from apps.playbooks.editor.conversion_choices import ROLLBACK_USE, Connections
 from apps.playbooks.editor.new_steps import list_connections
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Document
 from apps.playbooks.views import presenters
-
-Connections = Collection[tuple[str, str]]  # (role, provider slug)
 
 
 @dataclass(frozen=True)

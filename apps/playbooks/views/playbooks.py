@@ -88,8 +88,7 @@ def create_playbook(request: Request) -> HttpResponse:
 @require_http_methods(["GET", "POST"])
 def edit_draft(request: Request, slug: str) -> HttpResponse:
     """Show the editor with the latest draft. A POST saves it, and also publishes it if requested."""
-    permissions.may_edit(request.person).raise_if_denied()
-    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
+    playbook = get_editable_playbook(request, slug)
     operation = ControlForm(request.POST).get("operation")
     if operation == Operation.DISCARD:
         unsaved.discard(playbook, "text", by=request.person)
@@ -130,6 +129,12 @@ def discard_draft(request: Request, slug: str, number: int) -> HttpResponse:
 def playbook_schema(request: Request) -> HttpResponse:
     """Return the playbook JSON Schema for editors and CI pipelines. No login is required."""
     return JsonResponse(json_schema(), content_type="application/schema+json")
+
+
+def get_editable_playbook(request: Request, slug: str) -> Playbook:
+    """Return the playbook. Raises `ForbiddenError` unless the user may edit playbooks, then `NotFoundError`."""
+    permissions.may_edit(request.person).raise_if_denied()
+    return get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
 
 
 def _get_revision(request: Request, slug: str, number: int) -> Revision:

@@ -24,7 +24,7 @@ from apps.playbooks.definition.playbook import (
 from apps.playbooks.editor.conversion_choices import Replacement
 from apps.playbooks.editor.drafts import Preview
 from apps.playbooks.editor.labels import ON_FAILURE_LABELS
-from apps.playbooks.file_format.difference import Difference
+from apps.playbooks.file_format.difference import Difference, format_approvers
 from apps.playbooks.file_format.writer import serialize_step
 from apps.playbooks.linter.destructive_steps import is_destructive
 from apps.playbooks.linter.findings import ERROR
@@ -196,12 +196,7 @@ def build_approval_rows(definition: Definition, role_names: dict[str, str]) -> l
 
 
 def _describe_approvers(rule: Approvals, role_names: Mapping[str, str]) -> str:
-    roles = [role_names.get(slug, slug) for slug in rule.roles]
-    if rule.needs_no_approval:
-        return "No approval required"
-    if rule.all_of:
-        return " and ".join(roles)
-    return " or ".join(roles) if rule.needed == 1 else f"{rule.needed} of {', '.join(roles)}"
+    return "No approval required" if rule.needs_no_approval else format_approvers(rule, role_names)
 
 
 def describe_trigger(trigger: Trigger) -> str:

@@ -8,26 +8,21 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import ApplicationError, NotFoundError
-from apps.playbooks import permissions
 from apps.playbooks.editor import drafts, sections, unsaved
 from apps.playbooks.editor.forms import ControlForm, Operation
 from apps.playbooks.editor.section_form import SectionForm
 from apps.playbooks.editor.sections import EditorSection
 from apps.playbooks.models import AutosavedForm, Playbook
 from apps.playbooks.views import contexts
-from apps.playbooks.views.playbooks import redirect_to_dry_run, redirect_to_publication
+from apps.playbooks.views.playbooks import get_editable_playbook, redirect_to_dry_run, redirect_to_publication
 from apps.playbooks.yaml_text.problems import Problem
-
-PLAYBOOK_QUERYSET = Playbook.objects.select_related("organisation", "published")
 
 
 @require_http_methods(["GET", "POST"])
 def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     """Show a section's form with any autosaved input. A POST saves, autosaves, previews or discards the input."""
-    permissions.may_edit(request.person).raise_if_denied()
-    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
+    playbook = get_editable_playbook(request, slug)
     section = sections.SECTIONS_BY_SLUG.get(part)
     if section is None:
         raise NotFoundError("Editor section not found.")

@@ -10,9 +10,7 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import ApplicationError, NotFoundError
-from apps.playbooks import permissions
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.editor import drafts, sections, step_actions, unsaved
 from apps.playbooks.editor.edit_text import read_document, update_step
@@ -23,9 +21,7 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import AutosavedForm, Playbook
 from apps.playbooks.views import contexts
 from apps.playbooks.views.conversions import add_conversion_context, redirect_with_error
-from apps.playbooks.views.playbooks import redirect_to_dry_run, redirect_to_publication
-
-PLAYBOOK_QUERYSET = Playbook.objects.select_related("organisation", "published")
+from apps.playbooks.views.playbooks import get_editable_playbook, redirect_to_dry_run, redirect_to_publication
 
 
 @dataclass(frozen=True)
@@ -47,8 +43,7 @@ class StepEditor:
 @require_http_methods(["GET", "POST"])
 def edit_step(request: Request, slug: str, position: int) -> HttpResponse:
     """Show a step's form with any autosaved input. A POST saves, autosaves or discards the input."""
-    permissions.may_edit(request.person).raise_if_denied()
-    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
+    playbook = get_editable_playbook(request, slug)
     saved = drafts.get_editor_content(playbook)
     controls = ControlForm(request.POST)
     operation = controls.get("operation")
@@ -152,8 +147,7 @@ def _run_step_action(
     request: Request, slug: str, action: Callable[[Playbook, str], int], pressed: str = ""
 ) -> HttpResponse:
     """Run `action` with the posted digest, and open the step that it returns. `pressed` is the button to refocus."""
-    permissions.may_edit(request.person).raise_if_denied()
-    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
+    playbook = get_editable_playbook(request, slug)
     try:
         position = action(playbook, ControlForm(request.POST).get("digest"))
     except ApplicationError as error:

@@ -11,20 +11,10 @@ from typing import Any, NamedTuple, TypeAlias
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 
 MAX_PLAYBOOK_BYTES = 256 * 1024
-
-
 MAX_DEPTH = 32
-
-
 MAX_VALUES = 50_000
-
-
 MAX_NUMBER = 10**15
-
-
 MAX_FIELD_NAME_LENGTH = 120
-
-
 MAX_PATH_LENGTH = 300
 
 
@@ -102,13 +92,11 @@ class _NodeConverter:
     def convert(self, value: object, path: str, depth: int) -> Node:
         self._enforce_limits(value, path, depth)
         if isinstance(value, dict):
-            return Node(
-                {
-                    self._validate_key(key, path): self._convert_member(key, child, path, depth)
-                    for key, child in value.items()
-                },
-                path,
-            )
+            members = {}
+            for key, child in value.items():
+                name = self._validate_key(key, path)
+                members[name] = self.convert(child, join_path(path, name), depth + 1)
+            return Node(members, path)
         if isinstance(value, (list, tuple)):
             return Node(
                 [self.convert(child, join_path(path, index), depth + 1) for index, child in enumerate(value)], path
@@ -120,9 +108,6 @@ class _NodeConverter:
         if reason := get_scalar_error(value):
             raise InvalidPlaybookError([Problem(reason, path)])
         return Node(value, path)
-
-    def _convert_member(self, key: object, child: object, path: str, depth: int) -> Node:
-        return self.convert(child, join_path(path, str(key)[:MAX_FIELD_NAME_LENGTH]), depth + 1)
 
     def _validate_key(self, key: object, path: str) -> str:
         if not isinstance(key, str) or get_field_name_error(key):
