@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from django.db.models import Model
-
 from apps.accounts.actors import Actor
+from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import EDIT_PLAYBOOKS, PUBLISH_PLAYBOOKS, SEE_INTERNAL
-from apps.accounts.permissions import may, may_in_any_scope
+from apps.accounts.permissions import OrganisationOwned, may, may_in_any_scope
 from apps.core.exceptions import PermissionResult
 
 
@@ -15,11 +14,11 @@ def may_read(by: Actor) -> PermissionResult:
     return may_in_any_scope(by, SEE_INTERNAL)
 
 
-def may_edit(by: Actor, subject: Model | None = None) -> PermissionResult:
+def may_edit(by: Actor, subject: Organisation | OrganisationOwned | None = None) -> PermissionResult:
     """Check whether `by` may write drafts."""
     return may(by, EDIT_PLAYBOOKS, subject)
 
 
-def may_publish(by: Actor, subject: Model | None = None) -> PermissionResult:
+def may_publish(by: Actor, subject: Organisation | OrganisationOwned | None = None) -> PermissionResult:
     """Check whether `by` may publish. It is a separate permission because it determines what the next rollback does."""
     return may(by, PUBLISH_PLAYBOOKS, subject)
