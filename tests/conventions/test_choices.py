@@ -60,7 +60,7 @@ EXEMPT_FIELDS = {
     "TimelineFilterForm.group": "the API returns the whole timeline",
     "ComposerForm.audience": "combines the operations for notes and updates",
     "DetailsForm.time_zone": "profile page only",
-    "NotificationSettingsForm.ways": "profile page only",
+    "NotificationSettingsForm.channels": "profile page only",
     "ConnectionRoleForm.role": "initial setup only",
     "SetUpForm.time_zone": "initial setup only",
     "ApproverPreviewForm.impacts": "the API also accepts incident impacts",
