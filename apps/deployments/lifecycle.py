@@ -173,12 +173,8 @@ def change_environment(
     changes = []
     old_kind = environment.kind
     old_sources = _get_sources(environment)
-    new_kind = old_kind if kind is None else parse_kind(kind)
-    is_pending = None
-    if new_kind != old_kind and not is_production(new_kind):
-        is_pending = request_second_approval(_build_kind_change(environment, new_kind), by=by)
-    if new_kind != old_kind and not is_pending:
-        changes.append(_set_kind_and_void_requests(environment, new_kind, open_requests, by))
+    if kind is not None:
+        changes += _change_kind(environment, parse_kind(kind), open_requests, by)
     if public_url is not None and (url := validation.clean_public_url(public_url)) != environment.public_url:
         environment.public_url = url
         changes.append(f"public URL {url or 'removed'}")
@@ -208,6 +204,17 @@ def change_environment(
             events.ENVIRONMENT_CHANGED, environment, by=by, changes=", ".join(changes), sources=sources, **names
         )
     return environment
+
+
+def _change_kind(environment: Environment, kind: str, open_requests: list[ApprovalRequest], by: Actor) -> list[str]:
+    """Change the kind, or request approval for that, and describe the changes that were made."""
+    if kind == environment.kind:
+        return []
+    if not is_production(kind):
+        is_pending = request_second_approval(_build_kind_change(environment, kind), by=by)
+        if is_pending:
+            return []
+    return [_set_kind_and_void_requests(environment, kind, open_requests, by)]
 
 
 def _forget_host_findings(environment: Environment) -> None:
