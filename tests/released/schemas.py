@@ -157,7 +157,8 @@ def _cannot_affect_old_input(keyword: str, old: Schema, new: Schema) -> bool:
     """Return True for the constraints of a renamed field, which apply only to input that `old` rejected."""
     if keyword == "dependentSchemas" and old.get("additionalProperties") is False:
         added_names = set(new["properties"]) - set(old["properties"])
-        return all(rule in [{"not": {"required": [name]}} for name in added_names] for rule in new[keyword].values())
+        added_rules = [rule for name, rule in new[keyword].items() if rule != old.get(keyword, {}).get(name)]
+        return all(rule in [{"not": {"required": [name]}} for name in added_names] for rule in added_rules)
     if keyword in ("if", "then"):
         return new.get("if") in [{"not": {"required": [name]}} for name in old.get("required", [])]
     return False

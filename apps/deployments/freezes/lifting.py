@@ -19,6 +19,7 @@ from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.vote_consumption import consume_votes
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation
 from apps.approvals.rules.matching import EnvironmentScope, Situation, get_environment_scopes
+from apps.approvals.rules.slots import ApprovalRequirement
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.slot_matching import require_other_approver
 from apps.approvals.voters.voters import list_open_slots
@@ -180,7 +181,7 @@ def _get_policy_decision(freeze: Freeze) -> PolicyDecision:
     shares accounts with production is also evaluated as production.
     """
     roles = [role.slug for role in list_roles_with_permission(freeze.organisation_id, FREEZE, freeze)]
-    requirement = {"any_of": sorted(roles), "needed": 1}
+    requirement = ApprovalRequirement(any_of=sorted(roles), needed=1)
     minimum_rule = SubjectPolicy(
         "Two users with the freeze permission", requirement, expires_minutes=LIFT_EXPIRES_MINUTES, floor=True
     )

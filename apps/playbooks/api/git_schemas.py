@@ -101,14 +101,16 @@ class PlaybookFileStatus(rest_api.ResponseSchema):
     @classmethod
     def from_comparison(cls, comparison: Comparison) -> PlaybookFileStatus:
         external_draft = comparison.external_draft
-        status = PlaybookFileStatus(
+        playbook = comparison.playbook
+        latest = comparison.latest if playbook else None
+        return PlaybookFileStatus(
             path=comparison.file.path,
             slug=comparison.slug,
             status=comparison.status,
-            revision=None,
-            state=None,
-            version=None,
-            html_url=None,
+            revision=latest.number if latest else None,
+            state=latest.state if latest else None,
+            version=sources.get_version(latest) if latest else None,
+            html_url=get_revision_url(playbook.slug, latest.number) if playbook and latest else None,
             findings=[
                 PlaybookFileFinding(**finding.as_json(), justified=finding.key in comparison.justified_keys)
                 for finding in comparison.findings
@@ -116,12 +118,6 @@ class PlaybookFileStatus(rest_api.ResponseSchema):
             conflict=PlaybookFileConflict.model_validate(comparison.conflict) if comparison.conflict else None,
             external_draft=PlaybookExternalDraft.model_validate(external_draft) if external_draft else None,
         )
-        if comparison.playbook and comparison.latest:
-            status.revision = comparison.latest.number
-            status.state = comparison.latest.state
-            status.version = sources.get_version(comparison.latest)
-            status.html_url = get_revision_url(comparison.playbook.slug, comparison.latest.number)
-        return status
 
 
 class ComparedPlaybookFile(PlaybookFileStatus):
