@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from tests.acceptance.client import PortalApi
+from tests.acceptance.conftest import DOMAIN
 from tests.acceptance.foreign import FakeHook
 from tests.acceptance.instance import PortalInstance, reserve_port
 from tests.acceptance.other_organisation import OtherOrganisation
@@ -132,7 +133,7 @@ def test_other_organisation_cannot_read_or_change_resources(
     world.people.founder.post(f"/freezes/{other_organisation.freeze}/lifting", {"reason": "x"}).expect_problem(404)
     for listing in ("/incidents", "/rollbacks", "/services", "/connections", "/people", "/deployments", "/audit"):
         listing_text = str(other_organisation.admin.list_all(listing, limit=200))
-        assert "acceptance.example" not in listing_text, listing
+        assert DOMAIN not in listing_text, listing
         assert world.slug not in listing_text, listing
     assert world.people.commander.get_rollback(rollback["id"])["state"] == "awaiting_approval"
 

@@ -166,7 +166,7 @@ def test_oauth_errors_contain_no_secrets(send: Send, server: MailServer, token_e
     server.answers = {b"RCPT TO": f"550 echo {token_endpoint.tokens[0]}"}
     error = send(**GOOGLE, token_url=token_endpoint.url)
     assert "echo" in error
-    assert "token-0" not in error
+    assert token_endpoint.tokens[0][:20] not in error
 
 
 def test_token_request_obeys_the_egress_policy(

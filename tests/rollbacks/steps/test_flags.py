@@ -6,6 +6,8 @@ from typing import Any
 
 import pytest
 
+from apps.providers.connections.credentials import read_credentials
+from apps.rollbacks.changes import Effect
 from apps.rollbacks.engine import worker
 from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory
@@ -55,20 +57,24 @@ def get_run_page(scenario: Scenario, rollback: Any) -> str:
     return sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
 
 
+def has_target_box(scenario: Scenario, rollback: Any) -> bool:
+    """Return whether the run's page names a release that it switches to."""
+    return bool(sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").context["target_box"])
+
+
 def test_flags_only_run_pages_do_not_claim_version_change(scenario: Scenario) -> None:
     rollback = scenario.propose(FLAGS_ONLY)
     worker.write_heartbeat()
     page_before = get_run_page(scenario, rollback)
     assert "v2.31.0 stays live." in page_before
     assert "Stays live" in page_before
+    assert not has_target_box(scenario, rollback)
     assert "Approve turning off 2 flags" in page_before
     assert "rollback to v2.30.4" not in sign_in(scenario.ava).get(scenario.incident.get_absolute_url()).content.decode()
     finished_run = scenario.run(scenario.approve(rollback))
     page_after = get_run_page(scenario, finished_run)
     assert "Turn off 2 flags on portal" in page_after
-    for page in (page_before, page_after):
-        for false_claim in ("Restores v2.30.4", "To, back to", "is back on", "production not changed"):
-            assert false_claim not in page
+    assert not has_target_box(scenario, finished_run)
 
 
 def test_redeploy_does_not_claim_to_serve_target(scenario: Scenario) -> None:
@@ -76,7 +82,7 @@ def test_redeploy_does_not_claim_to_serve_target(scenario: Scenario) -> None:
     assert finished_run.state == "succeeded"
     page = get_run_page(scenario, finished_run)
     assert "Serving v2.30.4" not in page
-    assert "is back on" not in page
+    assert not has_target_box(scenario, finished_run)
 
 
 def list_audit_comments(scenario: Scenario) -> list[str]:
@@ -132,7 +138,7 @@ def test_rejected_flag_does_not_hide_successful_change(scenario: Scenario) -> No
     assert f"for the request to turn {FLAGS[1]} off" in page
     assert f"{FLAGS[1]} was not changed" in page
     assert 'data-effect="partial"' in page
-    assert "nothing changed" not in page.lower()
+    assert f'data-effect="{Effect.UNCHANGED}"' not in page
 
 
 def test_compensation_restores_only_changed_flags(scenario: Scenario) -> None:
@@ -167,4 +173,5 @@ def test_custom_flags_are_turned_off_once_despite_response_faults(scenario: Scen
     ]
     page = get_run_page(scenario, finished_run)
     assert "/admin/feature-flags matches the expected state." in page
-    assert "admin-simulated-motion-mavericks" not in page
+    credentials = read_credentials(environment_connection.connection)
+    assert credentials["headers"]["Authorization"].removeprefix("Bearer ") not in page
