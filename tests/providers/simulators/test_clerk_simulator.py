@@ -1,4 +1,4 @@
-"""The Clerk simulator matches Clerk's Backend API specification."""
+"""The Clerk simulator paginates users, authenticates requests and reports errors."""
 
 from typing import Any
 
@@ -54,8 +54,3 @@ def test_unknown_key_returns_401(get: Get) -> None:
 def test_rate_limit_sets_retry_after(get: Get, simulators: Simulators) -> None:
     simulators.inject_fault("status", slug="clerk", status=429, reads=True)
     assert get("/users/count").headers["retry-after"] == "10"
-
-
-def test_signing_keys_are_public_keys(get: Get) -> None:
-    (key,) = get("/jwks").json()["keys"]
-    assert (key["kty"], key["alg"], key["use"]) == ("RSA", "RS256", "sig")

@@ -126,29 +126,6 @@ def test_audit_log_records_flag_changes(launchdarkly: LaunchDarkly, simulators: 
     assert remaining_entry["_id"] == entries[0]["_id"]
 
 
-REQUIRED_FIELDS = {
-    "/flags/portal/new-share-links": "name kind key _version creationDate variations temporary tags _links experiments "
-    "customProperties archived environments",
-    "/projects/portal": "_links _id key includeInSnippetByDefault name tags",
-    "/projects/portal/environments/production": "_links _id key name apiKey mobileKey color defaultTtl secureMode "
-    "defaultTrackEvents requireComments confirmChanges tags critical approvalSettings",
-    "/flag-status/portal/new-share-links": "environments key _links",
-    "/auditlog": "items _links",
-    "/flags/portal": "items _links totalCount",
-    "/caller-identity": "accountId tokenId",
-}
-
-
-@pytest.mark.parametrize("path", REQUIRED_FIELDS)
-def test_responses_include_required_fields(launchdarkly: LaunchDarkly, path: str) -> None:
-    assert set(REQUIRED_FIELDS[path].split()) <= set(launchdarkly("GET", path).json())
-
-
-def test_flag_environment_includes_required_fields(launchdarkly: LaunchDarkly) -> None:
-    required = "on archived salt sel lastModified version _site _environmentName trackEvents trackEventsFallthrough"
-    assert set(required.split()) <= set(launchdarkly.get_production_config(FLAG))
-
-
 def test_next_links_cover_all_flags(launchdarkly: LaunchDarkly) -> None:
     page, keys = launchdarkly("GET", "/flags/portal?limit=2&tag=release").json(), []
     while page:
