@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.connection_roles import ROLES
@@ -12,7 +14,15 @@ from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.library import get_available, preference_key, with_definitions
 from apps.playbooks.models import Playbook, Revision
 
-PlaybookOptions = list[tuple[Playbook, Definition]]
+
+class PlaybookOption(NamedTuple):
+    """A playbook and the definition of its published revision."""
+
+    playbook: Playbook
+    definition: Definition
+
+
+PlaybookOptions = list[PlaybookOption]
 
 
 def list_available(incident: Incident, kind: str) -> PlaybookOptions:
@@ -21,15 +31,23 @@ def list_available(incident: Incident, kind: str) -> PlaybookOptions:
     Playbooks written for other services come last.
     """
     available = [
-        (playbook, definition)
+        PlaybookOption(playbook, definition)
         for playbook, definition, missing_roles in list_with_missing_roles(incident, kind)
         if not missing_roles
     ]
     if kind == "forward":  # handing control back to Git first, then the simplest; a hotfix is a deliberate choice
-        available.sort(key=lambda pair: (not pair[1].resumes_gitops, len(pair[1].steps)))
+        available.sort(key=lambda option: (not option.definition.resumes_gitops, len(option.definition.steps)))
     else:
-        available.sort(key=lambda pair: preference_key(pair[1]))
-    return sorted(available, key=lambda pair: not pair[1].fits.includes_service(incident.service.known_slugs))
+        available.sort(key=lambda option: preference_key(option.definition))
+    return sorted(
+        available, key=lambda option: not option.definition.fits.includes_service(incident.service.known_slugs)
+    )
+
+
+def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | None:
+    """Return the option with this slug, else the default one, or None if there are no options."""
+    default = options[0] if options else None
+    return next((option for option in options if option.playbook.slug == slug), default)
 
 
 def select_for_release(incident: Incident, deployment: Deployment) -> Revision:

@@ -10,6 +10,7 @@ from apps.accounts.rest_api import get_or_404
 from apps.deployments.models import Environment
 from apps.incidents import scope
 from apps.incidents.models import Incident
+from apps.rollbacks.views.proposal_form import SelectionForm
 
 
 @dataclass(frozen=True)
@@ -29,7 +30,7 @@ class EnvironmentSelection:
 
 def select_environment(request: Request, incident: Incident, path: str, /, **params: object) -> EnvironmentSelection:
     """Return the requested environment, by default the primary. Links lead to `path`. Raises `NotFoundError`."""
-    environment_id = request.POST.get("environment") or request.GET.get("environment")
+    environment_id = SelectionForm(request.POST, request.GET).get_selection("environment")
     environments = scope.get_environments(incident)
     selected = environments[0]
     if environment_id:

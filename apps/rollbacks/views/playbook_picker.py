@@ -14,9 +14,7 @@ from apps.core.pickers.picker import Choice, StaticPicker
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
 from apps.incidents.scope import focus_on
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.models import Playbook
-from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available
+from apps.rollbacks.planning.available_playbooks import PlaybookOption, PlaybookOptions, find_option, list_available
 
 
 class PlaybookForm(forms.Form):
@@ -25,7 +23,7 @@ class PlaybookForm(forms.Form):
     playbook = PickerField(label="Playbook", by_value=True)
 
     def __init__(self, incident: Incident, kind: str, playbooks: PlaybookOptions, requested_slug: str) -> None:
-        default_slug = playbooks[0][0].slug if playbooks else ""
+        default_slug = playbooks[0].playbook.slug if playbooks else ""
         super().__init__({"playbook": requested_slug or default_slug}, auto_id="choose_%s")
         bind_pickers(
             self,
@@ -34,10 +32,10 @@ class PlaybookForm(forms.Form):
             ),
         )
 
-    def get_selected(self, playbooks: PlaybookOptions) -> tuple[Playbook, Definition] | None:
+    def get_selected(self, playbooks: PlaybookOptions) -> PlaybookOption | None:
         """Return the selected playbook. If the selection is invalid, return the default; the field shows the error."""
         slug = self.cleaned_data["playbook"] if self.is_valid() else ""
-        return next((pair for pair in playbooks if pair[0].slug == slug), playbooks[0] if playbooks else None)
+        return find_option(playbooks, slug)
 
 
 def get_picker_choices(person: Person, picker_key: str) -> StaticPicker:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
 from uuid import UUID
 
 from django.contrib import messages
@@ -37,7 +36,7 @@ from apps.incidents.duplicates import redirect_if_merged
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context
 from apps.playbooks import upkeep
-from apps.playbooks.definition.playbook import Definition, Step
+from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.models import Playbook
 from apps.rollbacks import proposals
 from apps.rollbacks.advice import reproposal
@@ -47,12 +46,17 @@ from apps.rollbacks.planning import backup_choices
 from apps.rollbacks.planning.applicable_steps import (
     RevertedChanges,
     build_condition_facts,
+    filter_steps,
     get_reverted_changes,
     preview_steps,
-    select_steps,
 )
 from apps.rollbacks.planning.approval_rules import predict_start_policy
-from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available, list_unavailable
+from apps.rollbacks.planning.available_playbooks import (
+    PlaybookOption,
+    PlaybookOptions,
+    list_available,
+    list_unavailable,
+)
 from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
     SchemaVerdict,
@@ -63,7 +67,7 @@ from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.states import FINAL_STATES
 from apps.rollbacks.views.environment_selection import EnvironmentSelection, select_environment
 from apps.rollbacks.views.playbook_picker import PlaybookForm
-from apps.rollbacks.views.proposal_form import ProposalForm
+from apps.rollbacks.views.proposal_form import ProposalForm, SelectionForm
 from apps.rollbacks.views.viewer_context import get_rollback_or_404
 
 
@@ -83,7 +87,7 @@ def new_rollback(request: Request) -> HttpResponse:
     playbook_form = PlaybookForm(incident, kind, playbooks, form.get_selection("playbook"))
     selected = playbook_form.get_selected(playbooks)
     if selected:
-        _drop_inherited_defaults(form, playbooks, selected[0])
+        _drop_inherited_defaults(form, playbooks, selected.playbook)
     is_submitted = request.method == "POST" and not form.is_refresh
     if is_submitted and not (data["playbook"] and playbook_form.is_valid()):
         messages.error(
@@ -126,7 +130,7 @@ def roll_forward(request: Request, environment: UUID) -> HttpResponse:
 
 def get_incident_or_404(request: Request) -> Incident:
     """Return the incident that the `incident` parameter names."""
-    incident_id = request.POST.get("incident") or request.GET.get("incident") or ""
+    incident_id = SelectionForm(request.POST, request.GET).get_selection("incident")
     try:
         incidents = Incident.objects.visible_to(request.person).filter(pk=UUID(incident_id))
     except ValueError:
@@ -159,7 +163,7 @@ def _drop_inherited_defaults(form: ProposalForm, playbooks: PlaybookOptions, sel
 
 
 def _submit_proposal(
-    request: Request, form: ProposalForm, selection: EnvironmentSelection, selected: tuple[Playbook, Definition]
+    request: Request, form: ProposalForm, selection: EnvironmentSelection, selected: PlaybookOption
 ) -> HttpResponse:
     incident = selection.incident
     playbook, definition = selected
@@ -183,53 +187,64 @@ def _submit_proposal(
 
 
 def _build_context(
-    request: Request, form: ProposalForm, incident: Incident, selected: tuple[Playbook, Definition] | None
-) -> dict[str, Any]:
+    request: Request, form: ProposalForm, incident: Incident, selected: PlaybookOption | None
+) -> dict[str, object]:
     """Return the proposal form's context: the targets, the inputs, and previews of the steps and approvals."""
-    kind = str(selected[1].kind) if selected else request.GET.get("kind", "rollback")
-    all_targets = candidates.list_targets(
-        incident.environment,
-        incident.started_at if kind == "rollback" else None,
-        visibility=get_release_visibility(request.person),
-    )
-    keeps_release = selected is not None and selected[1].keeps_release
     environment = incident.environment
-    can_undo_rollout = kind == "rollback" and environment.desired_id not in (None, environment.live_id)
-    targets = [] if keeps_release else [target for target in all_targets if can_undo_rollout or not target.is_live]
+    kind = str(selected.definition.kind) if selected else request.GET.get("kind", "rollback")
+    is_rollback = kind == "rollback"
+    keeps_release = selected is not None and selected.definition.keeps_release
+    replaces_release = is_rollback and not keeps_release
+    targets = _list_targets(request, incident, is_rollback=is_rollback)
+    if keeps_release:
+        targets = []
     requested_id = form.get_selection("target")
     target_id = resolve_deployment_id(requested_id) if requested_id else _get_default_target_id(targets, incident, kind)
     target = next((candidate.deployment for candidate in targets if str(candidate.deployment.pk) == target_id), None)
-    source = environment.rollback_source(target) if kind == "rollback" and not keeps_release else environment.live
+    source = environment.rollback_source(target) if replaces_release else environment.live
     reverted = get_reverted_changes(source, target)
-    inputs = form.read_inputs(selected[1]) if selected else {}
+    inputs = form.read_inputs(selected.definition) if selected else {}
     schema_verdicts = {}
-    if selected and kind == "rollback":
-        schema_verdicts = _assess_schema_compatibility(targets, incident, selected[1], inputs)
-    return {
+    if selected and is_rollback:
+        schema_verdicts = _assess_schema_compatibility(targets, incident, selected.definition, inputs)
+    schema_verdict = schema_verdicts.get(target_id)
+    context: dict[str, object] = {
         "incident": incident,
         "kind": kind,
         "unavailable_playbooks": list_unavailable(incident, kind),
         "selected_playbook": selected,
-        "stale_reasons": upkeep.list_current_stale_reasons(selected[0]) if selected else [],
         "targets": [(target, schema_verdicts.get(str(target.deployment.pk))) for target in targets],
-        "unstored_releases": list_unstored_releases(environment) if kind == "rollback" and not keeps_release else [],
+        "unstored_releases": list_unstored_releases(environment) if replaces_release else [],
         "selected_target_id": target_id,
         "versions_needing_reason": [candidate.deployment.version for candidate in targets if candidate.needs_reason],
         "reason": form.get_text("reason"),
-        "schema_verdict": schema_verdicts.get(target_id),
-        "steps": _preview_steps(selected[1], incident, inputs, schema_verdicts.get(target_id), reverted)
-        if selected
-        else [],
-        "inputs": _build_input_fields(incident, selected[1], form) if selected else [],
+        "schema_verdict": schema_verdict,
         "time_zone": timezone.get_current_timezone_name(),
-        "approval_preview": _preview_approval(*selected, incident, request.person, inputs, reverted)
-        if selected
-        else None,
         "unfinished_run": _find_unfinished_run(incident),
-        "run_ahead": find_run_ahead(Rollback(environment=incident.environment), timezone.now()),
-        "maintenance_window": find_window(environment.live) if kind == "rollback" else None,
-        "reservations": _list_conflicting_reservations(selected[1], incident, request) if selected else [],
+        "run_ahead": find_run_ahead(Rollback(environment=environment), timezone.now()),
+        "maintenance_window": find_window(environment.live) if is_rollback else None,
     }
+    if selected is None:
+        return {**context, "stale_reasons": [], "steps": [], "inputs": [], "approval_preview": None, "reservations": []}
+    playbook, definition = selected
+    facts = _build_facts(incident, inputs, schema_verdict.migrations if schema_verdict else None, reverted)
+    return {
+        **context,
+        "stale_reasons": upkeep.list_current_stale_reasons(playbook),
+        "steps": preview_steps(definition, facts),
+        "inputs": _build_input_fields(incident, definition, form),
+        "approval_preview": _preview_approval(playbook, definition, incident, request.person, inputs, reverted),
+        "reservations": _list_conflicting_reservations(definition, incident, request),
+    }
+
+
+def _list_targets(request: Request, incident: Incident, *, is_rollback: bool) -> list[candidates.Target]:
+    """Return the selectable releases. The live one is among them only to undo a rollout in progress."""
+    environment = incident.environment
+    before = incident.started_at if is_rollback else None
+    targets = candidates.list_targets(environment, before, visibility=get_release_visibility(request.person))
+    can_undo_rollout = is_rollback and environment.desired_id not in (None, environment.live_id)
+    return [target for target in targets if can_undo_rollout or not target.is_live]
 
 
 def _build_refresh_attributes() -> dict[str, str]:
@@ -245,37 +260,24 @@ def _build_refresh_attributes() -> dict[str, str]:
     }
 
 
-def _preview_steps(
-    definition: Definition,
-    incident: Incident,
-    inputs: dict[str, Any],
-    schema_verdict: SchemaVerdict | None,
-    reverted: RevertedChanges,
-) -> list[tuple[Step, str]]:
-    """Return each step with the reason why it would be omitted, given the inputs so far."""
-    return preview_steps(
-        definition, _build_facts(incident, inputs, schema_verdict.migrations if schema_verdict else None, reverted)
-    )
-
-
 def _build_facts(
     incident: Incident,
-    inputs: dict[str, Any],
+    inputs: dict[str, object],
     migrations: Sequence[AppliedMigration] | None,
     reverted: RevertedChanges | None = None,
-) -> dict[str, Any]:
+) -> dict[str, object]:
     return build_condition_facts(incident, incident.environment.rollback_source(), inputs, migrations, reverted)
 
 
 def _assess_schema_compatibility(
-    targets: list[candidates.Target], incident: Incident, definition: Definition, inputs: dict[str, Any]
+    targets: list[candidates.Target], incident: Incident, definition: Definition, inputs: dict[str, object]
 ) -> dict[str, SchemaVerdict]:
     """Return a schema verdict for each target, taking the playbook's database steps into account."""
     verdicts = {}
     assessments = assess_targets([target.deployment for target in targets], incident.environment.rollback_source())
     for target in targets:
         verdict = assessments[target.deployment.pk]
-        applicable, _ = select_steps(definition, _build_facts(incident, inputs, verdict.migrations))
+        applicable = filter_steps(definition, _build_facts(incident, inputs, verdict.migrations))
         verdicts[str(target.deployment.pk)] = replace(verdict, steps=predict_database_steps(applicable))
     return verdicts
 
@@ -297,9 +299,9 @@ def _preview_approval(
     definition: Definition,
     incident: Incident,
     requester: Person,
-    inputs: dict[str, Any],
+    inputs: dict[str, object],
     reverted: RevertedChanges,
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Return who will have to approve at this severity, under which rule, and within how many minutes."""
     policy_decision = predict_start_policy(
         incident, definition, playbook.published.number if playbook.published else 0, inputs, reverted
@@ -346,7 +348,7 @@ def _find_unfinished_run(incident: Incident) -> Rollback | None:
     return runs.select_related("approval_request").order_by("-proposed_at").first()
 
 
-def _build_input_fields(incident: Incident, definition: Definition, form: ProposalForm) -> list[dict[str, Any]]:
+def _build_input_fields(incident: Incident, definition: Definition, form: ProposalForm) -> list[dict[str, object]]:
     backups = backup_choices.fetch_backups(incident.environment, definition)
     return [
         {

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django import forms
 from django.http import QueryDict
 
@@ -11,8 +9,22 @@ from apps.playbooks.definition.playbook import Definition, Input
 from apps.rollbacks.views.input_fields import format_default, parse_input
 
 
-class ProposalForm(forms.Form):
-    """The playbook, target, inputs and reason of a proposal. The query string prefills what was not submitted.
+class SelectionForm(forms.Form):
+    """The incident and environment that a page is about. The query string prefills what was not submitted."""
+
+    incident = forms.CharField(required=False, strip=False)
+    environment = forms.CharField(required=False, strip=False)
+
+    def __init__(self, data: QueryDict, query: QueryDict) -> None:
+        super().__init__(data.dict(), initial=query.dict())
+
+    def get_selection(self, field_name: str) -> str:
+        """Return the submitted value or, if that is empty, the one in the query string."""
+        return str(self.data.get(field_name) or self.initial.get(field_name, ""))
+
+
+class ProposalForm(SelectionForm):
+    """The playbook, target, inputs and reason of a proposal.
 
     Planning validates the values, because which are allowed depends on the playbook and on the providers.
     """
@@ -23,9 +35,6 @@ class ProposalForm(forms.Form):
     target = forms.CharField(required=False, strip=False)
     reason = forms.CharField(required=False, strip=False)
 
-    def __init__(self, data: QueryDict, query: QueryDict) -> None:
-        super().__init__(data.dict(), initial=query.dict())
-
     @property
     def is_refresh(self) -> bool:
         """Whether the page was submitted only to be rendered again for another selection."""
@@ -35,14 +44,10 @@ class ProposalForm(forms.Form):
         """Return the submitted value, else the one in the query string, else the default."""
         return str(self.data.get(field_name, self.initial.get(field_name, default)))
 
-    def get_selection(self, field_name: str) -> str:
-        """Like `get_text`, but an empty submitted value also falls back to the query string."""
-        return str(self.data.get(field_name) or self.initial.get(field_name, ""))
-
     def get_input_text(self, input_spec: Input) -> str:
         return self.get_text(_get_field_name(input_spec), format_default(input_spec))
 
-    def read_inputs(self, definition: Definition) -> dict[str, Any]:
+    def read_inputs(self, definition: Definition) -> dict[str, object]:
         """Return the playbook's input values. Lists are comma-separated."""
         return {spec.name: parse_input(spec, self.get_input_text(spec)) for spec in definition.inputs}
 

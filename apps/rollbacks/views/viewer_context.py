@@ -36,7 +36,7 @@ from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_active_toggles
 from apps.rollbacks.progress.steps import build_step_outlines
-from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES
+from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepApprovalState
 from apps.rollbacks.step_requests import get_open_requests
 from apps.rollbacks.views.groups import membership
 from apps.rollbacks.views.run_page import build_shared_context, with_page_relations
@@ -46,38 +46,41 @@ APPROVAL_EXPIRED_MESSAGE = "The approval has expired. No requests were sent."
 RESUME_APPROVAL_MESSAGE = "After a long wait, one more user must approve before the run resumes."
 
 
-def build_ballot(rollback: Rollback, request: Request, card: Mapping[str, Any], plan: PlanDocument) -> dict[str, Any]:
+def build_ballot(
+    rollback: Rollback, request: Request, card: Mapping[str, Any], plan: PlanDocument
+) -> dict[str, object]:
     """Return whether and in which role the viewer may vote, or why not. `card` is the shared approval card."""
-    person, approval_request, now = request.person, rollback.approval_request, timezone.now()
+    person, approval_request = request.person, rollback.approval_request
+    now = timezone.now()
     permission, approver_slot = approvals.resolve_voter_slot(person, approval_request, now=now)
     if needs_no_approver := self_approval.needs_no_approvers(approval_request):
         permission = self_approval.may_start(person, approval_request, now=now)
     required_count = len(approval_request.slots.all())
-    approval_count = sum(vote.decision == "approve" for vote in approval_request.votes.all())
-    can_vote = bool(permission) and rollback.state == "awaiting_approval"
-    has_voted = approval_request.state == ApprovalState.OPEN and any(
-        vote.person_id == person.pk for vote in approval_request.votes.all()
-    )
-    recently_authenticated, role_labels = has_recent_sign_in(request), card["names"]
+    votes = approval_request.votes.all()
+    approval_count = sum(vote.decision == "approve" for vote in votes)
+    is_pending = rollback.state == RollbackState.AWAITING_APPROVAL
+    is_open = approval_request.state == ApprovalState.OPEN
+    is_requester = person.pk == rollback.requester_id
+    can_vote = bool(permission) and is_pending
+    has_voted = is_open and any(vote.person_id == person.pk for vote in votes)
+    recently_authenticated = has_recent_sign_in(request)
+    needs_input = bool(approval_request.confirm or approval_request.risks or not recently_authenticated)
     return {
         "can_vote": can_vote,
         "status_text": _describe_pending_approvers(card) if has_voted else permission.reason,
-        "is_requester": person.pk == rollback.requester_id and rollback.state == "awaiting_approval",
+        "is_requester": is_requester and is_pending,
         "needs_no_approver": needs_no_approver,
-        "role": role_labels.get(approver_slot[1], approver_slot[1]) if approver_slot else "",
+        "role": card["names"].get(approver_slot[1], approver_slot[1]) if approver_slot else "",
         "vote_number": approval_count + 1,
         "required_count": required_count,
         "is_last_vote": approval_count + 1 == required_count,
         "has_recent_sign_in": recently_authenticated,
         "reauth_methods": get_methods(request.user) if can_vote and not recently_authenticated else None,
-        "needs_input": can_vote
-        and bool(approval_request.confirm or approval_request.risks or not recently_authenticated),
+        "needs_input": can_vote and needs_input,
         "action_label": build_run_title(rollback, plan).short,
         "has_voted": has_voted,
         "break_glass_allowed": person.organisation.break_glass_allowed,
-        "may_work_alone": person.pk == rollback.requester_id
-        and approval_request.state == ApprovalState.OPEN
-        and may_work_alone(person),
+        "may_work_alone": is_requester and is_open and may_work_alone(person),
     }
 
 
@@ -92,7 +95,7 @@ def _describe_pending_approvers(card: Mapping[str, Any]) -> str:
 
 def get_available_actions(
     rollback: Rollback, person: Person, steps: Sequence[Mapping[str, Any]], summary: EffectSummary
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Return whether the viewer may pause, resume or cancel now, with a reason if not."""
     permission = permissions.may_operate(person, rollback)
     if not permission:
@@ -106,6 +109,11 @@ def get_available_actions(
         resume_notice = APPROVAL_EXPIRED_MESSAGE
     else:
         resume_notice = RESUME_APPROVAL_MESSAGE if awaits_approval else ""
+    cancel_summary = ""
+    if cancel_permission and rollback.state in ACTIVE_STATES:
+        cancel_summary = (
+            f"If you cancel now, {describe_cancellation(steps, summary)}{_format_uninterruptible_steps(steps)}"
+        )
     return {
         "pause": bool(permissions.can_pause(rollback)),
         "resume": bool(permissions.can_resume(rollback)) and not approval_expired and not awaits_approval,
@@ -113,15 +121,11 @@ def get_available_actions(
         "resume_notice": resume_notice,
         "cancel": bool(cancel_permission),
         "denial_reason": "" if cancel_permission or rollback.state not in ACTIVE_STATES else cancel_permission.reason,
-        "cancel_summary": (
-            f"If you cancel now, {describe_cancellation(steps, summary)}{_format_uninterruptible_steps(steps)}"
-        )
-        if cancel_permission and rollback.state in ACTIVE_STATES
-        else "",
+        "cancel_summary": cancel_summary,
     }
 
 
-def _get_member_actions(group_id: UUID, person: Person) -> dict[str, Any]:
+def _get_member_actions(group_id: UUID, person: Person) -> dict[str, object]:
     """Return the group's controls, as offered on a member's page."""
     status = coordinator.load_status(group_id)
     scope_notice = f"Pausing or cancelling acts on all {len(status.members)} environments of {status.group.reference}."
@@ -135,24 +139,20 @@ def _format_uninterruptible_steps(steps: Sequence[Mapping[str, Any]]) -> str:
 
 def build_cancel_dialog(
     rollback: Rollback, steps: Sequence[Mapping[str, Any]], summary: EffectSummary
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Return the cancel dialog's context, with what would happen to each step."""
     if rollback.group_id:
         return membership.build_cancel_dialog(coordinator.load_status(rollback.group_id))
-    awaiting_approval = rollback.state == "awaiting_approval"
+    url = reverse("rollbacks:create_cancellation", args=[rollback.pk])
+    if rollback.state == RollbackState.AWAITING_APPROVAL:
+        title = "Withdraw this request?"
+        return {"url": url, "title": title, "lead": NOTHING_SENT_MESSAGE, "points": [], "keep": "Keep request"}
     points = [
         {"state": step["state"], "text": f"{_get_cancel_outcome_label(step, summary)}: {step['title']}"}
         for step in steps
     ]
-    return {
-        "url": reverse("rollbacks:create_cancellation", args=[rollback.pk]),
-        "title": "Withdraw this request?" if awaiting_approval else "Cancel this rollback?",
-        "lead": NOTHING_SENT_MESSAGE
-        if awaiting_approval
-        else f"No new requests will be sent.{_format_uninterruptible_steps(steps)} Result after cancelling:",
-        "points": [] if awaiting_approval else points,
-        "keep": "Keep request" if awaiting_approval else "Keep running",
-    }
+    lead = f"No new requests will be sent.{_format_uninterruptible_steps(steps)} Result after cancelling:"
+    return {"url": url, "title": "Cancel this rollback?", "lead": lead, "points": points, "keep": "Keep running"}
 
 
 def _get_cancel_outcome_label(step: Mapping[str, Any], summary: EffectSummary) -> str:
@@ -162,9 +162,8 @@ def _get_cancel_outcome_label(step: Mapping[str, Any], summary: EffectSummary) -
         return "Will still run"
     if step.get("ends"):
         return "Will be aborted"
-    if any(request.position == position for request in summary.in_flight) or (
-        step["state"] in STEP_IN_PROGRESS_STATES and not step.get("by_hand")
-    ):
+    is_in_flight = any(request.position == position for request in summary.in_flight)
+    if is_in_flight or (step["state"] in STEP_IN_PROGRESS_STATES and not step.get("by_hand")):
         return "Will finish first"
     positions_by_label = {
         "Remains applied": summary.applied,
@@ -200,7 +199,7 @@ def _get_permitted_rollback(request: Request, pk: UUID, queryset: QuerySet[Rollb
 
 def _list_step_options(rollback: Rollback, step: Step | None, person: Person) -> list[StepOption]:
     """Return the viewer's options if the run waits for a decision."""
-    return list_options(rollback, step, person) if step and rollback.state == "needs_operator" else []
+    return list_options(rollback, step, person) if step and rollback.state == RollbackState.NEEDS_OPERATOR else []
 
 
 def _list_unreachable(approval_requests: Iterable[ApprovalRequest], viewer: Person) -> list[UnreachableApprovers]:
@@ -209,13 +208,15 @@ def _list_unreachable(approval_requests: Iterable[ApprovalRequest], viewer: Pers
     return list(filter(None, warnings))
 
 
-def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
+def build_actions_context(person: Person, rollback: Rollback) -> dict[str, object]:
     """Return the context for an approved run's buttons. Kept minimal: every viewer reloads it after every event."""
     plan, steps = load_plan(rollback), list(rollback.steps.prefetch_related("attempts"))
     active_toggles, summary = list_active_toggles(rollback, plan, steps), summarise_effects(steps)
     rows = annotate_cleanup(build_step_outlines(rollback, steps, plan), active_toggles)
     current_step = find_current_step(rollback, steps, active_toggles)
-    may_await_approval = rollback.state == "needs_operator" or any(step.agreement == "asked" for step in steps)
+    may_await_approval = rollback.state == RollbackState.NEEDS_OPERATOR or any(
+        step.agreement == StepApprovalState.ASKED for step in steps
+    )
     step_requests = get_open_requests([step.pk for step in steps]) if may_await_approval else ()
     return {
         "rollback": rollback,
@@ -228,7 +229,7 @@ def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
     }
 
 
-def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryDict | None = None) -> dict[str, Any]:
+def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryDict | None = None) -> dict[str, object]:
     """Return the shared page context plus the viewer's. `submitted` holds the form values entered so far."""
     shared_context = build_shared_context(rollback)
     submitted = submitted or pop_pending_form(request, reverse("rollbacks:create_approval", args=[rollback.pk]))

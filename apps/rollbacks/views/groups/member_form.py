@@ -16,7 +16,7 @@ from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.available_playbooks import PlaybookOptions
+from apps.rollbacks.planning.available_playbooks import PlaybookOptions, find_option
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
@@ -63,10 +63,7 @@ class MemberForm(forms.Form):
         self.environment, self.unfinished_run = environment, unfinished_run
         self.is_selected = bool(values.get("selected"))
         self.targets = _list_targets(incident, environment)
-        default_pair = playbooks[0] if playbooks else (None, None)
-        self.selected_playbook, definition = next(
-            (pair for pair in playbooks if pair[0].slug == values.get("playbook")), default_pair
-        )
+        self.selected_playbook, definition = find_option(playbooks, values.get("playbook")) or (None, None)
         self.input_specs = definition.inputs if definition else ()
         self.keeps_release = bool(definition and definition.keeps_release)
         self.values = {**self._get_defaults(), **values}

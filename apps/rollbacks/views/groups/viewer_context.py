@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from urllib.parse import urlencode
 
 from django.db.models import prefetch_related_objects
@@ -32,7 +31,7 @@ from apps.rollbacks.views.groups.membership import build_cancel_dialog, get_cont
 from apps.rollbacks.views.groups.progress import GroupProgress, MemberProgress
 
 
-def build_viewer_context(request: Request, progress: GroupProgress) -> dict[str, Any]:
+def build_viewer_context(request: Request, progress: GroupProgress) -> dict[str, object]:
     """Return the viewer's ballot, controls and choices. Every viewer reloads it after every event."""
     group, person = progress.group, request.person
     is_pending = group.state == RollbackState.AWAITING_APPROVAL
@@ -80,7 +79,7 @@ def _has_reached_target(member: MemberProgress) -> bool:
     return run.target_id != run.previous_id and run.environment.rollback_source(run.target) == run.target
 
 
-def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, Any]:
+def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object]:
     """Return what the viewer's decision would cover and what it requires, or why they cannot decide."""
     person, group = request.person, progress.group
     requests = [run.approval_request for run in progress.status.members]
@@ -94,13 +93,13 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, Any]:
     has_voted = any(vote.person_id == person.pk for joint_request in requests for vote in joint_request.votes.all())
     needs_sign_in = bool(vote_scope.permission) and not has_recent_sign_in(request)
     status_text = "You approved. Waiting for the other approvers." if has_voted else vote_scope.permission.reason
+    if progress.is_stale:
+        status_text = "The plans are out of date. The requester must update them."
     return {
         "can_vote": bool(vote_scope.permission),
         "can_reject": bool(vote_scope.assignments),
         "verb": _get_verb(vote_scope, progress.status),
-        "status_text": "The plans are out of date. The requester must update them."
-        if progress.is_stale
-        else status_text,
+        "status_text": status_text,
         "covered_count": len(vote_scope.requests),
         "covered_environments": format_environments(
             [member.run.environment for member in covered], len(vote_scope.requests)
@@ -162,7 +161,7 @@ def _get_freeze_url(person: Person, progress: GroupProgress) -> str:
     return f"{reverse('deployments:freezes')}?{urlencode(initial)}#new-freeze"
 
 
-def _build_choices(person: Person, progress: GroupProgress) -> dict[str, Any]:
+def _build_choices(person: Person, progress: GroupProgress) -> dict[str, object]:
     """Return the viewer's options while a member is stuck or has failed."""
     status, stopped = progress.status, progress.stopped
     return {
