@@ -88,7 +88,8 @@ class RollbacksConfig(AppConfig):
         from apps.core.periodic_tasks import register_periodic_task
         from apps.rollbacks import events
         from apps.rollbacks.commits import fetching, queue
-        from apps.rollbacks.engine import coordinator, drift_watch
+        from apps.rollbacks.engine import drift_watch
+        from apps.rollbacks.groups import coordinator
         from apps.rollbacks.groups import events as group_events
         from apps.rollbacks.groups.models import RollbackGroup
         from apps.rollbacks.lease import spool
@@ -141,8 +142,8 @@ class RollbacksConfig(AppConfig):
         from apps.incidents import merging, next_step
         from apps.rollbacks import hooks, incident_merging, search
         from apps.rollbacks.engine import release_cause
+        from apps.rollbacks.groups.views import shared_context as group_page
         from apps.rollbacks.views import playbook_picker, run_page
-        from apps.rollbacks.views.groups import shared_context as group_page
         from apps.timeline.live import stream
 
         merging.register_merge_blocker(incident_merging.get_merge_blocker)

@@ -12,7 +12,7 @@ from apps.accounts.models import Person
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.rollbacks import lifecycle
-from apps.rollbacks.engine import coordinator
+from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback

@@ -20,6 +20,8 @@ from apps.incidents.next_step import NextStep, RecoveryForecast
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.engine.worker import count_live_workers
+from apps.rollbacks.groups.views import incident_summary
+from apps.rollbacks.groups.views.progress import load_progress
 from apps.rollbacks.interventions.failure_summary import load_summary
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
@@ -34,8 +36,6 @@ from apps.rollbacks.progress.forecast import (
 )
 from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, RollbackState, StageState
 from apps.rollbacks.step_requests import get_open_requests
-from apps.rollbacks.views.groups import incident_summary
-from apps.rollbacks.views.groups.progress import load_progress
 
 
 def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:

@@ -3,10 +3,10 @@
 from django.urls import path
 
 from apps.rollbacks import views
+from apps.rollbacks.groups.views import actions as group_actions
+from apps.rollbacks.groups.views import pages as group_pages
+from apps.rollbacks.groups.views import proposal as group_proposal
 from apps.rollbacks.views import runner_jobs, still_running
-from apps.rollbacks.views.groups import actions as group_actions
-from apps.rollbacks.views.groups import pages as group_pages
-from apps.rollbacks.views.groups import proposal as group_proposal
 
 app_name = "rollbacks"
 urlpatterns = [

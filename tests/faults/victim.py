@@ -8,7 +8,8 @@ from uuid import UUID
 from django.db import OperationalError
 
 from apps.core.clock import database_now
-from apps.rollbacks.engine import coordinator, loop
+from apps.rollbacks.engine import loop
+from apps.rollbacks.groups import coordinator
 from apps.rollbacks.models import Rollback
 
 IDLE_STATES = frozenset({"succeeded", "failed", "cancelled", "needs_operator", "paused"})

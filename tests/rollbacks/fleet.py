@@ -16,9 +16,9 @@ from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Revision
-from apps.rollbacks.engine import coordinator, loop, worker
+from apps.rollbacks.engine import loop, worker
+from apps.rollbacks.groups import coordinator, proposals
 from apps.rollbacks.groups import lifecycle as groups
-from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM

@@ -41,7 +41,7 @@ from apps.communications.outbox.outbox import NotificationFields, enqueue
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 from apps.rollbacks import events
-from apps.rollbacks.engine import coordinator
+from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import events as group_events
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus

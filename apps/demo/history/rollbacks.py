@@ -23,7 +23,8 @@ from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook
 from apps.rollbacks import causes, commands, events, proposals, recovery
 from apps.rollbacks.changes import describe_failure, get_changes
-from apps.rollbacks.engine import attempts, coordinator, served_release
+from apps.rollbacks.engine import attempts, served_release
+from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import proposals as group_proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Attempt, Rollback, Step

@@ -23,7 +23,6 @@ from apps.rollbacks.engine import (
     admission,
     approved_credentials,
     attempts,
-    coordinator,
     reconciler,
     run_end,
     step_approvals,
@@ -50,6 +49,7 @@ from apps.rollbacks.engine.decisions import (
     Wait,
 )
 from apps.rollbacks.engine.scheduler import decide, fail_if_optional
+from apps.rollbacks.groups import coordinator
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.lease import Heartbeat, Lease, LeaseLostError, acquire, fenced, release
 from apps.rollbacks.lease.leased_run import LeasedRun

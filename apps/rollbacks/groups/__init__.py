@@ -1,4 +1,1 @@
-"""Coordinated rollbacks: their model, events, status, proposals and operations.
-
-`engine/coordinator.py` advances them. It is part of the engine because it admits runs and the run loop calls it.
-"""
+"""Coordinated rollbacks: their model, events, status, proposals, operations, coordinator and pages."""

@@ -33,7 +33,7 @@ class RollbackGroupQuerySet(models.QuerySet["RollbackGroup"]):
 class RollbackGroup(OrganisationRow):
     """A coordinated rollback. Its members are ordinary runs, one per environment, each assigned to a stage.
 
-    - `state` summarises the members' states; see `engine/coordinator.py`.
+    - `state` summarises the members' states; see `coordinator.py`.
     - `current_stage` is the last stage that was allowed to start, or 0 until every environment is reserved.
     - `accepted_stage` is the last stage after which an operator chose to continue although it had not succeeded.
     - `waiting_since` is set while later stages wait for a user to resume or continue.

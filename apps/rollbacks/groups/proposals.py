@@ -29,7 +29,7 @@ from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.rollbacks import permissions, proposals
-from apps.rollbacks.engine import coordinator
+from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import events as group_events
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.permissions import may_replan

@@ -32,6 +32,7 @@ from apps.rollbacks.changes import Change, Effect, get_changes, group_by_effect
 from apps.rollbacks.effects import get_uninterruptible_notice, summarise_effects
 from apps.rollbacks.engine.run_end import makes_target_live
 from apps.rollbacks.engine.worker import count_live_workers
+from apps.rollbacks.groups.views.membership import find_membership
 from apps.rollbacks.interventions.failure_summary import build_summary
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
@@ -62,7 +63,6 @@ from apps.rollbacks.states import (
     RollbackState,
     StepState,
 )
-from apps.rollbacks.views.groups.membership import find_membership
 from apps.timeline.live import stream
 from apps.timeline.models import Event
 

@@ -22,6 +22,7 @@ from apps.incidents.scope import focus_on
 from apps.rollbacks import commands, step_requests
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.effects import summarise_effects
+from apps.rollbacks.groups.views.membership import find_membership
 from apps.rollbacks.interventions import diagnosis, requests, results
 from apps.rollbacks.interventions.failure_summary import build_summary
 from apps.rollbacks.interventions.options import is_in_hold_period, list_operators, list_options, needs_decision
@@ -34,7 +35,6 @@ from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_activ
 from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_jobs
 from apps.rollbacks.progress.steps import format_with_versions, get_display_state, get_support_url
 from apps.rollbacks.views.forms import StepDecisionForm
-from apps.rollbacks.views.groups.membership import find_membership
 from apps.rollbacks.views.viewer_context import build_cancel_dialog, get_available_actions, get_rollback_or_404
 
 OPTION_NAMES = {"retry", "adoption", "skip", "compensation", "cancellation"}

@@ -28,7 +28,8 @@ from apps.core.exceptions import NotFoundError
 from apps.incidents.labels import build_run_header_context
 from apps.rollbacks import paused_runs, permissions
 from apps.rollbacks.effects import EffectSummary, summarise_effects
-from apps.rollbacks.engine import coordinator
+from apps.rollbacks.groups import coordinator
+from apps.rollbacks.groups.views import membership
 from apps.rollbacks.interventions.options import StepOption, describe_cancellation, list_options
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
@@ -38,7 +39,6 @@ from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_activ
 from apps.rollbacks.progress.steps import build_step_outlines
 from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepApprovalState
 from apps.rollbacks.step_requests import get_open_requests
-from apps.rollbacks.views.groups import membership
 from apps.rollbacks.views.run_page import build_shared_context, with_page_relations
 
 NOTHING_SENT_MESSAGE = "No requests have been sent, so nothing will change."

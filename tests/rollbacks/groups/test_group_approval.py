@@ -16,8 +16,7 @@ from apps.deployments.production import host_polling
 from apps.incidents import scope
 from apps.rollbacks import commands
 from apps.rollbacks import proposals as run_proposals
-from apps.rollbacks.engine import coordinator
-from apps.rollbacks.groups import proposals
+from apps.rollbacks.groups import coordinator, proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.timeline.audit_log import SYSTEM

@@ -10,7 +10,8 @@ from apps.deployments.freezes.kill_switch import lock_switches
 from apps.deployments.models import FreezeSwitch
 from apps.deployments.production import host_polling
 from apps.rollbacks import lifecycle, paused_runs
-from apps.rollbacks.engine import coordinator, loop
+from apps.rollbacks.engine import loop
+from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback

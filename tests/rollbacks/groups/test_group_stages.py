@@ -11,7 +11,8 @@ from apps.deployments.freezes import lifting
 from apps.deployments.models import Environment
 from apps.deployments.production import host_polling
 from apps.rollbacks import commands, lifecycle
-from apps.rollbacks.engine import coordinator, loop
+from apps.rollbacks.engine import loop
+from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback

@@ -10,7 +10,8 @@ from apps.incidents.models import Incident
 from apps.providers.simulation import Simulators
 from apps.providers.simulation.hosts import BAD_VERSION, GOOD_VERSION
 from apps.rollbacks import lifecycle, proposals
-from apps.rollbacks.engine import coordinator, loop
+from apps.rollbacks.engine import loop
+from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups import proposals as group_proposals
 from apps.rollbacks.models import Attempt, Rollback

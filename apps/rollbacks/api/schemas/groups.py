@@ -21,8 +21,7 @@ from apps.deployments.production.live_status import get_live_status
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
 from apps.rollbacks.api.schemas.plans import RollbackDeployment, RollbackPlaybook
 from apps.rollbacks.api.schemas.rollbacks import RollbackSummaryResponse
-from apps.rollbacks.engine import coordinator
-from apps.rollbacks.groups import permissions
+from apps.rollbacks.groups import coordinator, permissions
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 

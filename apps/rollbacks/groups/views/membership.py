@@ -8,8 +8,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.deployments.models import FreezeSwitch
-from apps.rollbacks.engine import coordinator
-from apps.rollbacks.groups import permissions
+from apps.rollbacks.groups import coordinator, permissions
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import FINAL_STATES, RollbackState

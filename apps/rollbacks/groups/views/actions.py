@@ -21,8 +21,8 @@ from apps.core.forms import ReasonForm
 from apps.rollbacks import commands
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.models import RollbackGroup
+from apps.rollbacks.groups.views.pages import get_first_member_or_404, render_page
 from apps.rollbacks.views.forms import PlanVoteForm
-from apps.rollbacks.views.groups.pages import get_first_member_or_404, render_page
 
 STALE_MESSAGE = (
     "The plans or an environment changed while you were reviewing them, so your decision was not recorded. This page "

@@ -18,13 +18,13 @@ from apps.incidents.labels import get_label
 from apps.incidents.page.member_events import MAX_EVENTS_READ, fold_member_events
 from apps.incidents.page.timeline import Entry, build_entry
 from apps.incidents.streams import get_audience_visibility
+from apps.rollbacks.groups.views import review
+from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress, describe_progress, load_progress
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
 from apps.rollbacks.progress.timeline import MAX_ENTRIES
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views import run_page
-from apps.rollbacks.views.groups import review
-from apps.rollbacks.views.groups.progress import GroupProgress, MemberProgress, describe_progress, load_progress
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.live import stream

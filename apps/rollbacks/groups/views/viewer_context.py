@@ -23,12 +23,12 @@ from apps.rollbacks.dependents import list_dependents
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups import permissions
 from apps.rollbacks.groups.status import GroupStatus
+from apps.rollbacks.groups.views import review
+from apps.rollbacks.groups.views.membership import build_cancel_dialog, get_controls
+from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.states import RollbackState
-from apps.rollbacks.views.groups import review
-from apps.rollbacks.views.groups.membership import build_cancel_dialog, get_controls
-from apps.rollbacks.views.groups.progress import GroupProgress, MemberProgress
 
 
 def build_viewer_context(request: Request, progress: GroupProgress) -> dict[str, object]:

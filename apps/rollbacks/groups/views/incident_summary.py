@@ -12,10 +12,10 @@ from apps.accounts.models import Person
 from apps.approvals.requests import joint_votes
 from apps.incidents.next_step import NextStep, RecoveryForecast
 from apps.rollbacks.engine.worker import count_live_workers
+from apps.rollbacks.groups.views.progress import GroupProgress, describe_progress
+from apps.rollbacks.groups.views.viewer_context import find_proposal_for_remaining, list_remaining
 from apps.rollbacks.progress.forecast import get_recovery_target_at
 from apps.rollbacks.states import RollbackState, StageState
-from apps.rollbacks.views.groups.progress import GroupProgress, describe_progress
-from apps.rollbacks.views.groups.viewer_context import find_proposal_for_remaining, list_remaining
 
 
 def get_next_step(progress: GroupProgress, person: Person | None) -> NextStep | None:

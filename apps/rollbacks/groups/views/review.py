@@ -14,10 +14,10 @@ from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.rules.slots import join_names
 from apps.playbooks.library import get_definition
 from apps.rollbacks.commits.code_changes import replaces_release
+from apps.rollbacks.groups.views.progress import MemberProgress
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import formatting, schema_compatibility
 from apps.rollbacks.planning.plan_types import SchemaVerdictSpec
-from apps.rollbacks.views.groups.progress import MemberProgress
 from apps.rollbacks.views.run_page import FINDING_MARKS
 
 T = TypeVar("T", covariant=True)

@@ -16,8 +16,8 @@ from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context
 from apps.rollbacks.advice.reproposal import get_form_values
 from apps.rollbacks.groups import proposals
-from apps.rollbacks.views.groups.pages import get_progress_or_404
-from apps.rollbacks.views.groups.proposal_form import (
+from apps.rollbacks.groups.views.pages import get_progress_or_404
+from apps.rollbacks.groups.views.proposal_form import (
     AddEnvironmentForm,
     EditActionForm,
     GroupProposalForm,
@@ -25,7 +25,7 @@ from apps.rollbacks.views.groups.proposal_form import (
     parse_ids,
     parse_rows,
 )
-from apps.rollbacks.views.groups.viewer_context import list_remaining
+from apps.rollbacks.groups.views.viewer_context import list_remaining
 from apps.rollbacks.views.proposal import get_incident_or_404
 
 SELECTED = {"selected": "on"}

@@ -19,11 +19,11 @@ from apps.deployments.models import Environment
 from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.rollbacks.groups.proposals import MAX_MEMBERS, MemberRequest
+from apps.rollbacks.groups.views.member_form import MemberForm
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available
 from apps.rollbacks.states import FINAL_STATES
-from apps.rollbacks.views.groups.member_form import MemberForm
 
 INVALID_MEMBER_MESSAGE = "Correct the errors below, or leave those environments out."
 

@@ -17,10 +17,10 @@ from apps.accounts.visibility import can_see, get_internal_visibility
 from apps.core.exceptions import NotFoundError
 from apps.incidents import streams
 from apps.incidents.page.situation import build_header_context
+from apps.rollbacks.groups.views.progress import GroupProgress, load_progress
+from apps.rollbacks.groups.views.shared_context import TOPIC, build_shared_context
+from apps.rollbacks.groups.views.viewer_context import build_viewer_context
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.views.groups.progress import GroupProgress, load_progress
-from apps.rollbacks.views.groups.shared_context import TOPIC, build_shared_context
-from apps.rollbacks.views.groups.viewer_context import build_viewer_context
 from apps.timeline.live import stream
 
 
