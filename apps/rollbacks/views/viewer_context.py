@@ -139,20 +139,24 @@ def _format_uninterruptible_steps(steps: Sequence[Mapping[str, Any]]) -> str:
 
 def build_cancel_dialog(
     rollback: Rollback, steps: Sequence[Mapping[str, Any]], summary: EffectSummary
-) -> dict[str, object]:
+) -> dict[str, Any]:
     """Return the cancel dialog's context, with what would happen to each step."""
     if rollback.group_id:
         return membership.build_cancel_dialog(coordinator.load_status(rollback.group_id))
-    url = reverse("rollbacks:create_cancellation", args=[rollback.pk])
-    if rollback.state == RollbackState.AWAITING_APPROVAL:
-        title = "Withdraw this request?"
-        return {"url": url, "title": title, "lead": NOTHING_SENT_MESSAGE, "points": [], "keep": "Keep request"}
+    awaiting_approval = rollback.state == "awaiting_approval"
     points = [
         {"state": step["state"], "text": f"{_get_cancel_outcome_label(step, summary)}: {step['title']}"}
         for step in steps
     ]
-    lead = f"No new requests will be sent.{_format_uninterruptible_steps(steps)} Result after cancelling:"
-    return {"url": url, "title": "Cancel this rollback?", "lead": lead, "points": points, "keep": "Keep running"}
+    return {
+        "url": reverse("rollbacks:create_cancellation", args=[rollback.pk]),
+        "title": "Withdraw this request?" if awaiting_approval else "Cancel this rollback?",
+        "lead": NOTHING_SENT_MESSAGE
+        if awaiting_approval
+        else f"No new requests will be sent.{_format_uninterruptible_steps(steps)} Result after cancelling:",
+        "points": [] if awaiting_approval else points,
+        "keep": "Keep request" if awaiting_approval else "Keep running",
+    }
 
 
 def _get_cancel_outcome_label(step: Mapping[str, Any], summary: EffectSummary) -> str:
@@ -208,7 +212,7 @@ def _list_unreachable(approval_requests: Iterable[ApprovalRequest], viewer: Pers
     return list(filter(None, warnings))
 
 
-def build_actions_context(person: Person, rollback: Rollback) -> dict[str, object]:
+def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
     """Return the context for an approved run's buttons. Kept minimal: every viewer reloads it after every event."""
     plan, steps = load_plan(rollback), list(rollback.steps.prefetch_related("attempts"))
     active_toggles, summary = list_active_toggles(rollback, plan, steps), summarise_effects(steps)
@@ -229,7 +233,7 @@ def build_actions_context(person: Person, rollback: Rollback) -> dict[str, objec
     }
 
 
-def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryDict | None = None) -> dict[str, object]:
+def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryDict | None = None) -> dict[str, Any]:
     """Return the shared page context plus the viewer's. `submitted` holds the form values entered so far."""
     shared_context = build_shared_context(rollback)
     submitted = submitted or pop_pending_form(request, reverse("rollbacks:create_approval", args=[rollback.pk]))
