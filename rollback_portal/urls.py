@@ -39,6 +39,7 @@ urlpatterns: list[URLPattern | URLResolver] = [
     path("", include("apps.checklists.urls")),
     path("rollbacks/", include("apps.rollbacks.urls")),
     path("", include("apps.rollbacks.schema_urls")),
+    path("freezes/", include("apps.rollbacks.freeze_urls")),
     path("", include("apps.detection.urls")),
     path("", include("apps.communications.urls")),
     path("audit/changes/", include("apps.metrics.segregation_of_duties.urls")),

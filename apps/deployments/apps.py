@@ -21,18 +21,13 @@ class DeploymentsConfig(AppConfig):
         from apps.approvals.requests.lifecycle import register_decision_handlers
         from apps.core.periodic_tasks import register_periodic_task
         from apps.deployments import lifecycle
-        from apps.deployments.freezes import blocked_runs, lifting, shared_accounts
+        from apps.deployments.freezes import shared_accounts
         from apps.deployments.production import account_history, host_polling, separation, shared_connections
         from apps.deployments.releases import linking, redeployment
         from apps.deployments.targets import probe as target_probe
         from apps.providers.connections.changes import AccountTracker, register_account_tracker
         from apps.providers.connections.webhooks import hook_received
 
-        # Handlers for decided approval requests. Lifting a freeze consumes the votes itself, after it has locked the
-        # organisation.
-        register_decision_handlers(
-            lifting.LIFT_KIND, granted=lifting.on_lift_approved, facts=blocked_runs.list_facts, consumes_votes=False
-        )
         register_decision_handlers(
             redeployment.APPROVAL_KIND, granted=redeployment.on_granted, facts=redeployment.list_facts
         )

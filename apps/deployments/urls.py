@@ -1,10 +1,10 @@
-"""URL patterns for services, deployments, reservations and freezes."""
+"""URL patterns for services, deployments and reservations."""
 
 from django.urls import path
 
 from apps.accounts.bulk_import.views import import_page
 from apps.deployments.deployment_import import DEPLOYMENT_IMPORT
-from apps.deployments.views import archiving, freezes, redeployments, reservations, service_stream, services
+from apps.deployments.views import archiving, redeployments, reservations, service_stream, services
 
 app_name = "deployments"
 urlpatterns = [
@@ -38,6 +38,4 @@ urlpatterns = [
     path("services/<slug:slug>/<slug:name>/sync/", services.sync_targets, name="create_look"),
     path("production/<uuid:connection_id>/release/", services.release_production_accounts, name="release_place"),
     path("production/<uuid:connection_id>/separation/", services.mark_separate, name="mark_separate"),
-    path("freezes/", freezes.freeze_list, name="freezes"),
-    path("freezes/<uuid:freeze_id>/lifting/", freezes.request_lift, name="create_lifting"),
 ]

@@ -22,7 +22,8 @@ class RollbacksConfig(AppConfig):
     def _register_approval_handlers(self) -> None:
         """Register the handlers that run when an approval request is granted, rejected or expires."""
         from apps.approvals.requests.lifecycle import register_decision_handlers
-        from apps.rollbacks import commands, lifecycle, paused_runs, step_requests
+        from apps.deployments.freezes import lifting
+        from apps.rollbacks import blocked_runs, commands, lifecycle, paused_runs, step_requests
         from apps.rollbacks.engine import step_approvals
         from apps.rollbacks.interventions import results
         from apps.rollbacks.planning import approval_rules
@@ -49,6 +50,10 @@ class RollbacksConfig(AppConfig):
         register_decision_handlers(step_requests.SKIP_KIND, granted=results.skip, facts=results.get_approval_facts)
         register_decision_handlers(step_requests.ADOPT_KIND, granted=results.adopt, facts=results.get_approval_facts)
         register_decision_handlers(step_requests.RETRY_KIND, granted=results.resend, facts=results.get_approval_facts)
+        # Lifting a freeze consumes the votes itself, after it has locked the organisation.
+        register_decision_handlers(
+            lifting.LIFT_KIND, granted=lifting.on_lift_approved, facts=blocked_runs.list_facts, consumes_votes=False
+        )
 
     def _register_webhook_handlers(self) -> None:
         """Register the receiver that runs once per signed webhook delivery, in the delivery's transaction."""
@@ -130,14 +135,13 @@ class RollbacksConfig(AppConfig):
         )
 
     def _register_page_hooks(self) -> None:
-        """Register hooks for incidents, freezes and the live run page."""
+        """Register hooks for incidents, archiving and the live run page."""
         from apps.accounts.people.erasure import register_erasure_blocker
         from apps.accounts.permission_codes import PROPOSE
         from apps.accounts.permissions import may_in_any_scope
         from apps.accounts.pickers.registry import register_picker
         from apps.accounts.search.registry import ResultKind, register_search_source
         from apps.deployments.archiving import register_archive_blocker
-        from apps.deployments.freezes import blocked_runs
         from apps.deployments.production import release_changes
         from apps.incidents import merging, next_step
         from apps.rollbacks import hooks, incident_merging, search
@@ -154,7 +158,6 @@ class RollbacksConfig(AppConfig):
             permission_check=lambda person: may_in_any_scope(person, PROPOSE),
         )
         register_search_source(ResultKind.ROLLBACK, search.search_rollbacks)
-        blocked_runs.register_source(hooks.list_freezable_runs)
         register_archive_blocker(hooks.list_unfinished_runs)
         register_erasure_blocker(hooks.get_erasure_blocker)
         release_changes.register_cause_resolver(release_cause.find_release_cause)

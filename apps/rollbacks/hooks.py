@@ -1,43 +1,29 @@
-"""Callbacks that tell lower-level apps about the runs that block an operation or that a freeze blocks.
+"""Callbacks that tell lower-level apps about the runs that block an operation.
 
 They are registered in `apps.py`.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Sequence
-from uuid import UUID
 
 from django.db import connection
-from django.db.models import Q
 from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.deployments.archiving import ArchiveBlocker
-from apps.deployments.freezes.blocked_runs import BlockedWork
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
-from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.planning.shared_freezes import get_pending_connection_ids
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
-from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, PROGRESSING_STATES, RollbackState
+from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, RollbackState
 
 PLAN_MENTIONS_PERSON_SQL = """
 SELECT apply_redactions(plan.canonical, words.everywhere || words.alone) <> plan.canonical
   FROM rollbacks_plan plan, accounts_person person, redaction_rules(person, '-', '-') words
  WHERE plan.id = %s AND person.id = %s
 """
-FREEZE_MESSAGES = {
-    "awaiting_approval": "Can be approved, but will not start until the freeze is lifted.",
-    "queued": "Approved, not started.",
-    "running": "Blocked before the next request.",
-    "paused": "Paused. Must be resumed manually.",
-    "cancelling": "Cancelling. No new requests will be sent.",
-    "needs_operator": "Stopped and waiting for a decision.",
-}
 
 
 def describe_pending_cleanup(incident: Incident) -> str:
@@ -51,34 +37,6 @@ def describe_pending_cleanup(incident: Incident) -> str:
                 "resolve the incident."
             )
     return ""
-
-
-def list_freezable_runs(organisation_id: UUID) -> list[BlockedWork]:
-    """Return the organisation's rollbacks that a freeze can block, latest first. Two queries.
-
-    A coordinated rollback is listed once. A freeze on any of its members blocks it, even on one that has ended.
-    """
-    unfinished_groups = RollbackGroup.objects.unfinished().filter(organisation_id=organisation_id)
-    is_unfinished = Q(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]) | Q(group__in=unfinished_groups)
-    rollbacks = Rollback.objects.filter(is_unfinished, organisation_id=organisation_id).select_related(
-        "approval_request", "environment__service", "plan", "group__joint_approval"
-    )
-    runs_by_rollback: dict[RollbackGroup | Rollback, list[Rollback]] = defaultdict(list)
-    for run in rollbacks.order_by("-proposed_at").prefetch_related("steps"):
-        runs_by_rollback[run.group_or_self].append(run)
-    return [
-        BlockedWork(
-            title=f"{rollback.reference} {rollback.title}",
-            text=FREEZE_MESSAGES[rollback.state],
-            url=rollback.get_absolute_url(),
-            environments=[run.environment for run in runs],
-            auto_resumes=rollback.state in PROGRESSING_STATES,
-            connection_ids=frozenset().union(
-                *(get_pending_connection_ids(run, run.steps.all()) for run in runs if run.state not in FINAL_STATES)
-            ),
-        )
-        for rollback, runs in runs_by_rollback.items()
-    ]
 
 
 def get_erasure_blocker(person: Person) -> str:

@@ -15,7 +15,6 @@ from apps.accounts.rest_api import references
 from apps.approvals.requests import reminders
 from apps.approvals.rules import procedures
 from apps.core.hooks import RequiredHook
-from apps.deployments.freezes import blocked_runs
 from apps.deployments.production import release_changes
 from apps.deployments.targets import listeners
 from apps.incidents import next_step
@@ -58,7 +57,6 @@ def look_up_row() -> None:
         (changes._tracker, change_connection),
         (reminders._channel_provider, lambda: reminders.find_unreachable(ROW)),
         (procedures._provider, lambda: procedures.list_procedures(uuid4())),
-        (blocked_runs._source, lambda: blocked_runs.list_blockable_work(uuid4())),
         (release_changes._cause_resolver, lambda: release_changes.find_cause(ROW, ROW)),
         (listeners._listener, lambda: listeners.notify_target_listeners([uuid4()])),
         (next_step._resolution_blocker, lambda: next_step.get_resolution_block_reason(ROW)),

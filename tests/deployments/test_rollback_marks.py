@@ -251,7 +251,7 @@ def test_hold_without_a_rollback_is_not_described_as_one(host, ada):
 
     assert "was pinned to v97.0" in get_pin_block_reason(host.environment, "v98.0")
     browser = make_browser(ada)
-    assert "Pinned to v97.0" in browser.get(reverse("deployments:freezes")).text
+    assert "Pinned to v97.0" in browser.get(reverse("freezes:list")).text
     assert (
         "was pinned to v97.0" in browser.get(reverse("deployments:redeployments", args=["portal", "production"])).text
     )

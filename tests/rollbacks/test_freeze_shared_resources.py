@@ -6,9 +6,9 @@ import pytest
 
 from apps.deployments import lifecycle as services
 from apps.deployments.freezes import lifting
-from apps.deployments.freezes.blocked_runs import describe_lift_effects
 from apps.deployments.models import Freeze, FreezeSwitch
 from apps.readiness.deploy_gate import evaluate_gate
+from apps.rollbacks.blocked_runs import describe_lift_effects
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

@@ -77,7 +77,7 @@ class FreezeResponse(rest_api.ResponseSchema):
             lifted_by=freeze.lifted_by.name if freeze.lifted_by else None,
             lifted_at=freeze.lifted_at,
             approval=lift_request.pk if lift_request and lift_request.state == "open" else None,
-            html_url=settings.BASE_URL + reverse("deployments:freezes"),
+            html_url=settings.BASE_URL + reverse("freezes:list"),
         )
 
 

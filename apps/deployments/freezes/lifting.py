@@ -69,7 +69,7 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> ApprovalRequest:
         organisation=by.organisation,
         kind=LIFT_KIND,
         title=f"Lift the freeze on {freeze.stops} for {scope_label}",
-        url=reverse("deployments:freezes"),
+        url=reverse("freezes:list"),
         subject=freeze,
         requester=by,
         content={"freeze": str(freeze.pk), "stops": freeze.stops, "scope": freeze.scope, "reason": reason},

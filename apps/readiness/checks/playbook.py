@@ -102,7 +102,7 @@ def _check_freezes(context: CheckContext) -> CheckResult | None:
     if freeze is None:
         return None
     message = f"{reason} An approved rollback would wait until it is lifted."
-    fix = Fix("Lift the freeze when it is no longer needed.", reverse("deployments:freezes"))
+    fix = Fix("Lift the freeze when it is no longer needed.", reverse("freezes:list"))
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, f"freeze:{freeze.pk}", fix)
 
 

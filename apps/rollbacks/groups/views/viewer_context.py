@@ -158,7 +158,7 @@ def _get_freeze_url(person: Person, progress: GroupProgress) -> str:
         "where": f"environment:{environment.pk}",
         "reason": f"Halt {progress.group.reference}",
     }
-    return f"{reverse('deployments:freezes')}?{urlencode(initial)}#new-freeze"
+    return f"{reverse('freezes:list')}?{urlencode(initial)}#new-freeze"
 
 
 def _build_choices(person: Person, progress: GroupProgress) -> dict[str, object]:

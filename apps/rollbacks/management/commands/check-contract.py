@@ -5,10 +5,10 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from apps.accounts.management.errors import as_command_error, ask_confirmation
-from apps.deployments.management.arguments import get_person_by_email
 from apps.providers.models import Connection
 from apps.rollbacks.contract_checks.checks import Releases, get_label
 from apps.rollbacks.contract_checks.session import ContractSession
+from apps.rollbacks.management.arguments import get_person_by_email
 from rollback_portal.sdk.contract import Finding
 
 

@@ -20,16 +20,16 @@ from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError, PermissionResult
 from apps.deployments import lifecycle, permissions
-from apps.deployments.freezes.blocked_runs import (
-    BlockedWork,
-    filter_blocked_by,
-    list_blockable_work,
-    list_resuming_work,
-)
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.shared_accounts import attach_shared_connections
 from apps.deployments.models import Freeze, Pin
-from apps.deployments.views.freeze_forms import FreezeForm, LiftFreezeForm
+from apps.rollbacks.blocked_runs import (
+    BlockedRun,
+    filter_blocked_by,
+    list_freezable_runs,
+    list_resuming_runs,
+)
+from apps.rollbacks.views.freeze_forms import FreezeForm, LiftFreezeForm
 
 MAX_LIFTED_FREEZES = 20
 
@@ -42,8 +42,8 @@ class FreezeRow:
     scope_label: str
     approval_request: ApprovalRequest | None
     vote_permission: PermissionResult | None
-    held_runs: list[BlockedWork]
-    resuming_runs: list[BlockedWork]
+    held_runs: list[BlockedRun]
+    resuming_runs: list[BlockedRun]
 
 
 @require_http_methods(["GET", "POST"])
@@ -52,7 +52,7 @@ def freeze_list(request: Request) -> HttpResponse:
     permissions.may_see_freezes(request.person).raise_if_denied()
     form = FreezeForm(request.person, request.POST or None, initial=request.GET.dict())
     if form.is_valid() and form.create():
-        return redirect("deployments:freezes")
+        return redirect("freezes:list")
     visible_freezes = Freeze.objects.visible_to(request.person).select_related(
         "service", "environment__service", "created_by", "lifted_by", "approval_request__requester"
     )
@@ -60,7 +60,7 @@ def freeze_list(request: Request) -> HttpResponse:
     held_runs = (
         [
             held_run
-            for held_run in list_blockable_work(request.organisation.pk)
+            for held_run in list_freezable_runs(request.organisation.pk)
             if any(can_see(request.person, environment) for environment in held_run.environments)
         ]
         if active
@@ -74,23 +74,23 @@ def freeze_list(request: Request) -> HttpResponse:
         "may_freeze": permissions.may_freeze_somewhere(request.person),
         "may_request_lift": permissions.may_request_lift(request.person),
     }
-    return render(request, "deployments/freezes.html", context, status=422 if form.is_bound else 200)
+    return render(request, "rollbacks/freezes.html", context, status=422 if form.is_bound else 200)
 
 
 @require_POST
 def request_lift(request: Request, freeze_id: str) -> HttpResponse:
     """Request a second person's approval to lift a freeze."""
     freeze = _get_freeze_or_404(request, freeze_id)
-    require_recent_sign_in(request, next_url=reverse("deployments:freezes"))
+    require_recent_sign_in(request, next_url=reverse("freezes:list"))
     form = LiftFreezeForm(request.POST)
     if not form.is_valid():
         raise InvalidInputError("Enter a reason for lifting the freeze. Nothing was changed.", field="reason")
     lifecycle.request_lift(freeze, by=request.person, reason=form.cleaned_data["reason"])
-    return redirect("deployments:freezes")
+    return redirect("freezes:list")
 
 
 def _build_row(
-    request: Request, freeze: Freeze, all_held_runs: list[BlockedWork], active_freezes: list[Freeze]
+    request: Request, freeze: Freeze, all_held_runs: list[BlockedRun], active_freezes: list[Freeze]
 ) -> FreezeRow:
     approval_request = (
         freeze.approval_request
@@ -99,7 +99,7 @@ def _build_row(
     )
     vote_permission = may_vote(request.person, approval_request, now=database_now()) if approval_request else None
     held_runs = filter_blocked_by(freeze, all_held_runs)
-    resuming_runs = list_resuming_work(freeze, all_held_runs, active_freezes)
+    resuming_runs = list_resuming_runs(freeze, all_held_runs, active_freezes)
     return FreezeRow(freeze, format_scope(freeze), approval_request, vote_permission, held_runs, resuming_runs)
 
 

@@ -10,16 +10,16 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
 from apps.deployments import lifecycle
-from apps.deployments.freezes.blocked_runs import describe_lift_effects
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.lifting import lift_as_operator
-from apps.deployments.management.arguments import (
+from apps.deployments.models import Freeze
+from apps.rollbacks.blocked_runs import describe_lift_effects
+from apps.rollbacks.management.arguments import (
     FreezeScope,
     add_freeze_arguments,
     get_person_by_email,
     resolve_freeze_scope,
 )
-from apps.deployments.models import Freeze
 
 
 class Command(BaseCommand):

@@ -6,11 +6,11 @@ from django.core.management.base import BaseCommand, CommandParser
 
 from apps.accounts.management.errors import as_command_error
 from apps.deployments import lifecycle, validation
-from apps.deployments.freezes.blocked_runs import filter_blocked_by, list_blockable_work
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.lifecycle import freeze_all
 from apps.deployments.freezes.shared_accounts import attach_shared_connections
-from apps.deployments.management.arguments import add_freeze_arguments, get_person_by_email, resolve_freeze_scope
+from apps.rollbacks.blocked_runs import filter_blocked_by, list_freezable_runs
+from apps.rollbacks.management.arguments import add_freeze_arguments, get_person_by_email, resolve_freeze_scope
 
 
 class Command(BaseCommand):
@@ -42,5 +42,5 @@ class Command(BaseCommand):
                 )
         self.stdout.write(f"{freeze.stops.capitalize()} for {format_scope(freeze)} are frozen.")
         [freeze] = attach_shared_connections([freeze])
-        for work in filter_blocked_by(freeze, list_blockable_work(freeze.organisation_id)):
-            self.stdout.write(f"Blocked: {work.title}. {work.text}")
+        for run in filter_blocked_by(freeze, list_freezable_runs(freeze.organisation_id)):
+            self.stdout.write(f"Blocked: {run.title}. {run.text}")

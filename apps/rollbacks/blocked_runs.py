@@ -1,0 +1,139 @@
+"""Lists the rollbacks that a freeze blocks, and those that resume when it is lifted."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+from uuid import UUID
+
+from django.db.models import Q
+
+from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.lifecycle import Fact
+from apps.deployments.freezes.shared_accounts import attach_shared_connections
+from apps.deployments.models import Environment, Freeze
+from apps.deployments.permissions import is_installation_operator
+from apps.rollbacks.groups.models import RollbackGroup
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.shared_freezes import get_pending_connection_ids
+from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, PROGRESSING_STATES, RollbackState
+
+FREEZE_MESSAGES = {
+    "awaiting_approval": "Can be approved, but will not start until the freeze is lifted.",
+    "queued": "Approved, not started.",
+    "running": "Blocked before the next request.",
+    "paused": "Paused. Must be resumed manually.",
+    "cancelling": "Cancelling. No new requests will be sent.",
+    "needs_operator": "Stopped and waiting for a decision.",
+}
+GLOBAL_LIFT_MESSAGE = "The freeze will be lifted for all organisations in this installation."
+LOCAL_LIFT_MESSAGE = (
+    "The freeze will be lifted for this organisation only. Other organisations stay frozen until they lift "
+    "it themselves."
+)
+
+
+@dataclass(frozen=True)
+class BlockedRun:
+    """A run or group that a rollback freeze on any of its environments blocks.
+
+    `auto_resumes` is whether it continues automatically once unblocked, and `text` describes its state.
+    `connection_ids` are the connections through which it still has changes to make.
+    """
+
+    title: str
+    text: str
+    url: str
+    environments: Sequence[Environment]
+    auto_resumes: bool
+    connection_ids: frozenset[str] = frozenset()
+
+
+def list_freezable_runs(organisation_id: UUID) -> list[BlockedRun]:
+    """Return the organisation's rollbacks that a freeze can block, latest first. Two queries.
+
+    A coordinated rollback is listed once. A freeze on any of its members blocks it, even on one that has ended.
+    """
+    unfinished_groups = RollbackGroup.objects.unfinished().filter(organisation_id=organisation_id)
+    is_unfinished = Q(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]) | Q(group__in=unfinished_groups)
+    rollbacks = Rollback.objects.filter(is_unfinished, organisation_id=organisation_id).select_related(
+        "approval_request", "environment__service", "plan", "group__joint_approval"
+    )
+    runs_by_rollback: dict[RollbackGroup | Rollback, list[Rollback]] = defaultdict(list)
+    for run in rollbacks.order_by("-proposed_at").prefetch_related("steps"):
+        runs_by_rollback[run.group_or_self].append(run)
+    return [
+        BlockedRun(
+            title=f"{rollback.reference} {rollback.title}",
+            text=FREEZE_MESSAGES[rollback.state],
+            url=rollback.get_absolute_url(),
+            environments=[run.environment for run in runs],
+            auto_resumes=rollback.state in PROGRESSING_STATES,
+            connection_ids=frozenset().union(
+                *(get_pending_connection_ids(run, run.steps.all()) for run in runs if run.state not in FINAL_STATES)
+            ),
+        )
+        for rollback, runs in runs_by_rollback.items()
+    ]
+
+
+def filter_blocked_by(freeze: Freeze, all_blocked: Sequence[BlockedRun]) -> list[BlockedRun]:
+    """Return the rollbacks that this freeze blocks. Its `also_holds` must already be set."""
+    if freeze.stops != "rollbacks":
+        return []
+    return [run for run in all_blocked if _is_blocked_by(freeze, run)]
+
+
+def _is_blocked_by(freeze: Freeze, run: BlockedRun) -> bool:
+    return any(map(freeze.covers, run.environments)) or bool(freeze.also_holds & run.connection_ids)
+
+
+def list_resuming_runs(
+    freeze: Freeze, all_blocked: Sequence[BlockedRun], active_freezes: Sequence[Freeze]
+) -> list[BlockedRun]:
+    """Return the rollbacks that resume automatically when `freeze` is lifted, because no other freeze blocks them."""
+    other_freezes = [
+        other_freeze
+        for other_freeze in active_freezes
+        if other_freeze.pk != freeze.pk and other_freeze.stops == "rollbacks"
+    ]
+    return [
+        run
+        for run in filter_blocked_by(freeze, all_blocked)
+        if run.auto_resumes and not any(_is_blocked_by(other_freeze, run) for other_freeze in other_freezes)
+    ]
+
+
+def describe_lift_effects(freeze: Freeze) -> str:
+    """Describe what would happen if the freeze were lifted now. Runs a constant number of queries."""
+    if freeze.stops != "rollbacks":
+        return "The freeze will no longer block the deploy gate."
+    all_blocked = list_freezable_runs(freeze.organisation_id)
+    active_freezes = attach_shared_connections(
+        list(Freeze.objects.active().filter(organisation_id=freeze.organisation_id))
+    )
+    freeze = next((candidate for candidate in active_freezes if candidate.pk == freeze.pk), freeze)
+    resuming = [run.title for run in list_resuming_runs(freeze, all_blocked, active_freezes)]
+    not_resuming = [run.title for run in filter_blocked_by(freeze, all_blocked) if run.title not in resuming]
+    sentences = [f"Resumes immediately: {'; '.join(resuming)}." if resuming else "No runs will resume automatically."]
+    sentences += [f"Does not resume: {'; '.join(not_resuming)}."] if not_resuming else []
+    return " ".join(sentences)
+
+
+def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
+    """Return the facts for approvers of a lift: the reason for the freeze, the reason to lift it, and the effects."""
+    freeze = Freeze.objects.select_related("created_by").get(pk=approval_request.subject_id)
+    author_name = freeze.created_by.name if freeze.created_by else "the portal"
+    lift_facts = [
+        Fact("Reason for the freeze", f"{author_name}: {freeze.reason}"),
+        Fact("Reason for lifting", approval_request.rule_reason),
+    ]
+    if freeze.group_id:
+        lift_facts.append(
+            Fact(
+                "Scope",
+                GLOBAL_LIFT_MESSAGE if is_installation_operator(approval_request.requester) else LOCAL_LIFT_MESSAGE,
+            )
+        )
+    return [*lift_facts, Fact("Effect of lifting", describe_lift_effects(freeze))]
