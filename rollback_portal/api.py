@@ -33,6 +33,7 @@ from apps.approvals.api.approval_requests import router as approvals
 from apps.approvals.api.break_glass import router as break_glass
 from apps.approvals.api.rules import router as rules
 from apps.checklists.api import router as checklists
+from apps.checks.api import router as check_runs
 from apps.communications.api.chat import router as chats
 from apps.communications.api.links import router as links
 from apps.communications.api.maintenance import router as maintenance
@@ -171,6 +172,7 @@ for router in (
     on_call,
     holidays,
     providers,
+    check_runs,
     runners,
     webhooks,
     deployments,

@@ -37,6 +37,7 @@ urlpatterns: list[URLPattern | URLResolver] = [
     path("", include("apps.playbooks.urls")),
     path("", include("apps.dashboard.urls")),
     path("", include("apps.checklists.urls")),
+    path("", include("apps.checks.urls")),
     path("rollbacks/", include("apps.rollbacks.urls")),
     path("", include("apps.rollbacks.schema_urls")),
     path("freezes/", include("apps.rollbacks.freeze_urls")),

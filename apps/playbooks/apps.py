@@ -22,7 +22,6 @@ class PlaybooksConfig(AppConfig):
         from apps.playbooks import library, lifecycle, pickers, review, search, shipped
         from apps.playbooks.editor import unsaved
         from apps.playbooks.views import contexts
-        from apps.providers.connections.allowed_queries import register_query_source
         from apps.timeline.audit_log import event_recorded
 
         # Approval requests: called when a request is decided.
@@ -50,9 +49,6 @@ class PlaybooksConfig(AppConfig):
         )
 
         register_search_source(ResultKind.PLAYBOOK, search.search_playbooks)
-
-        # Manual database queries are limited to those that appear in a published playbook.
-        register_query_source(library.iter_published_strings)
 
         # People: data to delete when a person is erased.
         register_erasure_cleanup(unsaved.discard_all)

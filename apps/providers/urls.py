@@ -2,7 +2,7 @@
 
 from django.urls import path
 
-from apps.providers.views import checks, connections, field_mapping, rejections, runner_protocol, runners
+from apps.providers.views import connections, field_mapping, rejections, runner_protocol, runners
 
 app_name = "providers"
 urlpatterns = [
@@ -27,7 +27,6 @@ urlpatterns = [
     path("connections/<uuid:connection_id>/field-mapping/", field_mapping.edit_field_mapping, name="field_mapping"),
     path("connections/<uuid:connection_id>/removal/", connections.remove_connection, name="remove"),
     path("connections/<uuid:connection_id>/checks/", connections.check_connection, name="check"),
-    path("connections/<uuid:connection_id>/check-runs/", checks.run_provider_check, name="examination"),
     path("connections/<uuid:connection_id>/credentials/", connections.replace_credentials, name="credentials"),
     path(
         "connections/<uuid:connection_id>/credential-releases/",

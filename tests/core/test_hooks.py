@@ -18,7 +18,7 @@ from apps.core.hooks import RequiredHook
 from apps.deployments.production import release_changes
 from apps.deployments.targets import listeners
 from apps.incidents import next_step
-from apps.providers.connections import allowed_queries, changes
+from apps.providers.connections import changes
 from apps.timeline.live import stream
 
 ROW = MagicMock()
@@ -34,14 +34,6 @@ def change_connection() -> None:
         pytest.fail("The connection was changed.")
 
 
-def check_query() -> None:
-    provider = MagicMock()
-    provider.list_queries.return_value = ["SELECT 1"]
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(allowed_queries.permissions, "may_ask", lambda *_: True)
-        allowed_queries.get_query_denial_reason(ROW, provider, ROW, by=ROW)
-
-
 def look_up_row() -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(references, "_find_visible", lambda *_: ROW)
@@ -53,7 +45,6 @@ def look_up_row() -> None:
     [
         (dual_control._approval_backend, request_second_approval),
         (references._lookup_check, look_up_row),
-        (allowed_queries._query_source, check_query),
         (changes._tracker, change_connection),
         (reminders._channel_provider, lambda: reminders.find_unreachable(ROW)),
         (procedures._provider, lambda: procedures.list_procedures(uuid4())),

@@ -113,7 +113,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "preview_field_mapping": "providers:field_mapping",
     "create_check": "providers:check",
     "mark_connection_separate": "deployments:mark_separate",
-    "create_check_run": "providers:examination",
+    "create_check_run": "checks:run",
     # playbooks
     "list_playbooks": "playbooks:list",
     "get_playbook": "playbooks:playbook",

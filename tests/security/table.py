@@ -391,7 +391,7 @@ CONNECTIONS = {
     "providers:change": requires(ADMINISTER, body={"name": "Another name"}),
     "providers:remove": requires(ADMINISTER),
     "providers:check": requires(OPERATE, ADMINISTER),
-    "providers:examination": requires(QUERY_DATABASES, body={"check": "health"}),
+    "checks:run": requires(QUERY_DATABASES, body={"check": "health"}),
     "providers:rejected_deliveries": requires(SEE_INTERNAL),
     "providers:field_mapping": requires(ADMINISTER),
     "providers:runners": requires(SEE_INTERNAL),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import date, datetime
-from typing import Annotated, Any, Self
+from typing import Any, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -21,13 +21,11 @@ from apps.providers.connections import (
     credential_release,
     credentials,
     lifecycle,
-    manual_checks,
     webhooks,
 )
 from apps.providers.connections.changes import collect_remarks
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.app_manifest import AppManifest
-from rollback_portal.sdk.results import CheckResult
 
 router = Router(tags=["connections"])
 
@@ -85,48 +83,6 @@ class ConnectionCheckResponse(rest_api.ResponseSchema):
     @classmethod
     def from_model(cls, connection: Connection) -> Self:
         return cls(ok=connection.check_ok, findings=connection.findings, checked_at=connection.checked_at)
-
-
-class NewCheckRun(rest_api.Body):
-    """A provider check and its parameters, as listed by GET /providers."""
-
-    check: str
-    parameters: dict[str, Any] = Field(default_factory=dict)
-
-
-class CheckRunReading(rest_api.ResponseSchema):
-    """One line of a check's output. `state` is done, failed or unknown."""
-
-    state: Annotated[str, rest_api.Formerly("mark")]
-    text: str
-
-
-class CheckRunResponse(rest_api.ResponseSchema):
-    """The result of a provider check. `passed` is null if the provider could not be read."""
-
-    passed: Annotated[bool | None, rest_api.Formerly("holds")]
-    message: str
-    readings: list[CheckRunReading]
-    value: float | None = Field(
-        description="The measured value, in `unit`. Null if the check does not measure a value."
-    )
-    unit: str
-    window_seconds: float | None = Field(description="The actual time window that the value covers.")
-    samples: int | None
-    as_of: datetime | None
-
-    @classmethod
-    def from_result(cls, result: CheckResult, unit: str) -> Self:
-        return cls(
-            passed=result.passed,
-            message=result.message,
-            readings=[CheckRunReading(state=mark, text=text) for mark, text in result.readings],
-            value=result.value,
-            unit=unit,
-            window_seconds=result.window_seconds,
-            samples=result.samples,
-            as_of=result.as_of,
-        )
 
 
 class ConnectionResponse(rest_api.ResponseSchema):
@@ -260,17 +216,6 @@ def create_check(request: Request, id: str) -> ConnectionCheckResponse:
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
     return ConnectionCheckResponse.from_model(lifecycle.check(connection, by=rest_api.get_actor(request)))
-
-
-@router.post("/connections/{id}/check-runs", response=CheckRunResponse, summary="Run a provider check")
-def create_check_run(request: Request, id: str, body: NewCheckRun) -> CheckRunResponse:
-    """Runs the same read-only check as a playbook step. The caller and the check are audit-logged."""
-    rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
-    result = manual_checks.run_check(
-        connection, by=rest_api.get_actor(request), check=body.check, parameters=body.parameters
-    )
-    return CheckRunResponse.from_result(result, registry.get_provider(connection.provider).get_check(body.check).unit)
 
 
 @router.post("/connections/{id}/credentials", response={201: ConnectionResponse}, summary="Replace credentials")

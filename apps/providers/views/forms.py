@@ -15,7 +15,6 @@ from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputE
 from apps.core.forms import add_form_error
 from apps.providers import registry
 from apps.providers.connections import credentials, lifecycle
-from apps.providers.connections.manual_checks import run_check
 from apps.providers.models import Connection, Runner
 from apps.providers.views.runner_forms import build_runner_field, describe_runner_use, list_selectable_runners
 from rollback_portal.sdk.capabilities.config_files import SupportsConfigFile
@@ -261,16 +260,6 @@ class CheckForm(forms.Form):
         self.result: CheckResult | None = None
         for parameter in check.list_parameters():
             self.fields[parameter.name] = build_parameter_field(parameter)
-
-    def run_check(self, connection: Connection, by: Person) -> CheckResult | None:
-        """Run the check. On failure, add the errors to the form and return None."""
-        if not self.is_valid():
-            return None
-        parameters = {name: value for name, value in self.cleaned_data.items() if value not in (None, "")}
-        self.result = call_with_form_errors(
-            self, lambda: run_check(connection, by=by, check=self.check.name, parameters=parameters)
-        )
-        return self.result
 
 
 def build_check_forms(provider: Provider, submitted_form: CheckForm | None = None) -> list[CheckForm]:

@@ -10,11 +10,11 @@ import psycopg
 import pytest
 
 from apps.accounts.models import Person
+from apps.checks.allowed_queries import get_query_denial_reason
+from apps.checks.manual_checks import run_check
 from apps.core.exceptions import ApplicationError
 from apps.playbooks import lifecycle as playbooks
 from apps.providers.adapters.sql.scripts import list_called_functions, validate_read_query
-from apps.providers.connections.allowed_queries import get_query_denial_reason
-from apps.providers.connections.manual_checks import run_check
 from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

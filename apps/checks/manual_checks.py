@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from django.db import transaction
 
 from apps.accounts.actors import Principal
+from apps.checks.allowed_queries import get_query_denial_reason
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.providers import events, permissions
 from apps.providers.connections import credentials, validate
-from apps.providers.connections.allowed_queries import get_query_denial_reason
 from apps.providers.connections.credentials import load_config
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event

@@ -7,9 +7,10 @@ from django.shortcuts import get_object_or_404, render
 from django.views.decorators.http import require_POST
 
 from apps.accounts.requests import Request
+from apps.checks.manual_checks import run_check
 from apps.providers import permissions
 from apps.providers.views import connections
-from apps.providers.views.forms import ReplaceCredentialsForm, bind_check_form
+from apps.providers.views.forms import ReplaceCredentialsForm, bind_check_form, call_with_form_errors
 
 
 @require_POST
@@ -19,6 +20,10 @@ def run_provider_check(request: Request, connection_id: str) -> HttpResponse:
     permissions.may_ask(request.person, connection).raise_if_denied()
     provider = connections.get_provider(connection)
     form = bind_check_form(provider, request.POST)
-    form.run_check(connection, request.person)
+    if form.is_valid():
+        parameters = {name: value for name, value in form.cleaned_data.items() if value not in (None, "")}
+        form.result = call_with_form_errors(
+            form, lambda: run_check(connection, by=request.person, check=form.check.name, parameters=parameters)
+        )
     context = connections.build_detail_context(request, connection, ReplaceCredentialsForm(connection), form)
     return render(request, "providers/connection.html", context, status=422 if form.errors else 200)

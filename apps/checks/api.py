@@ -1,0 +1,71 @@
+"""REST API for running a provider check on demand."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Annotated, Any, Self
+
+from ninja import Router
+from pydantic import Field
+
+from apps.accounts import rest_api
+from apps.accounts.requests import Request
+from apps.checks import manual_checks
+from apps.providers import registry
+from apps.providers.models import Connection
+from rollback_portal.sdk.results import CheckResult
+
+router = Router(tags=["connections"])
+
+
+class NewCheckRun(rest_api.Body):
+    """A provider check and its parameters, as listed by GET /providers."""
+
+    check: str
+    parameters: dict[str, Any] = Field(default_factory=dict)
+
+
+class CheckRunReading(rest_api.ResponseSchema):
+    """One line of a check's output. `state` is done, failed or unknown."""
+
+    state: Annotated[str, rest_api.Formerly("mark")]
+    text: str
+
+
+class CheckRunResponse(rest_api.ResponseSchema):
+    """The result of a provider check. `passed` is null if the provider could not be read."""
+
+    passed: Annotated[bool | None, rest_api.Formerly("holds")]
+    message: str
+    readings: list[CheckRunReading]
+    value: float | None = Field(
+        description="The measured value, in `unit`. Null if the check does not measure a value."
+    )
+    unit: str
+    window_seconds: float | None = Field(description="The actual time window that the value covers.")
+    samples: int | None
+    as_of: datetime | None
+
+    @classmethod
+    def from_result(cls, result: CheckResult, unit: str) -> Self:
+        return cls(
+            passed=result.passed,
+            message=result.message,
+            readings=[CheckRunReading(state=mark, text=text) for mark, text in result.readings],
+            value=result.value,
+            unit=unit,
+            window_seconds=result.window_seconds,
+            samples=result.samples,
+            as_of=result.as_of,
+        )
+
+
+@router.post("/connections/{id}/check-runs", response=CheckRunResponse, summary="Run a provider check")
+def create_check_run(request: Request, id: str, body: NewCheckRun) -> CheckRunResponse:
+    """Runs the same read-only check as a playbook step. The caller and the check are audit-logged."""
+    rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
+    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    result = manual_checks.run_check(
+        connection, by=rest_api.get_actor(request), check=body.check, parameters=body.parameters
+    )
+    return CheckRunResponse.from_result(result, registry.get_provider(connection.provider).get_check(body.check).unit)
