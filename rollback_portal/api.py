@@ -37,6 +37,7 @@ from apps.checks.api import router as check_runs
 from apps.communications.api.chat import router as chats
 from apps.communications.api.links import router as links
 from apps.communications.api.maintenance import router as maintenance
+from apps.communications.api.message_previews import router as message_previews
 from apps.communications.api.public_page import router as status_page
 from apps.communications.api.routes import router as routes
 from apps.communications.api.subscribers import router as subscribers
@@ -58,7 +59,6 @@ from apps.metrics.segregation_of_duties.api import router as segregation_of_duti
 from apps.playbooks.api.documents import router as documents
 from apps.playbooks.api.git import router as playbook_files
 from apps.playbooks.api.matrix import router as matrix
-from apps.playbooks.api.message_previews import router as message_previews
 from apps.playbooks.api.playbooks import router as playbooks
 from apps.postmortems.api import router as postmortems
 from apps.providers.api.connections import router as providers

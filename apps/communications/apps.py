@@ -183,11 +183,9 @@ class CommunicationsConfig(AppConfig):
 
     def _register_page_hooks(self) -> None:
         """Register live streams, message previews and incident commitments."""
-        from apps.communications.notifications import template_preview
         from apps.communications.status_page import live, shared_links
         from apps.communications.updates import playbook_messages, posting
         from apps.incidents.commitments import register_follow_up_source
-        from apps.playbooks.editor.message_preview import register_message_renderer
         from apps.timeline.live import stream
 
         stream.register_topic(
@@ -204,7 +202,6 @@ class CommunicationsConfig(AppConfig):
         )
         stream.register_credential_validator(live.LINK_ADMISSION, shared_links.filter_active_ids)
 
-        register_message_renderer(template_preview.TemplateRenderer)
         register_follow_up_source(posting.iter_commitments)
         register_follow_up_source(playbook_messages.iter_commitments)
 

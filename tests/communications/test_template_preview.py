@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from apps.communications.notifications.routes import create_route
+from apps.communications.notifications.template_preview import TemplateRenderer
 from apps.communications.updates.fact_check import find_placeholders
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents.models import Incident
@@ -12,7 +13,7 @@ from apps.playbooks import lifecycle
 from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.placeholders import PLACEHOLDER_DESCRIPTIONS
 from apps.playbooks.definition.vocabulary import Audience
-from apps.playbooks.editor.message_preview import SAMPLE_VALUES, preview_templates
+from apps.playbooks.editor.message_preview import SAMPLE_VALUES
 from apps.playbooks.file_format.parser import parse
 from tests.accounts.factories import PersonFactory
 from tests.playbooks.conftest import api_client_for, browser_for
@@ -44,7 +45,7 @@ def draft(amy):
 
 
 def preview(organisation, text, audience="internal", **fields):
-    return preview_templates(organisation, parse(CONTENT), [Message("", Audience(audience), text, **fields)])[0]
+    return TemplateRenderer(organisation, parse(CONTENT)).render(Message("", Audience(audience), text, **fields))
 
 
 @pytest.mark.django_db(transaction=True)
@@ -97,7 +98,7 @@ def test_form_previews_each_row_as_text_without_saving(draft, amy, action):
         "messages-1-text": "<b>{inputs.impact}</b> {playbook.update_cadence_minutes}",
     }
     response = browser_for(amy).post("/playbooks/back/draft/sections/messages/", form_data)
-    broken, public = (row.message_preview for row in response.context["message_rows"])
+    broken, public = (response.context["renderer"].render(row.message) for row in response.context["message_rows"])
     assert "{release.nope}" in broken.error
     assert len(public.renderings) == response.content.decode().count("&lt;b&gt;(sample Impact)&lt;/b&gt; 20") == 3
     draft.refresh_from_db()

@@ -33,7 +33,14 @@ from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.editor.message_preview import Channel, Delivery, MessagePreview, Rendering, build_sample_values
+from apps.playbooks.editor.message_preview import (
+    Channel,
+    Delivery,
+    MessagePreview,
+    Rendering,
+    build_sample_values,
+    reject_unusable,
+)
 from apps.timeline.models import Visibility
 
 SAMPLE_INCIDENT_ID = UUID(int=0)
@@ -57,8 +64,13 @@ class TemplateRenderer:
         self.status_page = StatusPage.objects.filter(organisation=organisation).first() or StatusPage()
         self.has_chat = EnvironmentConnection.objects.filter(organisation=organisation, role="chat").exists()
 
-    def __call__(self, message: Message) -> MessagePreview:
-        """Return the template as each channel would show it once it is posted as a status update."""
+    def render(self, message: Message) -> MessagePreview:
+        """Return the template as each channel would show it once it is posted as a status update.
+
+        The template need not be valid. Runs no queries.
+        """
+        if rejection := reject_unusable(self.definition, message.text, message.subject):
+            return rejection
         template = fill_template(message, self.definition, self.values)
         try:
             text = clean_text(template.text, "text", limit=MAX_TEXT_LENGTH)

@@ -1,20 +1,18 @@
 """Previews of message templates and message steps, with sample values in place of an incident's data.
 
-The communications app sends the templates, so it registers the function that renders them.
+The communications app sends the templates, so it also renders their previews.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
 from django.conf import settings
 
 from apps.accounts.models import Organisation
-from apps.core.hooks import RequiredHook
 from apps.playbooks.definition import placeholders
-from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.playbook import Definition, Input
 
 SAMPLE_VALUES: dict[str, object] = {
@@ -90,10 +88,6 @@ class Placeholder:
     description: str
 
 
-MessageRenderer = Callable[[Message], MessagePreview]
-_renderer_factory: RequiredHook[Callable[[Organisation, Definition], MessageRenderer]] = RequiredHook(
-    "message renderer"
-)
 STEP_CHANNELS = {
     "chat": (Channel.CHAT, "Chat"),
     "mail": (Channel.EMAIL, "Email"),
@@ -103,27 +97,11 @@ STEP_CHANNELS = {
 }
 
 
-def register_message_renderer(factory: Callable[[Organisation, Definition], MessageRenderer]) -> None:
-    """Register the factory of the function that renders one playbook's templates. Call from an app's `ready()`."""
-    _renderer_factory.set(factory)
-
-
-def preview_templates(
-    organisation: Organisation, definition: Definition, messages: Sequence[Message]
-) -> list[MessagePreview]:
-    """Return a preview of each template, which need not be valid. The number of queries is fixed."""
-    if not messages:
-        return []
-    build_renderer = _renderer_factory.get()
-    render = build_renderer(organisation, definition)
-    return [_reject_unusable(definition, message.text, message.subject) or render(message) for message in messages]
-
-
 def preview_step(
     organisation: Organisation, definition: Definition, *, role: str, text: str, subject: str
 ) -> MessagePreview:
     """Return a preview of the message that a step sends through the connection with this role."""
-    if rejection := _reject_unusable(definition, text, subject):
+    if rejection := reject_unusable(definition, text, subject):
         return rejection
     values = build_sample_values(organisation, definition) | dict.fromkeys(placeholders.MEASURED_PLACEHOLDERS)
     try:
@@ -138,7 +116,7 @@ def _to_text(value: object) -> str:
     return ", ".join(value) if isinstance(value, list) else str(value)
 
 
-def _reject_unusable(definition: Definition, text: str, subject: str) -> MessagePreview | None:
+def reject_unusable(definition: Definition, text: str, subject: str) -> MessagePreview | None:
     """Return the preview of a message that is empty or has invalid placeholders, otherwise None."""
     input_names = [playbook_input.name for playbook_input in definition.inputs]
     names = dict.fromkeys(placeholders.iter_nested_names([subject, text]))

@@ -218,16 +218,19 @@ def build_preview_context(
 def _build_message_context(
     definition: Definition | None, preview: drafts.Preview, person: Person, form: BaseForm | None
 ) -> dict[str, object]:
-    """Return the placeholders and message previews."""
+    """Return the placeholders and the messages to preview."""
     context: dict[str, object] = {"placeholders": list_placeholders(definition)}
     if definition is None:
         return context
     if isinstance(form, SectionForm):
-        context["message_rows"] = message_previews.add_row_previews(form, person.organisation, definition)
+        context["message_rows"] = message_previews.add_row_messages(form, definition)
+        if context["message_rows"]:
+            context["message_definition"] = message_previews.apply_entered_cadence(form, definition)
     elif isinstance(form, StepForm):
         context["message_previews"] = message_previews.list_step_previews(form, person.organisation, definition)
     elif preview.definition:
-        context["message_previews"] = message_previews.list_template_previews(person.organisation, definition)
+        context["message_definition"] = definition
+        context["message_templates"] = definition.messages
     return context
 
 

@@ -8,7 +8,7 @@ from apps.accounts.models import Organisation
 from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.playbooks.definition.vocabulary import Audience
-from apps.playbooks.editor.message_preview import MessagePreview, list_placeholders, preview_step, preview_templates
+from apps.playbooks.editor.message_preview import MessagePreview, list_placeholders, preview_step
 from apps.playbooks.editor.section_form import LayoutNode, SectionForm
 from apps.playbooks.editor.step_form import PARAMETER_PREFIX, StepForm
 
@@ -16,27 +16,26 @@ STEP_TEXT_PARAMETERS = ("text", "body", "message", "content", "summary", "resolu
 STEP_SUBJECT_PARAMETERS = ("subject", "title", "name")
 
 
-def add_row_previews(form: SectionForm, organisation: Organisation, definition: Definition) -> list[LayoutNode]:
-    """Attach a preview and the placeholders to each message row of the form, and return those rows."""
+def add_row_messages(form: SectionForm, definition: Definition) -> list[LayoutNode]:
+    """Attach the entered message and the placeholders to each message row of the form, and return those rows."""
     rows = [row for node in form.layout if node.name == "messages" for row in node.rows]
-    if rows and form.is_bound and "update_cadence_minutes" not in form.errors:
-        definition = replace(definition, update_cadence_minutes=form.cleaned_data["update_cadence_minutes"])
-    previews = preview_templates(organisation, definition, [_read_message(row) for row in rows])
-    for row, preview in zip(rows, previews, strict=True):
-        row.message_preview, row.placeholders = preview, list_placeholders(definition)
+    for row in rows:
+        row.message = _read_message(row)
+        row.placeholders = list_placeholders(definition)
     return rows
+
+
+def apply_entered_cadence(form: SectionForm, definition: Definition) -> Definition:
+    """Return the definition with the form's update cadence, if that is valid. Templates can refer to it."""
+    if not form.is_bound or "update_cadence_minutes" in form.errors:
+        return definition
+    return replace(definition, update_cadence_minutes=form.cleaned_data["update_cadence_minutes"])
 
 
 def _read_message(row: LayoutNode) -> Message:
     values = {child.spec.name: str(child.control.value() or "") for child in row.children if child.control is not None}
     audience = Audience(values["audience"]) if values["audience"] in tuple(Audience) else Audience.INTERNAL
     return Message(values["name"], audience, values["text"], values["channel"].strip(), values["subject"].strip())
-
-
-def list_template_previews(organisation: Organisation, definition: Definition) -> list[tuple[str, MessagePreview]]:
-    """Return the name and preview of each of the playbook's message templates."""
-    names = [message.name for message in definition.messages]
-    return list(zip(names, preview_templates(organisation, definition, definition.messages), strict=True))
 
 
 def list_step_previews(

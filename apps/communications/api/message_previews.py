@@ -8,12 +8,13 @@ from ninja import Field, Router
 
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
+from apps.communications.notifications.template_preview import TemplateRenderer
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks import permissions
 from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.vocabulary import Audience
 from apps.playbooks.editor import drafts
-from apps.playbooks.editor.message_preview import Delivery, list_placeholders, preview_templates
+from apps.playbooks.editor.message_preview import Delivery, list_placeholders
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
@@ -74,7 +75,7 @@ def create_message_preview(request: Request, body: MessageToPreview) -> MessageP
         )
     definition = parse(content)
     message = Message("", Audience(body.audience), body.text, body.channel.strip(), body.subject.strip())
-    (preview,) = preview_templates(request.organisation, definition, [message])
+    preview = TemplateRenderer(request.organisation, definition).render(message)
     if not preview.renderings:
         raise InvalidInputError(preview.error or "“text” is required.", field="text")
     return MessagePreviewResponse(
