@@ -39,6 +39,7 @@ from apps.communications.api.links import router as links
 from apps.communications.api.maintenance import router as maintenance
 from apps.communications.api.message_previews import router as message_previews
 from apps.communications.api.public_page import router as status_page
+from apps.communications.api.reminders import router as reminders
 from apps.communications.api.routes import router as routes
 from apps.communications.api.subscribers import router as subscribers
 from apps.communications.api.updates import router as communications
@@ -177,6 +178,7 @@ for router in (
     webhooks,
     deployments,
     approvals,
+    reminders,
     break_glass,
     acknowledgements,
     rules,

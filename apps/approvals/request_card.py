@@ -9,11 +9,10 @@ from uuid import UUID
 
 from django.utils import timezone
 
-from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.request_deadlines import list_acknowledgements, list_escalation_levels
-from apps.approvals.requests.reminders import find_unreachable, get_reminder_times
+from apps.approvals.requests.reminders import get_reminder_times
 from apps.approvals.rules.slots import join_names, join_role_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.substitutes import get_names_by_slot
@@ -29,11 +28,10 @@ MAX_LISTED_ROLES = 3
 MAX_LISTED_APPROVERS = 4
 
 
-def build_card(approval_request: ApprovalRequest, viewer: Person | None = None) -> dict[str, Any]:
+def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
     """Return the card context: countdown, slots with votes, escalation, rule and requester.
 
-    Costs three queries if `CARD_PREFETCHES` were prefetched, and one more if there are substitutes. `viewer` only
-    affects whom the card advises to call.
+    Costs three queries if `CARD_PREFETCHES` were prefetched, and one more if there are substitutes.
     """
     votes_by_slot = {vote.slot_id: vote for vote in approval_request.vote_source.votes.all()}
     slots = list(approval_request.vote_source.slots.all())
@@ -56,7 +54,7 @@ def build_card(approval_request: ApprovalRequest, viewer: Person | None = None) 
         "acknowledgements": list_acknowledgements(approval_request, names_by_role),
         "break_glass": approval_request.break_glass,
         "pre_approval": approval_request.pre_approval,
-        "unreachable": find_unreachable(approval_request, viewer=viewer) if awaits_votes else None,
+        "pending_requests": [approval_request] if awaits_votes else [],
     }
 
 

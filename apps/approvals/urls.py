@@ -20,7 +20,6 @@ urlpatterns = [
     path("<uuid:pk>/confirmation/", approval_requests.confirm_own_request, name="create_confirmation"),
     path("<uuid:pk>/withdrawal/", approval_requests.withdraw_vote, name="create_withdrawal"),
     path("<uuid:pk>/retraction/", approval_requests.withdraw_control_change, name="create_retraction"),
-    path("<uuid:pk>/reminders/", approval_requests.send_reminder, name="create_reminder"),
     path("<uuid:pk>/break-glass/", break_glass.confirm_bypass, name="alone"),
     path("<uuid:pk>/break-glass/start/", break_glass.start_without_approval, name="create_start"),
 ]

@@ -22,11 +22,9 @@ class CommunicationsConfig(AppConfig):
         self._register_erasure_hooks()
 
     def _register_approval_hooks(self) -> None:
-        """Register the handlers for decided approval requests and the channels for reminders."""
+        """Register the handlers for decided approval requests."""
         from apps.approvals.requests.lifecycle import register_decision_handlers
-        from apps.approvals.requests.reminders import ChannelProvider, register_channel_provider
         from apps.communications.maintenance import approval as maintenance_approval
-        from apps.communications.notifications import dispatcher, reachability
         from apps.communications.updates import approval
 
         register_decision_handlers(approval.KIND, granted=approval.publish_approved, facts=approval.list_facts)
@@ -34,9 +32,6 @@ class CommunicationsConfig(AppConfig):
             maintenance_approval.KIND,
             granted=maintenance_approval.publish_approved,
             facts=maintenance_approval.list_facts,
-        )
-        register_channel_provider(
-            ChannelProvider(dispatcher.describe_reminder_channels, reachability.find_unreachable_approvers)
         )
 
     def _register_signal_receivers(self) -> None:

@@ -8,6 +8,7 @@ from apps.communications.views import (
     maintenance,
     personal_messages,
     public_page,
+    reminders,
     routes,
     shared_links,
     subscribers,
@@ -67,4 +68,5 @@ urlpatterns = [
     path(
         "incidents/<uuid:pk>/updates/pending/<uuid:update_id>/withdrawal/", updates.withdraw_update, name="withdrawal"
     ),
+    path("approvals/<uuid:pk>/reminders/", reminders.send_reminder, name="remind_approvers"),
 ]

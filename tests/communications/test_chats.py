@@ -11,11 +11,12 @@ from django.urls import reverse
 from apps.approvals.models import EscalationLevel
 from apps.approvals.requests import expiry
 from apps.approvals.requests import lifecycle as questions
-from apps.approvals.requests.reminders import list_channels, remind
+from apps.approvals.requests.reminders import remind
 from apps.communications.chat import live_messages
 from apps.communications.chat.role_mentions import set_groups
 from apps.communications.models import LiveMessage, Notification
 from apps.communications.notifications import dispatcher
+from apps.communications.notifications.dispatcher import describe_reminder_channels
 from apps.communications.notifications.routes import create_route
 from apps.communications.outbox.outbox import set_mention_policy
 from apps.communications.updates.lifecycle import post_update
@@ -225,7 +226,7 @@ def test_request_without_incident_is_routed_by_environment(chat, environment, ia
             **scope,
         )
         remind(approval_request, by=ian)
-        destinations.append(list_channels(approval_request))
+        destinations.append(describe_reminder_channels(approval_request))
         EscalationLevel.objects.update(at="2020-01-01T00:00Z")
         expiry.process_deadlines()
         dispatcher.sweep()

@@ -9,9 +9,10 @@ import pytest
 from django.test import Client
 
 from apps.approvals.requests import lifecycle as questions
-from apps.approvals.requests.reminders import list_channels, remind
+from apps.approvals.requests.reminders import remind
 from apps.communications.models import Notification
 from apps.communications.notifications import delivery
+from apps.communications.notifications.dispatcher import describe_reminder_channels
 from apps.communications.notifications.sample_message import send_test_notification
 from apps.communications.people import preferences
 from apps.providers.connections import webhooks
@@ -74,7 +75,7 @@ def test_p1_reminder_texts_and_calls_missing_voter_and_records_outcome(provider_
     delivery.deliver_due()
     assert list_twilio_requests(provider_simulators) == [], "the initial request must not trigger an SMS or a call"
     remind(approval_request, by=ian, slot_position=1)
-    assert list_channels(approval_request, 1) == ["Mia Castellano via email, SMS and phone call"]
+    assert describe_reminder_channels(approval_request, 1) == ["Mia Castellano via email, SMS and phone call"]
     delivery.deliver_due()
     (_, called, spoken), (_, texted, text) = list_twilio_requests(provider_simulators)
     assert (called, texted) == (NUMBER, NUMBER)

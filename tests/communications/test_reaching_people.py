@@ -12,9 +12,10 @@ import pytest
 from apps.approvals.models import EscalationLevel
 from apps.approvals.requests import expiry
 from apps.approvals.requests.lifecycle import request_approval
-from apps.approvals.requests.reminders import find_unreachable, remind
+from apps.approvals.requests.reminders import remind
 from apps.communications.models import Device, Notification
 from apps.communications.notifications import delivery, dispatcher
+from apps.communications.notifications.reachability import find_unreachable_approvers
 from apps.communications.people import devices, preferences
 from apps.core.exceptions import InvalidInputError
 from apps.timeline.models import Event
@@ -95,7 +96,7 @@ def test_rejected_email_reports_error_and_phone_number(
     mia.save()
     approval_request = create_approval_request(chatless_incident, ian)
     assert delivery.deliver_due() == 0
-    warning = find_unreachable(approval_request)
+    warning = find_unreachable_approvers(approval_request)
     assert warning.fact == "No approvers were notified."
     assert "550 5.1.1 no such mailbox" in warning.text
     assert warning.text.endswith(f"Call {mia.name} (+61 3 5550 1234).")

@@ -12,7 +12,6 @@ from django.http import HttpResponse
 from apps.accounts import dual_control
 from apps.accounts.models import Person
 from apps.accounts.rest_api import references
-from apps.approvals.requests import reminders
 from apps.approvals.rules import procedures
 from apps.core.hooks import RequiredHook
 from apps.deployments.production import release_changes
@@ -46,7 +45,6 @@ def look_up_row() -> None:
         (dual_control._approval_backend, request_second_approval),
         (references._lookup_check, look_up_row),
         (changes._tracker, change_connection),
-        (reminders._channel_provider, lambda: reminders.find_unreachable(ROW)),
         (procedures._provider, lambda: procedures.list_procedures(uuid4())),
         (release_changes._cause_resolver, lambda: release_changes.find_cause(ROW, ROW)),
         (listeners._listener, lambda: listeners.notify_target_listeners([uuid4()])),

@@ -53,7 +53,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "create_vote": "approvals:create_vote",
     "delete_vote": "approvals:create_withdrawal",
     "confirm_approval_request": "approvals:create_confirmation",
-    "create_reminder": "approvals:create_reminder",
+    "create_reminder": "communications:remind_approvers",
     "list_pending_acknowledgements": "approvals:questions",
     "acknowledge_action": "approvals:create_acknowledgement",
     "list_uses": "approvals:break_glass",

@@ -251,7 +251,7 @@ APPROVALS = {
     "approvals:create_vote": AccessRule(
         personas=UNFREEZE_APPROVERS, body={"decision": "approve", "content_hash": "{question_hash}"}
     ),
-    "approvals:create_reminder": INTERNAL_ONLY,
+    "communications:remind_approvers": INTERNAL_ONLY,
     "approvals:create_confirmation": AccessRule(personas=frozenset({"operator"})),  # the requester
     "approvals:create_withdrawal": AccessRule(personas=frozenset({"approver"})),
     "approvals:create_retraction": AccessRule(personas=frozenset({"unassigned: the requester of a control change"})),

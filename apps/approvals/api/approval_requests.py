@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from typing import Annotated
-from uuid import UUID
 
 from django.http import HttpRequest
 from ninja import Field, Query, Router, Status
@@ -13,7 +12,6 @@ from apps.approvals.api.schemas import ApprovalRequestResponse
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
-from apps.approvals.requests import reminders
 from apps.approvals.requests.confirmation import confirm_request
 from apps.approvals.requests.vote_withdrawal import get_own_vote
 from apps.approvals.rules.vocabulary import DECISIONS
@@ -46,26 +44,8 @@ class ApprovalRequestVote(rest_api.Body):
         )
 
 
-class NewApprovalReminder(rest_api.Body):
-    """The approvers to remind."""
-
-    approver_slot: Annotated[int | None, rest_api.Formerly("seat")] = Field(
-        None, description="Position of the required approver to remind. Omit to remind all pending approvers."
-    )
-
-
 class ApprovalRequestListing(rest_api.Listing):
     """Pagination of open approval requests."""
-
-
-class ApprovalReminderResponse(rest_api.ResponseSchema):
-    """The result of a reminder."""
-
-    missing: str = Field(description="The names of the roles whose approval is still required.")
-    channels: Annotated[list[str], rest_api.Formerly("told_by")] = Field(
-        description="The notification channels that were used."
-    )
-    approval: UUID
 
 
 @router.get(
@@ -115,19 +95,3 @@ def delete_vote(request: HttpRequest, id: str) -> ApprovalRequestResponse:
     approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
     approval_requests.withdraw_vote(get_own_vote(approval_request, person), by=person)
     return ApprovalRequestResponse.from_model(ApprovalRequest.objects.get(pk=approval_request.pk))
-
-
-@router.post("/approvals/{id}/reminders", response={201: ApprovalReminderResponse}, summary="Remind pending approvers")
-@rest_api.idempotent
-def create_reminder(request: HttpRequest, id: str, body: NewApprovalReminder) -> Status[ApprovalReminderResponse]:
-    """Limited to once a minute and recorded in the audit log.
-
-    `channels` lists the notification channels used. If it is empty, no reminder was sent and you should call the
-    approvers.
-    """
-    rest_api.require_scope(request, rest_api.WRITE)
-    person = rest_api.require_person(request)
-    approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
-    missing_roles = reminders.remind(approval_request, by=person, slot_position=body.approver_slot)
-    channels = reminders.list_channels(approval_request, body.approver_slot)
-    return Status(201, ApprovalReminderResponse(missing=missing_roles, channels=channels, approval=approval_request.pk))

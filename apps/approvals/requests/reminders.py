@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from django.db import transaction
@@ -19,56 +18,10 @@ from apps.approvals.states import ApprovalState
 from apps.core.api.problems import RateLimitError
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.core.hooks import RequiredHook
 from apps.timeline.audit_log import System, record_event
 from apps.timeline.models import Event
 
 MIN_REMINDER_INTERVAL = timedelta(minutes=1)
-
-
-@dataclass(frozen=True)
-class UnreachableApprovers:
-    """A warning that required approvers cannot be notified, with advice on whom to call."""
-
-    fact: str
-    text: str
-    all_unreachable: bool = False
-
-
-@dataclass(frozen=True)
-class ChannelProvider:
-    """Implements `list_channels` and `find_unreachable`."""
-
-    list_channels: Callable[[ApprovalRequest, int | None], list[str]]
-    find_unreachable: Callable[
-        [ApprovalRequest, Sequence[Sequence[str]] | None, Person | None], UnreachableApprovers | None
-    ]
-
-
-_channel_provider: RequiredHook[ChannelProvider] = RequiredHook("channel provider")
-
-
-def register_channel_provider(provider: ChannelProvider) -> None:
-    """Register the callbacks that know how approvers are notified. Call once, from an app's `ready()`."""
-    _channel_provider.set(provider)
-
-
-def list_channels(approval_request: ApprovalRequest, slot_position: int | None = None) -> list[str]:
-    """Return the channels that a reminder would use, optionally for one slot. Empty if no approver is reachable."""
-    return _channel_provider.get().list_channels(approval_request, slot_position)
-
-
-def find_unreachable(
-    approval_request: ApprovalRequest,
-    slot_roles: Sequence[Sequence[str]] | None = None,
-    *,
-    viewer: Person | None = None,
-) -> UnreachableApprovers | None:
-    """Return a warning if approvers must be called because no message reaches them.
-
-    Pass `slot_roles` for a request that is not saved yet. The `viewer` of the warning is never among those to call.
-    """
-    return _channel_provider.get().find_unreachable(approval_request, slot_roles, viewer)
 
 
 @transaction.atomic

@@ -1,4 +1,4 @@
-"""Views for listing approval requests, voting, withdrawing votes and sending reminders."""
+"""Views for listing approval requests, voting and withdrawing votes."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from apps.approvals import control_changes, permissions
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
-from apps.approvals.requests import acknowledgements, lifecycle, reminders
+from apps.approvals.requests import acknowledgements, lifecycle
 from apps.approvals.requests.confirmation import confirm_request
 from apps.approvals.requests.handlers import build_section
 from apps.approvals.requests.queries import keep_one_per_decision, list_recent_votes
 from apps.approvals.requests.vote_withdrawal import get_own_vote, may_withdraw
-from apps.approvals.views.forms import ReminderForm, VoteForm
+from apps.approvals.views.forms import VoteForm
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, InvalidInputError, PermissionResult
 
@@ -77,7 +77,7 @@ def build_decision_context(request: Request, approval_request: ApprovalRequest) 
     pending_form = pop_pending_form(request, reverse("approvals:create_vote", args=[approval_request.pk]))
     return {
         "approval_request": approval_request,
-        "approval_card": build_card(approval_request, request.person),
+        "approval_card": build_card(approval_request),
         "facts": lifecycle.get_facts(approval_request),
         "permission": permission,
         "own_vote": next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None),
@@ -129,21 +129,6 @@ def withdraw_control_change(request: Request, pk: UUID) -> HttpResponse:
     control_changes.withdraw(approval_request, by=request.person)
     messages.info(request, "Request withdrawn. Nothing was changed.")
     return redirect(reverse("approvals:question", args=[approval_request.pk]))
-
-
-@require_POST
-def send_reminder(request: Request, pk: UUID) -> HttpResponse:
-    """Remind the approvers who have not voted."""
-    approval_request = get_approval_request(request, pk)
-    slot_position = ReminderForm(request.POST).get_position()
-    missing_roles = reminders.remind(approval_request, by=request.person, slot_position=slot_position)
-    if channels := reminders.list_channels(approval_request, slot_position):
-        messages.info(request, f"Sending a reminder to {missing_roles}: {'; '.join(channels)}.")
-    else:
-        warning = reminders.find_unreachable(approval_request, viewer=request.person)
-        advice = warning.text if warning else f"Call {missing_roles}."
-        messages.error(request, f"No reminder was sent. {advice}")
-    return redirect(approval_request.url)
 
 
 def get_approval_request(request: Request, pk: UUID) -> ApprovalRequest:

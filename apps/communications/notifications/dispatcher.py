@@ -325,7 +325,7 @@ def _select_reminded(
     return ReminderRecipients(approvers, reminder.missing_roles)
 
 
-def describe_reminder_channels(approval_request: ApprovalRequest, position: int | None) -> list[str]:
+def describe_reminder_channels(approval_request: ApprovalRequest, position: int | None = None) -> list[str]:
     """Describe the chats and personal channels that a reminder would use, for all open slots or just one."""
     requests = list_decided_together(approval_request)
     chats = _list_request_chats(requests)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 from uuid import UUID
 
@@ -10,7 +11,6 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.reminders import UnreachableApprovers
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.slot_matching import find_unfillable_slots
@@ -23,6 +23,15 @@ from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
 NO_CHANNEL_MESSAGE = "No chat, email or push notification channel is configured."
 MAX_NAMES_LISTED = 3
 MAX_RECENT_NOTICES = 20
+
+
+@dataclass(frozen=True)
+class UnreachableApprovers:
+    """A warning that required approvers cannot be notified, with advice on whom to call."""
+
+    fact: str
+    text: str
+    all_unreachable: bool = False
 
 
 def get_pending_approvers(

@@ -15,12 +15,12 @@ from apps.accounts.permission_codes import PROPOSE
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests import satisfiability
-from apps.approvals.requests.reminders import find_unreachable
 from apps.approvals.rules.approvers import get_participants, get_people_with_login
 from apps.approvals.rules.evaluation import PolicyDecision
 from apps.approvals.rules.slots import describe_requirement, expand_slots, join_names
 from apps.approvals.rules.vocabulary import SEVERITIES
 from apps.approvals.voters.voters import get_eligible_holdings
+from apps.communications.notifications.reachability import find_unreachable_approvers
 from apps.incidents.models import Incident
 from apps.readiness.context import CheckContext
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
@@ -207,7 +207,7 @@ def _check_other_severities(
 def _check_notifications(context: CheckContext, requirements: Sequence[Requirement]) -> CheckResult | None:
     for requirement in requirements:
         if requirement.slot_roles and (
-            warning := find_unreachable(requirement.approval_request, requirement.slot_roles)
+            warning := find_unreachable_approvers(requirement.approval_request, requirement.slot_roles)
         ):
             fix = Fix(
                 "Add a chat or mail connection to the environment, or have the approvers enable notifications.",

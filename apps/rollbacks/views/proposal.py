@@ -18,7 +18,6 @@ from apps.accounts.models import Person
 from apps.accounts.requests import Request
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import get_role_names
-from apps.approvals.requests.reminders import find_unreachable
 from apps.approvals.rules.slots import describe_requirement, expand_slots
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.core.forms import clean_or_raise
@@ -316,9 +315,8 @@ def _preview_approval(
     )
     return {
         "needs_no_approval": policy_decision.needs_no_approval,
-        "unreachable": None
-        if policy_decision.needs_no_approval
-        else find_unreachable(approval_request, expand_slots(policy_decision.required_approvers)),
+        "pending_requests": [] if policy_decision.needs_no_approval else [approval_request],
+        "slot_roles": expand_slots(policy_decision.required_approvers),
         "approvers": describe_requirement(policy_decision.required_approvers, get_role_names(incident.organisation_id)),
         "explanation": policy_decision.explanation.partition(": ")[2],  # approvers are shown separately
         "due_minutes": policy_decision.due_minutes,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 from uuid import UUID
 
@@ -18,9 +18,7 @@ from apps.accounts.reauthentication import get_methods, has_recent_sign_in, pop_
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_visibility
 from apps.approvals import permissions as approvals
-from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import self_approval
-from apps.approvals.requests.reminders import UnreachableApprovers, find_unreachable
 from apps.approvals.rules.slots import join_names
 from apps.approvals.single_operator import may_work_alone
 from apps.approvals.states import ApprovalState
@@ -206,12 +204,6 @@ def _list_step_options(rollback: Rollback, step: Step | None, person: Person) ->
     return list_options(rollback, step, person) if step and rollback.state == RollbackState.NEEDS_OPERATOR else []
 
 
-def _list_unreachable(approval_requests: Iterable[ApprovalRequest], viewer: Person) -> list[UnreachableApprovers]:
-    """Return the warnings about approvers whom the viewer should call."""
-    warnings = (find_unreachable(approval_request, viewer=viewer) for approval_request in approval_requests)
-    return list(filter(None, warnings))
-
-
 def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
     """Return the context for an approved run's buttons. Kept minimal: every viewer reloads it after every event."""
     plan, steps = load_plan(rollback), list(rollback.steps.prefetch_related("attempts"))
@@ -227,7 +219,7 @@ def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
         "effect_summary": summary,
         "current_step": current_step,
         "step_options": _list_step_options(rollback, current_step, person),
-        "unreachable_warnings": _list_unreachable(step_requests, person),
+        "pending_requests": step_requests,
         "cancel_dialog": build_cancel_dialog(rollback, rows, summary),
         "actions": get_available_actions(rollback, person, rows, summary),
     }
@@ -242,9 +234,7 @@ def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryD
     return {
         **shared_context,
         "step_options": _list_step_options(rollback, shared_context["current_step"], request.person),
-        "unreachable_warnings": _list_unreachable(
-            (card["approval_request"] for card in cards if card["unreachable"]), request.person
-        ),
+        "pending_requests": [approval_request for card in cards for approval_request in card["pending_requests"]],
         "cancel_dialog": build_cancel_dialog(rollback, shared_context["steps"], shared_context["effect_summary"]),
         "ballot": build_ballot(rollback, request, shared_context["approval_card"], shared_context["plan"]),
         "actions": get_available_actions(

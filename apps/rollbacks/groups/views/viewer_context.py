@@ -11,9 +11,9 @@ from apps.accounts.models import Person
 from apps.accounts.reauthentication import get_methods, has_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.visibility import can_see
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests import joint_votes, self_approval
-from apps.approvals.requests.reminders import UnreachableApprovers, find_unreachable
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
@@ -40,7 +40,7 @@ def build_viewer_context(request: Request, progress: GroupProgress) -> dict[str,
         "progress": progress,
         "worker_count": count_live_workers(),
         "ballot": _build_ballot(request, progress) if is_pending else None,
-        "unreachable_warnings": _list_unreachable(person, progress) if is_pending else [],
+        "pending_requests": _list_pending_requests(progress) if is_pending else [],
         "actions": get_controls(person, progress.status),
         "freeze_url": _get_freeze_url(person, progress),
         "cancel_dialog": build_cancel_dialog(progress.status),
@@ -132,8 +132,8 @@ def _get_verb(vote_scope: joint_votes.VoteScope, status: GroupStatus) -> str:
     return "Start" if all(map(joint_votes.is_satisfied, other_requests)) else "Confirm"
 
 
-def _list_unreachable(person: Person, progress: GroupProgress) -> list[UnreachableApprovers]:
-    """Return the warnings about approvers whom the viewer should call, checked once per distinct rule."""
+def _list_pending_requests(progress: GroupProgress) -> list[ApprovalRequest]:
+    """Return the approval requests that still need votes, one for each distinct rule."""
     requests_by_roles = {
         repr([slot.roles for slot in joint_request.slots.all()]): joint_request
         for joint_request in (member.run.approval_request for member in progress.members)
@@ -141,8 +141,7 @@ def _list_unreachable(person: Person, progress: GroupProgress) -> list[Unreachab
         and not self_approval.needs_no_approvers(joint_request)
         and not joint_votes.is_satisfied(joint_request)
     }
-    warnings = (find_unreachable(joint_request, viewer=person) for joint_request in requests_by_roles.values())
-    return list(dict.fromkeys(filter(None, warnings)))
+    return list(requests_by_roles.values())
 
 
 def _get_freeze_url(person: Person, progress: GroupProgress) -> str:

@@ -1,0 +1,32 @@
+"""The view that reminds pending approvers and reports how they are notified."""
+
+from __future__ import annotations
+
+from uuid import UUID
+
+from django.contrib import messages
+from django.http import HttpResponse
+from django.shortcuts import redirect
+from django.views.decorators.http import require_POST
+
+from apps.accounts.requests import Request
+from apps.approvals.requests import reminders
+from apps.approvals.views.approval_requests import get_approval_request
+from apps.approvals.views.forms import ReminderForm
+from apps.communications.notifications.dispatcher import describe_reminder_channels
+from apps.communications.notifications.reachability import find_unreachable_approvers
+
+
+@require_POST
+def send_reminder(request: Request, pk: UUID) -> HttpResponse:
+    """Remind the approvers who have not voted."""
+    approval_request = get_approval_request(request, pk)
+    slot_position = ReminderForm(request.POST).get_position()
+    missing_roles = reminders.remind(approval_request, by=request.person, slot_position=slot_position)
+    if channels := describe_reminder_channels(approval_request, slot_position):
+        messages.info(request, f"Sending a reminder to {missing_roles}: {'; '.join(channels)}.")
+    else:
+        warning = find_unreachable_approvers(approval_request, viewer=request.person)
+        advice = warning.text if warning else f"Call {missing_roles}."
+        messages.error(request, f"No reminder was sent. {advice}")
+    return redirect(approval_request.url)
