@@ -98,7 +98,8 @@ def test_form_previews_each_row_as_text_without_saving(draft, amy, action):
         "messages-1-text": "<b>{inputs.impact}</b> {playbook.update_cadence_minutes}",
     }
     response = browser_for(amy).post("/playbooks/back/draft/sections/messages/", form_data)
-    broken, public = (response.context["renderer"].render(row.message) for row in response.context["message_rows"])
+    renderer = TemplateRenderer(amy.organisation, response.context["message_definition"])
+    broken, public = (renderer.render(row.message) for row in response.context["message_rows"])
     assert "{release.nope}" in broken.error
     assert len(public.renderings) == response.content.decode().count("&lt;b&gt;(sample Impact)&lt;/b&gt; 20") == 3
     draft.refresh_from_db()
