@@ -17,7 +17,7 @@ from apps.checklists import lifecycle
 from apps.checklists.models import Checklist, Item
 from apps.checklists.states import STATE_BY_RESULT
 from apps.incidents.api.schemas import IncidentParticipant
-from apps.incidents.models import Incident
+from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.scope import build_run_filter
 
 router = Router(tags=["checklists"])
@@ -111,7 +111,7 @@ class ChecklistResponse(rest_api.ResponseSchema):
 )
 def list_checklists(request: Request, id: str, listing: Query[rest_api.Listing]) -> rest_api.Page[ChecklistResponse]:
     """Returns the incident's checklists in creation order."""
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
     checklists = Checklist.objects.filter(
         build_run_filter(incident, "rollback_id"), incident=incident

@@ -25,7 +25,7 @@ from apps.detection import (
 from apps.detection.models import AlertRule, IncidentDetection, UserReport, Watch
 from apps.detection.schemas import AlertRuleResponse, DetectionResponse, MonitorResponse, UserReportResponse
 from apps.detection.trigger import MODE_LABELS
-from apps.incidents.duplicates import follow_merge
+from apps.incidents.duplicates import follow_merge, get_unmerged_or_404
 from apps.incidents.models import Incident, Severity
 from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
@@ -222,7 +222,7 @@ def list_alerts(request: Request, listing: Query[rest_api.Listing]) -> rest_api.
 def classify_alert(request: Request, id: str, body: AlertClassification) -> Status[DetectionResponse]:
     """Replaces any earlier review."""
     rest_api.require_scope(request, rest_api.WRITE)
-    person, incident = rest_api.require_person(request), rest_api.get_or_404(Incident, request, pk=id)
+    person, incident = rest_api.require_person(request), get_unmerged_or_404(request, id)
     may(person, SEE_INTERNAL, incident).raise_if_denied()
     detection = verdicts.set_verdict(incident, by=person, is_real=body.true_positive)
     return Status(201, DetectionResponse.from_model(detection))

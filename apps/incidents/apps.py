@@ -12,14 +12,12 @@ class IncidentsConfig(AppConfig):
     def ready(self) -> None:
         """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
         from apps.accounts.pickers.registry import register_picker
-        from apps.accounts.rest_api.references import register_lookup_check
         from apps.accounts.search.registry import ResultKind, register_search_source
         from apps.deployments.archiving import register_archive_blocker
         from apps.deployments.targets.eligibility import register_incident_source
         from apps.incidents import (
             archive_blockers,
             commitments,
-            duplicates,
             permissions,
             pickers,
             release_evidence,
@@ -32,8 +30,6 @@ class IncidentsConfig(AppConfig):
         register_archive_blocker(archive_blockers.list_open_incidents)
         register_incident_source(release_evidence.INCIDENT_SOURCE)
 
-        # Merging: old links lead to the survivor.
-        register_lookup_check(duplicates.check_looked_up_row)
         register_picker("merge-targets", pickers.get_merge_targets, permission_check=permissions.may_declare)
 
         # Pages: an incident's follow-ups.

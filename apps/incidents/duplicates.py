@@ -9,11 +9,11 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.conf import settings
-from django.db.models import Model, Q
+from django.db.models import Q, QuerySet
 from django.http import HttpRequest
 
 from apps.accounts.actors import Actor
-from apps.accounts.rest_api.references import get_viewer
+from apps.accounts.rest_api.references import get_or_404, get_viewer
 from apps.accounts.visibility import Visibility, filter_by_visibility, get_visibility
 from apps.core.base_path import is_api_path, with_base_path
 from apps.core.exceptions import ApplicationError, ForbiddenError, MovedError
@@ -67,10 +67,11 @@ def raise_if_merged(incident: Incident, viewer: Actor) -> None:
         )
 
 
-def check_looked_up_row(request: HttpRequest, row: Model) -> None:
-    """Apply `redirect_if_merged` to every incident that `get_or_404` finds."""
-    if isinstance(row, Incident):
-        redirect_if_merged(request, row)
+def get_unmerged_or_404(request: HttpRequest, pk: str, incidents: QuerySet[Incident] | None = None) -> Incident:
+    """Return the visible incident that an API URL refers to. Raises like `get_or_404` and `redirect_if_merged`."""
+    incident = get_or_404(Incident if incidents is None else incidents, request, pk=pk)
+    redirect_if_merged(request, incident)
+    return incident
 
 
 def redirect_if_merged(request: HttpRequest, incident: Incident) -> None:

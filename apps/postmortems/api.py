@@ -20,6 +20,7 @@ from apps.accounts.visibility import get_internal_visibility
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.incidents import scope
 from apps.incidents.api.schemas import IncidentParticipant
+from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident
 from apps.postmortems import evidence, follow_ups, lifecycle
 from apps.postmortems.document import export_markdown
@@ -244,7 +245,7 @@ def create_task(request: Request, id: str, body: NewActionItem) -> Status[Action
 
 
 def _get_incident(request: Request, id: str) -> Incident:
-    incident = rest_api.get_or_404(Incident.objects.with_related().select_related("organisation"), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.with_related().select_related("organisation"))
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
     scope.require_full_view(scope.for_viewer(incident, get_internal_visibility(request.actor)))
     return incident

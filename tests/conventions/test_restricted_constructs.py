@@ -149,3 +149,16 @@ def test_restricted_construct_is_used_only_in_allowed_modules(
     violations = [location for name, locations in usages.items() if name not in allowed for location in locations]
     assert violations == []
     assert set(allowed) == set(usages), "Remove the unused entry from the allowlist."
+
+
+def test_incidents_are_looked_up_with_the_merge_check() -> None:
+    """A plain `get_or_404` would let a request read or change an incident that was merged."""
+    paths = {
+        path
+        for path, tree in parse_modules().items()
+        for node in list_nodes(tree)
+        if isinstance(node, ast.Call)
+        and get_callee(node).rpartition(".")[2] == "get_or_404"
+        and any(isinstance(name, ast.Name) and name.id == "Incident" for name in ast.walk(node))
+    }
+    assert paths == {"apps/incidents/duplicates.py"}, "Use get_unmerged_or_404()."

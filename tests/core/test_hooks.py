@@ -11,7 +11,6 @@ from django.http import HttpResponse
 
 from apps.accounts import dual_control
 from apps.accounts.models import Person
-from apps.accounts.rest_api import references
 from apps.approvals.rules import procedures
 from apps.core.hooks import RequiredHook
 from apps.deployments.production import release_changes
@@ -33,17 +32,10 @@ def change_connection() -> None:
         pytest.fail("The connection was changed.")
 
 
-def look_up_row() -> None:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(references, "_find_visible", lambda *_: ROW)
-        references.get_or_404(Person, ROW, pk=uuid4())
-
-
 @pytest.mark.parametrize(
     ("hook", "use_hook"),
     [
         (dual_control._approval_backend, request_second_approval),
-        (references._lookup_check, look_up_row),
         (changes._tracker, change_connection),
         (procedures._provider, lambda: procedures.list_procedures(uuid4())),
         (release_changes._cause_resolver, lambda: release_changes.find_cause(ROW, ROW)),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import timedelta
 
 import pytest
@@ -213,3 +214,16 @@ def test_only_one_of_two_opposite_merges_succeeds(environment, ian):
             lambda: merge_in_database(first, second, ian), lambda: merge_in_database(second, first, ian)
         )
         assert [outcome.error_code for outcome in outcomes] == ["", "RG003"]
+
+
+def test_every_api_read_of_a_duplicate_redirects(duplicate, survivor, ian, api_client_for):
+    merging.merge(duplicate, survivor, by=ian)
+    api = api_client_for(ian)
+    operations = api.get("/openapi.json").json()["paths"]
+    paths = [
+        path.removeprefix("/api/v1").replace("{id}", str(duplicate.pk))
+        for path, methods in operations.items()
+        if re.fullmatch(r"/api/v1/incidents/{id}[\w/.-]*", path) and "get" in methods
+    ]
+    assert len(paths) > 10
+    assert {path: status for path in paths if (status := api.get(path).status_code) != 301} == {}

@@ -31,7 +31,7 @@ An app's `api.py`:
         return Status(201, IncidentResponse.from_model(incident))
     @router.get("/incidents/{id}", response=IncidentResponse, summary="Get an incident")
     def get_incident(request: Request, id: str) -> IncidentResponse:
-        return IncidentResponse.from_model(rest_api.get_or_404(Incident, request, pk=id))
+        return IncidentResponse.from_model(get_unmerged_or_404(request, id))   # other models: rest_api.get_or_404
 
 Conventions:
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import TypeVar, cast
 
 from django.core.exceptions import ObjectDoesNotExist, ValidationError
@@ -13,29 +12,18 @@ from apps.accounts.actors import Principal
 from apps.accounts.requests import Request
 from apps.accounts.visibility import filter_visible_to
 from apps.core.exceptions import InvalidInputError, NotFoundError
-from apps.core.hooks import RequiredHook
 
 ModelT = TypeVar("ModelT", bound=Model)
 NOT_FOUND_MESSAGE = "Not found."
 
-LookupCheck = Callable[[HttpRequest, Model], None]
-_lookup_check: RequiredHook[LookupCheck] = RequiredHook("lookup check")
-
-
-def register_lookup_check(check: LookupCheck) -> None:
-    """Register `check(request, row)`, which `get_or_404` calls for each row that it finds. It may raise."""
-    _lookup_check.set(check)
-
 
 def get_or_404(model_or_queryset: type[ModelT] | QuerySet[ModelT], request: HttpRequest, **lookup: object) -> ModelT:
-    """Return the visible row that the URL refers to, as in `get_or_404(Incident, request, pk=id)`.
+    """Return the visible row that the URL refers to, as in `get_or_404(Drill, request, pk=id)`.
 
     Raises NotFoundError (404) with the same message for a foreign, hidden, unknown or malformed ID.
     """
     if (row := _find_visible(model_or_queryset, get_viewer(request), lookup)) is None:
         raise NotFoundError(NOT_FOUND_MESSAGE)
-    check = _lookup_check.get()
-    check(request, row)
     return row
 
 

@@ -19,7 +19,8 @@ from apps.communications.api.schemas import (
 from apps.communications.chat import accounts, pagerduty_incidents, role_mentions
 from apps.communications.models import ChatAccount
 from apps.communications.outbox import outbox
-from apps.incidents.models import Incident, Severity
+from apps.incidents.duplicates import get_unmerged_or_404
+from apps.incidents.models import Severity
 from apps.providers.models import Connection
 
 router = Router(tags=["communications"])
@@ -124,7 +125,7 @@ def list_linked_incidents(
     request: Request, id: str, listing: Query[rest_api.Listing]
 ) -> rest_api.Page[ExternalIncidentResponse]:
     """One entry per paging connection. `reference` is null if no incident has been linked."""
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
     return rest_api.paginate_list(
         request,
@@ -137,7 +138,7 @@ def list_linked_incidents(
 def set_linked_incident(request: Request, id: str, body: ExternalIncidentLink) -> ExternalIncidentResponse:
     """Updates that were waiting for this link are sent immediately."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     connection = rest_api.resolve_reference(Connection, request, "connection", pk=body.connection)
     pagerduty_incidents.link_external_incident(incident, connection, body.reference, by=request.actor)
     return ExternalIncidentResponse.from_model(incident, connection)

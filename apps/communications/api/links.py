@@ -12,7 +12,7 @@ from apps.communications.api.schemas import ShareLinkResponse
 from apps.communications.models import Link
 from apps.communications.permissions import may_post_update
 from apps.communications.status_page import shared_links
-from apps.incidents.models import Incident
+from apps.incidents.duplicates import get_unmerged_or_404
 
 router = Router(tags=["communications"])
 
@@ -30,7 +30,7 @@ def list_links(request: Request, id: str, listing: Query[rest_api.Listing]) -> r
 
     Links grant access, so this requires permission to create them.
     """
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     may_post_update(request.actor, incident).raise_if_denied()
     return rest_api.paginate(
         request,
@@ -45,7 +45,7 @@ def list_links(request: Request, id: str, listing: Query[rest_api.Listing]) -> r
 def create_link(request: Request, id: str, body: NewShareLink) -> Status[ShareLinkResponse]:
     """`url` is the status page; `<url>/stream` serves its timeline as server-sent events."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     link = shared_links.create_link(incident, by=request.actor, audience=body.audience, expires_at=body.expires_at)
     return Status(201, ShareLinkResponse.from_model(link))
 

@@ -16,7 +16,8 @@ from apps.communications.models import Notification, Route, RouteTiming
 from apps.communications.notifications import routes
 from apps.communications.notifications.channels import get_channel_inventory
 from apps.deployments.models import Service
-from apps.incidents.models import Client, Incident
+from apps.incidents.duplicates import get_unmerged_or_404
+from apps.incidents.models import Client
 from apps.providers.models import Connection
 from apps.timeline.models import Visibility
 
@@ -95,7 +96,7 @@ def delete_notification_rule(request: Request, id: str) -> Status:
 )
 def list_messages(request: Request, id: str, listing: Query[rest_api.Listing]) -> rest_api.Page[NotificationResponse]:
     """Oldest first."""
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
     notifications = Notification.objects.filter(incident=incident).select_related(
         "connection", "route", "person", "device"

@@ -25,6 +25,7 @@ from apps.communications.subscribers.email_texts import get_subscription_url
 from apps.communications.updates import approval, corrections, fact_check, lifecycle, unannounced_incidents
 from apps.communications.updates.message_templates import render_template
 from apps.core.exceptions import InvalidInputError
+from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.states import IncidentState
@@ -63,7 +64,7 @@ class NewUpdate(rest_api.Body):
 @router.get("/incidents/{id}/updates", response=rest_api.Page[StatusUpdateResponse], summary="List status updates")
 def list_updates(request: Request, id: str, listing: Query[rest_api.Listing]) -> rest_api.Page[StatusUpdateResponse]:
     """Oldest first. Internal updates are included only for callers with internal visibility."""
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     updates = Update.objects.filter(incident=incident).select_related("author", "incident")
     if not can_see_internal(request.actor, incident):
         updates = updates.exclude(audience=Visibility.INTERNAL)
@@ -79,7 +80,7 @@ def list_updates(request: Request, id: str, listing: Query[rest_api.Listing]) ->
 def create_incident_subscription(request: Request, id: str) -> Status[IncidentSubscriptionResponse]:
     """Emails stakeholder updates to the token's owner. `url` is the unsubscribe page."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     subscription = subscriptions.follow_incident(incident, by=rest_api.require_person(request))
     url = get_subscription_url(subscription)
     return Status(201, IncidentSubscriptionResponse(id=subscription.pk, address=subscription.email, url=url))
@@ -94,7 +95,7 @@ def list_pending_updates(
     request: Request, id: str, listing: Query[rest_api.Listing]
 ) -> rest_api.Page[PendingUpdateResponse]:
     """Oldest first. Requires internal visibility. `approval` is the id of the approval request."""
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
     return rest_api.paginate(
         request, approval.get_pending(incident), order="created_at", render=PendingUpdateResponse.from_model
@@ -126,7 +127,7 @@ def create_update(
 ) -> Callable[[], Status[StatusUpdateResponse | PendingUpdateResponse]]:
     """Appears on the status page immediately, or returns 202 with `approval` if approval is required."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     may_post_update(request.actor, incident).raise_if_denied()
     text, channel = body.text, body.channel
     if not text and body.template:
@@ -169,7 +170,7 @@ def exclude_from_status_page(
     """Stops the reminders to post a public update. A public update can still be posted later."""
     rest_api.require_scope(request, rest_api.WRITE)
     decision = unannounced_incidents.mark_not_public(
-        rest_api.get_or_404(Incident, request, pk=id), by=request.actor, reason=body.reason
+        get_unmerged_or_404(request, id), by=request.actor, reason=body.reason
     )
     return Status(
         201, StatusPageExclusionResponse(incident=decision.incident_id, reason=decision.reason, at=decision.created_at)

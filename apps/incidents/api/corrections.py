@@ -13,6 +13,7 @@ from apps.deployments.models import Deployment
 from apps.deployments.production.merging import resolve_deployment_id
 from apps.incidents import lifecycle, scope
 from apps.incidents.api.schemas import VisibleIncident, reload_and_serialize
+from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident, Severity
 
 router = Router(tags=["incidents"])
@@ -103,4 +104,4 @@ def create_reopening(request: Request, id: str, body: IncidentReopening) -> Visi
 
 def _get_incident_for_write(request: Request, incident_id: str) -> Incident:
     rest_api.require_scope(request, rest_api.WRITE)
-    return rest_api.get_or_404(Incident.objects.with_related(), request, pk=incident_id)
+    return get_unmerged_or_404(request, incident_id, Incident.objects.with_related())

@@ -15,6 +15,7 @@ from apps.deployments import lookup
 from apps.deployments.models import Environment, Service, ServiceComponent
 from apps.incidents import scope_changes
 from apps.incidents.api.schemas import VisibleIncident, reload_and_serialize
+from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import ImpactLevel, Incident
 from apps.incidents.scope_changes import ImpactChange
 
@@ -59,7 +60,7 @@ class ComponentImpact(rest_api.Body):
 def set_incident_environment(request: Request, id: str, body: EnvironmentImpact) -> VisibleIncident:
     """Requires permission to declare incidents in the environment. The primary one decides who sees the incident."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     scope_changes.set_impacts(incident, resolve_impacts(request, [body]), by=request.actor)
     return reload_and_serialize(request, incident)
 
@@ -70,7 +71,7 @@ def set_incident_environment(request: Request, id: str, body: EnvironmentImpact)
 def remove_incident_environment(request: Request, id: str, environment_id: str) -> VisibleIncident:
     """Returns 409 for the primary environment (`primary_environment`) and while it has a run (`unfinished_run`)."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     environment = rest_api.get_or_404(Environment.objects.select_related("service"), request, pk=environment_id)
     scope_changes.remove_environment(incident, environment, by=request.actor)
     return reload_and_serialize(request, incident)

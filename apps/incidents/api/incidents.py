@@ -35,6 +35,7 @@ from apps.incidents.api.schemas import (
 )
 from apps.incidents.api.terms import resolve_clients
 from apps.incidents.commitments import FollowUp, list_follow_ups
+from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident, Severity
 from apps.incidents.scope_changes import ImpactChange
 from apps.incidents.search import filter_by_query
@@ -209,7 +210,7 @@ def create_incident(request: Request, body: NewIncident) -> Status[VisibleIncide
 @router.get("/incidents/{id}", response=VisibleIncident, summary="Get an incident")
 def get_incident(request: Request, id: str) -> VisibleIncident:
     """Returns the same 404 for an unknown id and for another organisation's incident."""
-    incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     return serialize_incident(request, incident)
 
 
@@ -222,7 +223,7 @@ def correct_incident(request: Request, id: str, body: IncidentUpdate) -> Visible
     """
     fields = body.model_dump(exclude_unset=True, exclude={"service", "environment"})
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     with transaction.atomic():
         corrections.correct(incident, by=request.actor, **fields)
         if body.service or body.environment:
@@ -240,7 +241,7 @@ def create_resolution(request: Request, id: str, body: IncidentResolution | None
     Returns 409 `alert_firing` while one of its alerts is firing. Set `anyway` to resolve the incident regardless.
     """
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     body = body or IncidentResolution()
     lifecycle.resolve(incident, by=request.actor, **body.model_dump())
     return Status(201, reload_and_serialize(request, incident))
@@ -251,7 +252,7 @@ def create_resolution(request: Request, id: str, body: IncidentResolution | None
 def create_privacy_judgement(request: Request, id: str, body: IncidentPrivacyRisk) -> Status[VisibleIncident]:
     """Open approval requests that now require different approvers are withdrawn; submit them again."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     lifecycle.set_privacy_risk(incident, by=request.actor, at_risk=body.at_risk, reason=body.reason)
     return Status(201, reload_and_serialize(request, incident))
 
@@ -261,7 +262,7 @@ def list_incident_follow_ups(
     request: Request, id: str, listing: Query[rest_api.Listing]
 ) -> rest_api.Page[FollowUpResponse]:
     """Open follow-ups first, then by due time. `completed_at` is null while a follow-up is open."""
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
     return rest_api.paginate_list(request, list_follow_ups(incident), render=FollowUpResponse.from_follow_up)
 
@@ -271,7 +272,7 @@ def list_incident_follow_ups(
 def create_closure(request: Request, id: str, body: IncidentClosure | None = None) -> Status[VisibleIncident]:
     """Returns 409 `promises_open` with the open follow-ups if there are any and no reason is given."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     lifecycle.close(incident, by=request.actor, reason=body.reason if body else "")
     return Status(201, reload_and_serialize(request, incident))
 
@@ -284,7 +285,7 @@ def get_timeline(request: Request, id: str, listing: Query[TimelineListing]) -> 
 
     With internal access, the events of merged duplicates are included, with their reference in `merged_from`.
     """
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     events = streams.get_visible_events(incident.pk, streams.get_audience(request.actor, incident))
     return entries.paginate_events(request, events, streams.build_item)
 
@@ -295,5 +296,5 @@ def get_stream(request: Request, id: str, after: int = 0) -> StreamingHttpRespon
 
     Resume with `Last-Event-ID` or `?after=`.
     """
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     return streams.item_stream(incident, request.actor, stream.get_resume_seq(request))

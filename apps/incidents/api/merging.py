@@ -8,6 +8,7 @@ from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.incidents import merging
 from apps.incidents.api.schemas import PublicIncidentResponse, VisibleIncident, reload_and_serialize
+from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident
 from apps.incidents.pickers import parse_reference
 
@@ -42,7 +43,7 @@ class IncidentMergePreviewResponse(rest_api.ResponseSchema):
 def preview_merge(request: Request, id: str, target: Query[MergeTarget]) -> IncidentMergePreviewResponse:
     """Describes what the merge would do, or returns the error that it would return. Changes nothing."""
     person = rest_api.require_person(request)
-    duplicate = rest_api.get_or_404(Incident, request, pk=id)
+    duplicate = get_unmerged_or_404(request, id)
     preview = merging.preview_merge(duplicate, _resolve_survivor(request, target.into), by=person)
     return IncidentMergePreviewResponse(
         duplicate=PublicIncidentResponse.from_model(preview.duplicate),
@@ -60,7 +61,7 @@ def create_merge(request: Request, id: str, body: IncidentMerge) -> VisibleIncid
     Afterwards, reads of the duplicate return 301 and writes return 409 `incident_merged`, both with `merged_into`.
     """
     rest_api.require_scope(request, rest_api.WRITE)
-    duplicate = rest_api.get_or_404(Incident, request, pk=id)
+    duplicate = get_unmerged_or_404(request, id)
     survivor = merging.merge(duplicate, _resolve_survivor(request, body.into), by=request.actor, reason=body.reason)
     return reload_and_serialize(request, survivor)
 

@@ -15,8 +15,8 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_internal_visibility
 from apps.incidents import notes
-from apps.incidents.duplicates import list_duplicates
-from apps.incidents.models import Attachment, Incident, Note
+from apps.incidents.duplicates import get_unmerged_or_404, list_duplicates
+from apps.incidents.models import Attachment, Note
 from apps.incidents.views.notes import build_download_response, read_uploads
 
 router = Router(tags=["incidents"])
@@ -78,7 +78,7 @@ class NoteResponse(rest_api.ResponseSchema):
 @router.get("/incidents/{id}/notes", response=rest_api.Page[NoteResponse], summary="List notes")
 def list_notes(request: Request, id: str, listing: Query[rest_api.Listing]) -> rest_api.Page[NoteResponse]:
     """Oldest first, including those of merged duplicates. Earlier versions of corrected notes are in the timeline."""
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
     duplicates = list_duplicates(incident.pk, get_internal_visibility(request.actor))
     incident_notes = Note.objects.filter(incident__in=[incident, *duplicates]).select_related("author")
@@ -90,7 +90,7 @@ def list_notes(request: Request, id: str, listing: Query[rest_api.Listing]) -> r
 def create_note(request: Request, id: str, body: NewNote) -> Status[NoteResponse]:
     """Notes are internal. With `occurred_at`, the note appears at that time in the timeline."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident, request, pk=id)
+    incident = get_unmerged_or_404(request, id)
     fields = body.model_dump()
     return Status(201, NoteResponse.from_model(notes.add_note(incident, by=rest_api.require_person(request), **fields)))
 

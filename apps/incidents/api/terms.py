@@ -19,6 +19,7 @@ from apps.incidents.affected import list_component_marks, mark_affected
 from apps.incidents.api.environments import ComponentImpact, EnvironmentImpact, resolve_components, resolve_impacts
 from apps.incidents.api.schemas import VisibleIncident, reload_and_serialize
 from apps.incidents.client_import import CLIENT_IMPORT
+from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Client, Incident
 from apps.incidents.scope_changes import set_impacts
 
@@ -124,7 +125,7 @@ def import_clients(request: Request, options: Query[import_api.ImportOptions]) -
 def set_affected(request: Request, id: str, body: IncidentScopeUpdate) -> VisibleIncident:
     """Components are named on the status page; clients never are."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     clients = None if body.clients is None else resolve_clients(request, body.clients)
     components, impacts = resolve_components(
         request, incident.service, body.component_names or (), body.components or ()
@@ -134,7 +135,7 @@ def set_affected(request: Request, id: str, body: IncidentScopeUpdate) -> Visibl
         if body.environments is not None:
             set_impacts(incident, resolve_impacts(request, body.environments), by=request.actor, replace=True)
         if body.components is None:  # `component_names` alone replaces only the primary service's components
-            marks = list_component_marks(rest_api.get_or_404(Incident, request, pk=id))
+            marks = list_component_marks(get_unmerged_or_404(request, id))
             components += [mark.component for mark in marks if mark.service != incident.service]
         mark_affected(
             incident,

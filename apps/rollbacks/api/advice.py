@@ -12,6 +12,7 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.incidents import scope
 from apps.incidents.api.environments import SelectedEnvironment, resolve_selected_environment
+from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident
 from apps.playbooks.api.matrix import TriageAnswers
 from apps.rollbacks.advice import decision_record
@@ -60,7 +61,7 @@ def create_decision(request: Request, id: str, body: NewDecision) -> Status[Even
 
 
 def _assess(request: Request, id: str, triage_params: AdviceQuery) -> IncidentAdvice:
-    incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     may(rest_api.get_actor(request), SEE_INTERNAL, incident).raise_if_denied()
     environment = resolve_selected_environment(request, incident, triage_params.service, triage_params.environment)
     may(request.actor, SEE_INTERNAL, environment).raise_if_denied()

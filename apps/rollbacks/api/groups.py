@@ -14,6 +14,7 @@ from apps.accounts.requests import Request
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.exceptions import NotFoundError
 from apps.deployments import lookup
+from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook
 from apps.rollbacks import commands
@@ -73,7 +74,7 @@ def create_rollback_group(
     """
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
-    incident = rest_api.get_or_404(Incident.objects.select_related("environment__service"), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.select_related("environment__service"))
     may_in_any_scope(person, PROPOSE).raise_if_denied()
     proposals.require_member_count(sum(map(len, body.stages)))
     stages = [[_resolve_member(request, member) for member in stage] for stage in body.stages]

@@ -20,7 +20,7 @@ from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputE
 from apps.deployments.production import host_polling
 from apps.incidents import scope
 from apps.incidents.api.environments import SelectedEnvironment, resolve_selected_environment
-from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook, Revision
@@ -131,7 +131,7 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
     """
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
-    incident = rest_api.get_or_404(Incident.objects.select_related("service", "environment__service"), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.select_related("service", "environment__service"))
     playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)
     revision = require_published_revision(playbook)
     environment = resolve_selected_environment(request, incident, body.service, body.environment)
@@ -160,7 +160,7 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
 @router.get("/incidents/{id}/backups", response=BackupsResponse, summary="List restorable backups")
 def get_backups(request: Request, id: str, query: Query[BackupQuery]) -> BackupsResponse:
     """Lists backups for each input that takes one, latest first. The list is fetched live from the provider."""
-    incident = rest_api.get_or_404(Incident.objects.select_related("environment"), request, pk=id)
+    incident = get_unmerged_or_404(request, id, Incident.objects.select_related("environment"))
     environment = resolve_selected_environment(request, incident, query.service, query.environment)
     may_propose(request.actor, environment).raise_if_denied()
     playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=query.playbook)
