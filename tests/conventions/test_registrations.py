@@ -17,6 +17,7 @@ from tests.conventions.sources import (
 
 APP_CONFIG_RE = re.compile(r"(apps/\w+|rollback_portal)/apps\.py")
 HOOK_PREFIX = "register_"
+MAX_HOOKS = 25
 # Functions with the prefix that do not register a callback for another app.
 NOT_HOOKS = {
     "register_deployment": "stores a deployment",
@@ -87,3 +88,7 @@ def test_index_lists_every_hook_with_its_module() -> None:
     rows = parse_table_rows(get_section(read_document("architecture/index.md"), "Registration hooks"))
     documented = [(name, find_code_spans(cells[1])[0]) for cells in rows for name in find_code_spans(cells[0])]
     assert sorted(documented) == sorted(find_hooks())
+
+
+def test_number_of_hooks_is_limited() -> None:
+    assert len(find_hooks()) <= MAX_HOOKS, "Move the caller up a layer, or pass the value in."
