@@ -35,7 +35,7 @@ SYSTEM_PATHS = (
     "tests/release_model",
     "tests/released",
     "tests/rollbacks/test_external_postgres.py",
-    "tests/rollbacks/test_library.py",
+    "tests/rollbacks/test_built_in_playbooks.py",
     "tests/runners/docker",
     "tests/security/test_fuzz.py",
     "tests/security/test_matrix.py",

@@ -22,7 +22,7 @@ GROUPED_PATHS = (
     "tests/released/",
     "tests/release_model/",
     "tests/instance/test_audit_log_privileges.py",
-    "tests/rollbacks/test_library.py",
+    "tests/rollbacks/test_built_in_playbooks.py",
     "tests/conventions/",
 )
 

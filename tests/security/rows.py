@@ -12,7 +12,7 @@ BUTTONS = "tests/providers/webhooks/test_slack_webhooks.py::"
 OUTBOUND, GUARD = "tests/security/test_outbound_rows.py::", "tests/providers/sdk/test_ssrf_guard.py::"
 SIGN_IN, TOKENS = "tests/accounts/sign_in/test_sign_in.py::", "tests/accounts/test_tokens.py::"
 STARTING, CROSSING = "tests/rollbacks/races/test_start_races.py::", "tests/rollbacks/races/test_user_action_races.py::"
-COUNTING, BREAK_GLASS = "tests/approvals/test_counting.py::", "tests/approvals/test_break_glass.py::"
+COUNTING, BREAK_GLASS = "tests/approvals/test_vote_counting.py::", "tests/approvals/test_break_glass.py::"
 RULES, AUDIT_LOG = "tests/rollbacks/test_database_invariants.py::", "tests/instance/test_audit_log_privileges.py::"
 
 # Row number → (threat, IDs of the tests that cover it).
@@ -115,7 +115,7 @@ COVERED_THREATS: dict[int, tuple[str, tuple[str, ...]]] = {
         "rules weakened after the approval request",
         (
             "tests/approvals/test_rules.py::test_weakening_or_retiring_rule_voids_its_requests",
-            "tests/approvals/test_counting.py::test_request_slots_and_votes_are_immutable",
+            "tests/approvals/test_vote_counting.py::test_request_slots_and_votes_are_immutable",
         ),
     ),
     19: (
@@ -169,7 +169,7 @@ COVERED_THREATS: dict[int, tuple[str, tuple[str, ...]]] = {
         "starting during a freeze",
         (
             "tests/rollbacks/races/test_run_races.py::test_no_intent_is_written_after_a_freeze",
-            "tests/deployments/test_freezing.py::test_global_freeze_applies_to_all_organisations_until_lifted",
+            "tests/deployments/test_freezes.py::test_global_freeze_applies_to_all_organisations_until_lifted",
         ),
     ),
     27: ("forged webhooks", (HOOKS + "test_all_authentication_failures_return_identical_401",)),
@@ -285,7 +285,7 @@ COVERED_THREATS: dict[int, tuple[str, tuple[str, ...]]] = {
             CANARIES + "test_adapter_does_not_leak_rejected_credentials",
             CANARIES + "test_full_rollback_leaks_no_credentials",
             CANARIES + "test_credentials_echoed_by_provider_are_not_leaked",
-            "tests/faults/test_collecting.py::test_complete_run_has_no_violations_or_leaks",
+            "tests/faults/test_evidence_collection.py::test_complete_run_has_no_violations_or_leaks",
         ),
     ),
     58: ("information disclosure in errors", (ROW_TESTS + "test_row_58_error_response_reveals_no_internals",)),
@@ -293,7 +293,7 @@ COVERED_THREATS: dict[int, tuple[str, tuple[str, ...]]] = {
         "default secrets and hijacked first-run setup",
         (
             SIGN_IN + "test_weak_secret_key_is_rejected_outside_demo",
-            "tests/accounts/test_set_up.py::test_unknown_setup_link_returns_404",
+            "tests/accounts/test_setup_link.py::test_unknown_setup_link_returns_404",
             "tests/accounts/test_races.py::test_setup_link_accepts_only_one_concurrent_request",
         ),
     ),

@@ -13,7 +13,7 @@ from tests.stories.cast import TIMEOUT_MS, DemoUsers
 from tests.stories.demo import Demo, running_instance
 
 expect.set_options(timeout=TIMEOUT_MS)
-MODULE_ORDER = {"test_main_job": -1, "test_starting_again": 1}
+MODULE_ORDER = {"test_rollback_and_roll_forward": -1, "test_restart": 1}
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

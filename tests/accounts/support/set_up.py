@@ -1,4 +1,4 @@
-"""Helpers shared by `test_set_up.py` and related tests."""
+"""Helpers shared by `test_setup_link.py` and related tests."""
 
 from __future__ import annotations
 

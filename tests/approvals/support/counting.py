@@ -1,4 +1,4 @@
-"""Helpers shared by `test_counting.py` and related tests."""
+"""Helpers shared by `test_vote_counting.py` and related tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Helpers shared by `test_second_accounts.py` and related tests."""
+"""Helpers shared by `test_duplicate_accounts.py` and related tests."""
 
 from __future__ import annotations
 

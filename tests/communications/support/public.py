@@ -1,4 +1,4 @@
-"""Helpers shared by `test_public.py` and related tests."""
+"""Helpers shared by `test_public_page.py` and related tests."""
 
 from __future__ import annotations
 

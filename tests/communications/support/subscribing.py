@@ -1,4 +1,4 @@
-"""Helpers shared by `test_subscribing.py` and related tests."""
+"""Helpers shared by `test_subscriptions.py` and related tests."""
 
 from __future__ import annotations
 

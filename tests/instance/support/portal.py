@@ -1,4 +1,4 @@
-"""Helpers shared by `test_portal.py` and related tests."""
+"""Helpers shared by `test_portal_command.py` and related tests."""
 
 import subprocess
 

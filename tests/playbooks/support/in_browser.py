@@ -1,4 +1,4 @@
-"""Helpers shared by `test_in_browser.py` and related tests."""
+"""Helpers shared by `test_preview_in_browser.py` and related tests."""
 
 from __future__ import annotations
 

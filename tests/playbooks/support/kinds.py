@@ -1,4 +1,4 @@
-"""Helpers shared by `documents/test_kinds.py` and related tests."""
+"""Helpers shared by `documents/test_golden_imports.py` and related tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Helpers shared by `test_offers.py` and related tests."""
+"""Helpers shared by `test_conversion_suggestions.py` and related tests."""
 
 from __future__ import annotations
 

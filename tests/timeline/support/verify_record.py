@@ -1,4 +1,4 @@
-"""Helpers shared by `test_verify_record.py` and related tests."""
+"""Helpers shared by `test_audit_export.py` and related tests."""
 
 from __future__ import annotations
 
