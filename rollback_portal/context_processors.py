@@ -68,7 +68,7 @@ def _iter_pending_items(person: Person, request: Request) -> Iterator[PendingIte
     for approval in lifecycle.list_awaiting_vote(person):
         yield PendingItem(approval.decision_title, approval.url, approval.current_deadline, approval.expires_at)
     for acknowledgement in acknowledgements.get_pending_for_person(person):
-        url = f"{reverse('approvals:questions')}#debts"
+        url = f"{reverse('approvals:list')}#debts"
         yield PendingItem(f"Acknowledge: {acknowledgement.approval_request.title}", url)
     for invitee in request.invitations:
         yield PendingItem(f"Invitation to join {invitee.organisation.name}", reverse("accounts:invitations"))
@@ -82,7 +82,7 @@ def _get_shell_urls() -> dict[str, str]:
     return {
         "home_url": reverse("incidents:home"),
         "profile_url": reverse("accounts:profile"),
-        "switch_url": reverse("accounts:switch"),
+        "switch_url": reverse("accounts:switch_organisation"),
         "sign_out_url": reverse("account_logout"),
         "sign_in_url": reverse("account_login"),
     }

@@ -19,10 +19,10 @@ FIELD_NAME = "form_organisation"
 HEADER_NAME = "X-Organisation"  # sent by live pages when they fetch updates
 AUTH_PATH_PREFIX = "/accounts/"
 ACCOUNT_LEVEL_VIEWS = {  # independent of the organisation
-    "accounts:switch",
+    "accounts:switch_organisation",
     "accounts:new_passkey_options",
-    "accounts:create_acceptance",
-    "accounts:create_refusal",
+    "accounts:accept_invitation",
+    "accounts:decline_invitation",
 }
 
 

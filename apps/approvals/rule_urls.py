@@ -9,9 +9,9 @@ urlpatterns = [
     path("rules/", rules.list_rules, name="rules"),
     path("rules/new/", rules.new_rule, name="new"),
     path("rules/additions/", rules.create_rule, name="create"),
-    path("rules/self-approval/", rules.enable_solo_mode, name="work_alone"),
+    path("rules/self-approval/", rules.enable_solo_mode, name="enable_self_approval"),
     path("rules/<uuid:pk>/", rules.edit_rule, name="rule"),
     path("rules/<uuid:pk>/changes/", rules.update_rule, name="change"),
     path("rules/<uuid:pk>/retirement/", rules.retire_rule, name="retire"),
-    path("eligible-approvers/", rules.eligible_approvers, name="authority"),
+    path("eligible-approvers/", rules.eligible_approvers, name="eligible_approvers"),
 ]

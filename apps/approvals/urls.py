@@ -6,20 +6,20 @@ from apps.approvals.views import acknowledgements, approval_requests, break_glas
 
 app_name = "approvals"
 urlpatterns = [
-    path("", approval_requests.approval_request_list, name="questions"),
+    path("", approval_requests.approval_request_list, name="list"),
     path(
         "pending-acknowledgements/<uuid:pk>/acknowledgement/",
         acknowledgements.acknowledge,
-        name="create_acknowledgement",
+        name="acknowledge",
     ),
     path("break-glass/", break_glass.session_list, name="break_glass"),
-    path("break-glass/permission/", break_glass.set_enabled, name="create_permission"),
-    path("break-glass/<uuid:pk>/review/", break_glass.review_session, name="create_review"),
-    path("<uuid:pk>/", approval_requests.approval_request_detail, name="question"),
+    path("break-glass/permission/", break_glass.set_enabled, name="set_break_glass"),
+    path("break-glass/<uuid:pk>/review/", break_glass.review_session, name="review_break_glass"),
+    path("<uuid:pk>/", approval_requests.approval_request_detail, name="detail"),
     path("<uuid:pk>/votes/", approval_requests.create_vote, name="create_vote"),
-    path("<uuid:pk>/confirmation/", approval_requests.confirm_own_request, name="create_confirmation"),
-    path("<uuid:pk>/withdrawal/", approval_requests.withdraw_vote, name="create_withdrawal"),
-    path("<uuid:pk>/retraction/", approval_requests.withdraw_control_change, name="create_retraction"),
-    path("<uuid:pk>/break-glass/", break_glass.confirm_bypass, name="alone"),
-    path("<uuid:pk>/break-glass/start/", break_glass.start_without_approval, name="create_start"),
+    path("<uuid:pk>/confirmation/", approval_requests.confirm_own_request, name="confirm_request"),
+    path("<uuid:pk>/withdrawal/", approval_requests.withdraw_vote, name="withdraw_vote"),
+    path("<uuid:pk>/retraction/", approval_requests.withdraw_control_change, name="withdraw_request"),
+    path("<uuid:pk>/break-glass/", break_glass.confirm_bypass, name="confirm_bypass"),
+    path("<uuid:pk>/break-glass/start/", break_glass.start_without_approval, name="start_without_approval"),
 ]

@@ -6,7 +6,7 @@ from apps.checklists import views
 
 app_name = "checklists"
 urlpatterns = [
-    path("checklist-items/completions/", views.check_off_item, name="create_tick"),
+    path("checklist-items/completions/", views.check_off_item, name="complete_item"),
     path("checklist-items/<uuid:pk>/", views.item_detail, name="item"),
-    path("checklist-items/<uuid:pk>/completions/", views.check_off_item_with_note, name="create_tick_with_note"),
+    path("checklist-items/<uuid:pk>/completions/", views.check_off_item_with_note, name="complete_item_with_note"),
 ]

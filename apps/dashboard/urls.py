@@ -9,13 +9,13 @@ app_name = "incidents"
 urlpatterns = [
     path("", views.home, name="home"),
     path("now/stream/", views.home_stream, name="home_stream"),
-    path("now/", views.home_poll, name="home_now"),
-    path("now/pending-actions/", views.pending_actions, name="waiting"),
+    path("now/", views.home_poll, name="home_poll"),
+    path("now/pending-actions/", views.pending_actions, name="pending_actions"),
     path("incidents/new/", views.new_incident, name="new"),
     path("incidents/<uuid:pk>/", views.incident_detail, name="incident"),
     path("incidents/<uuid:pk>/stream/", views.incident_stream, name="stream"),
-    path("incidents/<uuid:pk>/now/", views.incident_poll, name="now"),
-    path("incidents/<uuid:pk>/next/", views.next_step_fragment, name="next"),
-    path("incidents/<uuid:pk>/chart/", views.chart_fragment, name="picture"),
+    path("incidents/<uuid:pk>/now/", views.incident_poll, name="poll"),
+    path("incidents/<uuid:pk>/next/", views.next_step_fragment, name="next_step"),
+    path("incidents/<uuid:pk>/chart/", views.chart_fragment, name="chart"),
     *incident_urls.urlpatterns,
 ]

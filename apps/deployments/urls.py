@@ -11,7 +11,7 @@ urlpatterns = [
     path("services/", services.list_services, name="services"),
     path("services/new/", services.create_service, name="create_service"),
     path("archived-services/", archiving.list_archived, name="archived"),
-    path("deployments/import/", import_page, {"kind": DEPLOYMENT_IMPORT}, name="bring_deployments"),
+    path("deployments/import/", import_page, {"kind": DEPLOYMENT_IMPORT}, name="import_deployments"),
     path("services/<slug:slug>/", services.service_detail, name="service"),
     path("services/<slug:slug>/stream/", service_stream.service_stream, name="service_stream"),
     path("services/<slug:slug>/now/", service_stream.service_poll, name="service_poll"),
@@ -27,15 +27,21 @@ urlpatterns = [
     path(
         "services/<slug:slug>/<slug:name>/deployments/<uuid:deployment_id>/status/",
         services.create_verdict,
-        name="create_verdict",
+        name="update_status",
     ),
     path("services/<slug:slug>/<slug:name>/redeployments/", redeployments.redeployment_list, name="redeployments"),
-    path("services/<slug:slug>/<slug:name>/reservation/", reservations.reserve_environment, name="take"),
-    path("services/<slug:slug>/<slug:name>/reservation-requests/", reservations.request_handover, name="ask_for"),
+    path("services/<slug:slug>/<slug:name>/reservation/", reservations.reserve_environment, name="reserve"),
+    path(
+        "services/<slug:slug>/<slug:name>/reservation-requests/", reservations.request_handover, name="request_handover"
+    ),
     path("services/<slug:slug>/<slug:name>/windows/", reservations.window_list, name="windows"),
-    path("reservations/<uuid:taken_id>/end/", reservations.release_reservation, name="give_back"),
+    path("reservations/<uuid:taken_id>/end/", reservations.release_reservation, name="release_reservation"),
     path("windows/<uuid:window_id>/cancellation/", reservations.window_cancel, name="cancel_window"),
-    path("services/<slug:slug>/<slug:name>/sync/", services.sync_targets, name="create_look"),
-    path("production/<uuid:connection_id>/release/", services.release_production_accounts, name="release_place"),
+    path("services/<slug:slug>/<slug:name>/sync/", services.sync_targets, name="sync_targets"),
+    path(
+        "production/<uuid:connection_id>/release/",
+        services.release_production_accounts,
+        name="release_production_accounts",
+    ),
     path("production/<uuid:connection_id>/separation/", services.mark_separate, name="mark_separate"),
 ]

@@ -85,7 +85,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
         subject=watch,
         environment=watch.environment,
         title=f"Start “{watch.playbook.name}” automatically in {watch.environment}"[:300],
-        url=f"{reverse('detection:signals')}#watch-{watch.pk}",
+        url=f"{reverse('detection:automatic_rollbacks')}#watch-{watch.pk}",
         content={
             "kind": APPROVAL_KIND,
             "watch": str(watch.pk),

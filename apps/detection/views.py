@@ -51,7 +51,7 @@ def create_watch(request: Request) -> HttpResponse:
     form = WatchForm(request.POST, person=request.person)
     if form.is_valid() and form.create(request.person):
         messages.success(request, "Monitoring enabled. A rollback will be proposed when a trigger is met.")
-        return redirect("detection:signals")
+        return redirect("detection:automatic_rollbacks")
     return _render_signals_page(request, watch_form=form)
 
 
@@ -60,20 +60,20 @@ def end_watch(request: Request, pk: UUID) -> HttpResponse:
     """Turn off automatic proposals for a watch."""
     watches.end(_get_watch_or_404(request, pk), by=request.person)
     messages.success(request, "Automatic proposals disabled.")
-    return redirect("detection:signals")
+    return redirect("detection:automatic_rollbacks")
 
 
 @require_POST
 def request_pre_approval(request: Request, pk: UUID) -> HttpResponse:
     """Request approval for automatic starts."""
     watch = _get_watch_or_404(request, pk)
-    require_recent_sign_in(request, next_url=reverse("detection:signals"))
+    require_recent_sign_in(request, next_url=reverse("detection:automatic_rollbacks"))
     form = PreApprovalForm(request.POST)
     if not form.is_valid():
         raise InvalidInputError("Select a duration and a maximum frequency. No approval was requested.", field="days")
     pre_approvals.request_approval(watch, by=request.person, **form.cleaned_data)
     messages.success(request, "Pre-approval requested. Until it is granted, each rollback requires approval.")
-    return redirect("detection:signals")
+    return redirect("detection:automatic_rollbacks")
 
 
 @require_POST
@@ -83,7 +83,7 @@ def revoke_pre_approval(request: Request, pk: UUID) -> HttpResponse:
         raise NotFoundError("Pre-approval not found.")
     pre_approvals.end(pre_approval, by=request.person, reason="revoked manually")
     messages.success(request, "Pre-approval revoked. Each rollback now requires approval.")
-    return redirect("detection:signals")
+    return redirect("detection:automatic_rollbacks")
 
 
 @require_POST
@@ -93,7 +93,7 @@ def update_trigger_mode(request: Request, pk: UUID) -> HttpResponse:
     data = clean_or_raise(TriggerModeForm(request.POST))
     watches.set_mode(watch, by=request.person, key=data["trigger"], mode=data["mode"])
     messages.success(request, f"Trigger action set to “{MODE_LABELS[data['mode']]}”.")
-    return redirect("detection:signals")
+    return redirect("detection:automatic_rollbacks")
 
 
 @require_GET
@@ -137,7 +137,7 @@ def create_user_report(request: Request) -> HttpResponse:
     form = UserReportForm(request.POST, person=request.person)
     if form.is_valid() and form.create(request.person):
         messages.success(request, "User report added.")
-        return redirect("detection:signals")
+        return redirect("detection:automatic_rollbacks")
     return _render_signals_page(request, report_form=form)
 
 

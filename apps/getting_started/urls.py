@@ -7,7 +7,7 @@ from apps.getting_started import views
 app_name = "getting_started"
 urlpatterns = [
     path("", views.start, name="start"),
-    path("resources/", views.discover_resources, name="find_places"),
+    path("resources/", views.discover_resources, name="discover_resources"),
     path("connections/", views.create_connection, name="create_connection"),
     path("releases/", views.create_targets, name="create_targets"),
     path("approvers/", views.create_approver, name="create_approver"),

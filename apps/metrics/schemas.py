@@ -120,7 +120,7 @@ class MetricsResponse(ResponseSchema):
             metrics=[OverallMetricValue.from_result(result) for result in report.overall],
             by=grouping,
             groups=[MetricGroup.from_row(row) for row in report.rows],
-            html_url=settings.BASE_URL + reverse("figures:figures"),
+            html_url=settings.BASE_URL + reverse("metrics:list"),
             delivery=[ServiceDeliveryMetrics.from_row(row) for row in delivery],
         )
 

@@ -4,9 +4,9 @@ from django.urls import path
 
 from apps.metrics import views
 
-app_name = "figures"
+app_name = "metrics"
 urlpatterns = [
-    path("", views.metric_list, name="figures"),
+    path("", views.metric_list, name="list"),
     path("targets/", views.edit_targets, name="targets"),
-    path("<slug:name>/", views.metric_detail, name="measure"),
+    path("<slug:name>/", views.metric_detail, name="detail"),
 ]

@@ -93,7 +93,7 @@ def edit_targets(request: Request) -> HttpResponse:
             form.add_error(str(error.extra.get("field", "")) or None, error.message)
         else:
             messages.success(request, "Targets saved.")
-            return redirect("figures:figures")
+            return redirect("metrics:list")
     return render(request, "metrics/targets.html", {"form": form}, status=422 if form.errors else 200)
 
 

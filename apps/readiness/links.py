@@ -14,4 +14,4 @@ def get_readiness_url(environment: Environment) -> str:
 def get_dry_run_url(environment: Environment, revision: Revision) -> str:
     """Return the path of a dry run of the revision in the environment."""
     query = {"environment": str(environment.pk), "revision": revision.number}
-    return reverse("rollbacks:trial", args=[revision.playbook.slug], query=query)
+    return reverse("rollbacks:dry_run", args=[revision.playbook.slug], query=query)

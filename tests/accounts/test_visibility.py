@@ -52,7 +52,7 @@ __all__ = ["scenario", "shop"]
 
 
 PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>|\{(\w+)\}")
-EXCLUDED_VIEWS = {"account_logout", "accounts:switch"}  # these would end or switch the test's session
+EXCLUDED_VIEWS = {"account_logout", "accounts:switch_organisation"}  # these would end or switch the test's session
 # Object kind by URL prefix. Every new URL must be listed here or in UNSCOPED_PREFIXES.
 OBJECT_KIND_BY_PREFIX = {
     "/incidents/": "incident",

@@ -20,9 +20,9 @@ def test_incident_page_shows_checklists_with_one_shared_form(browser_for, ian, i
 
 @pytest.mark.django_db(transaction=True)
 def test_completed_item_is_shown_to_other_users(browser_for, ian, tess, incident, item):
-    response = browser_for(ian).post(reverse("checklists:create_tick"), {"completion": f"{item.pk}:done"})
+    response = browser_for(ian).post(reverse("checklists:complete_item"), {"completion": f"{item.pk}:done"})
     assert response.url == f"{incident.get_absolute_url()}#item-{item.pk}"
-    fragment = browser_for(tess).get(reverse("incidents:now", args=[incident.pk])).content.decode()
+    fragment = browser_for(tess).get(reverse("incidents:poll", args=[incident.pk])).content.decode()
     assert "1 of 3" in fragment
     assert "Ian Commander" in fragment
     assert "csrf" not in fragment
@@ -30,14 +30,14 @@ def test_completed_item_is_shown_to_other_users(browser_for, ian, tess, incident
 
 def test_htmx_completion_returns_204(browser_for, ian, item):
     form_data = {"completion": f"{item.pk}:done"}
-    response = browser_for(ian).post(reverse("checklists:create_tick"), form_data, headers={"HX-Request": "true"})
+    response = browser_for(ian).post(reverse("checklists:complete_item"), form_data, headers={"HX-Request": "true"})
     assert (response.status_code, response.content) == (204, b"")
 
 
 def test_note_and_evidence_are_kept_and_shown(browser_for, ian, item):
     browser = browser_for(ian)
     form_data = {"result": "done", "note": "Same <b>counts</b>", "evidence": "https://counts.example/1"}
-    response = browser.post(reverse("checklists:create_tick_with_note", args=[item.pk]), form_data)
+    response = browser.post(reverse("checklists:complete_item_with_note", args=[item.pk]), form_data)
     assert response.status_code == 302
     text = browser.get(reverse("checklists:item", args=[item.pk])).content.decode()
     assert "Same &lt;b&gt;counts" in text
@@ -49,13 +49,13 @@ def test_item_is_inaccessible_to_outsiders_and_stakeholders(browser_for, mallory
         browser = browser_for(person)
         assert browser.get(reverse("checklists:item", args=[item.pk])).status_code == status
         form_data = {"completion": f"{item.pk}:done"}
-        assert browser.post(reverse("checklists:create_tick"), form_data).status_code == status
+        assert browser.post(reverse("checklists:complete_item"), form_data).status_code == status
     assert not ItemCompletion.objects.exists()
 
 
 @pytest.mark.parametrize("tick_value", ["", "x", "x:done", ":", "\x00:done"])
 def test_malformed_completion_returns_404(browser_for, ian, item, tick_value):
-    assert browser_for(ian).post(reverse("checklists:create_tick"), {"completion": tick_value}).status_code == 404
+    assert browser_for(ian).post(reverse("checklists:complete_item"), {"completion": tick_value}).status_code == 404
 
 
 def test_api_lists_and_completes_items(api_client_for, ian, incident, item):
@@ -83,6 +83,6 @@ def test_item_closed_by_tracker_is_unattributed_and_can_be_reopened(browser_for,
         "closed automatically when the linked issue was closed"
         in browser_for(ian).get(reverse("checklists:item", args=[item.pk])).content.decode()
     )
-    browser_for(ian).post(reverse("checklists:create_tick"), {"completion": f"{item.pk}:undone"})
+    browser_for(ian).post(reverse("checklists:complete_item"), {"completion": f"{item.pk}:undone"})
     item.refresh_from_db()
     assert (item.state, item.is_closed_externally) == ("open", False)

@@ -139,7 +139,7 @@ def test_channel_mentions_follow_admin_settings(slack, environment, ian, browser
     with pytest.raises(InvalidInputError, match="Severity must be P0"):
         set_mention_policy(organisation, by=amy, channel_severities=["P9"], here_severities=[])
     # @channel for P0, @here for P1. Neither the earlier P0 nor a new P2 mentions anyone.
-    path = reverse("communications:create_loudness")
+    path = reverse("communications:save_mention_policy")
     assert browser_for(amy).post(path, {"channel_severities": ["P0"], "here_severities": ["P1"]}).status_code == 302
     second = IncidentFactory(environment=environment, severity="P2", title="Second")
     deliver()

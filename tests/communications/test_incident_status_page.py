@@ -99,7 +99,7 @@ def test_status_page_never_leaks_internal_data(browser_for, ian, stella, inciden
         "/",
         incident.status_url,
         incident.status_url + "?order=oldest",
-        reverse("communications:status_now", args=[incident.pk]),
+        reverse("communications:status_poll", args=[incident.pk]),
     ):
         response = browser.get(path)
         assert response.status_code == 200
@@ -111,7 +111,7 @@ def test_status_page_never_leaks_internal_data(browser_for, ian, stella, inciden
 def test_live_fragment_matches_initial_page(browser_for, ian, stella, incident):
     post_update(incident, by=ian, audience="public", text="Links fail.", next_update_minutes=15)
     full_page = browser_for(ian).get(incident.status_url).content.decode()
-    live_response = browser_for(stella).get(reverse("communications:status_now", args=[incident.pk])).content.decode()
+    live_response = browser_for(stella).get(reverse("communications:status_poll", args=[incident.pk])).content.decode()
     fragment = live_response[live_response.index('<div id="status"') : live_response.index("</hx-partial>")]
     for line in ("Links fail.", 'data-phase="investigating"', "Next update by"):
         assert line in full_page
@@ -136,7 +136,7 @@ def test_page_supports_both_sort_orders_and_refreshes_without_javascript(browser
 
 
 def test_other_organisation_gets_404(browser_for, mallory, incident):
-    for name in ("status", "status_stream", "status_now"):
+    for name in ("status", "status_stream", "status_poll"):
         assert browser_for(mallory).get(reverse(f"communications:{name}", args=[incident.pk])).status_code == 404
 
 

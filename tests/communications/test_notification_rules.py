@@ -232,7 +232,7 @@ def test_pages_show_routes_and_delivery_status(browser_for, ian, amy, stella, in
     assert "Partners" in browser.get(path).content.decode()
     # A manual rule sends nothing until someone clicks its button.
     update = post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
-    messages = reverse("communications:sent", args=[incident.pk])
+    messages = reverse("communications:delivery_log", args=[incident.pk])
     browser = browser_for(ian)
     assert "Send to Partners" in browser.get(messages).content.decode()
     route = Route.objects.get()

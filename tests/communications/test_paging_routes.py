@@ -23,10 +23,10 @@ def test_updates_are_held_until_pagerduty_incident_is_linked(
     post_update(incident, by=ian, audience="internal", text="Only we know")
     post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load")
     deliver()
-    messages = reverse("communications:sent", args=[incident.pk])
+    messages = reverse("communications:delivery_log", args=[incident.pk])
     assert "No Pager incident is linked" in browser_for(ian).get(messages).content.decode()
     # Linking the PagerDuty incident releases the queued updates.
-    path = reverse("communications:create_counterpart", args=[incident.pk])
+    path = reverse("communications:link_external_incident", args=[incident.pk])
     url = f"https://motion.pagerduty.com/incidents/{PAGERDUTY_INCIDENT_ID}"
     assert browser_for(ian).post(path, {"connection": pager.pk, "reference": url}).status_code == 302
     assert get_reference(incident, pager) == PAGERDUTY_INCIDENT_ID

@@ -30,7 +30,7 @@ UNCONFIRMED_TEXT = "Status unknown: The portal"
 
 def test_page_is_closed_until_admin_opens_it(client, browser_for, ian, amy, environment):
     assert client.get(PAGE).status_code == client.get("/status/nobody/").status_code == 404
-    path = reverse("communications:edit_public")
+    path = reverse("communications:edit_status_page")
     assert browser_for(ian).get(path).status_code == 403
     browser = browser_for(amy)
     assert "The status page is not public" in browser.get(path).content.decode()
@@ -42,7 +42,7 @@ def test_page_is_closed_until_admin_opens_it(client, browser_for, ian, amy, envi
 
 def test_component_absent_from_form_keeps_its_name(browser_for, amy, open_status_page, environment):
     other = EnvironmentFactory(service=ServiceFactory(organisation=environment.organisation))
-    path = reverse("communications:edit_public")
+    path = reverse("communications:edit_status_page")
     assert browser_for(amy).post(path, {"open": "on", f"name_{other.pk}": "Exports"}).status_code == 302
     assert set(Component.objects.values_list("environment", "name")) == {
         (environment.pk, "The portal"),
@@ -89,7 +89,7 @@ def test_unannounced_incident_prevents_healthy_status_until_suppressed(
     assert UNCONFIRMED_TEXT in client.get(PAGE).content.decode()
     internal_html = browser_for(ian).get(incident.get_absolute_url()).content.decode()
     assert "<h2>Public update</h2>" in internal_html
-    suppress_url = reverse("communications:create_public_silence", args=[incident.pk])
+    suppress_url = reverse("communications:mark_not_public", args=[incident.pk])
     assert browser_for(ian).post(suppress_url, {"reason": "Only our own reports are late"}).status_code == 302
     assert "All systems operational" in client.get(PAGE).content.decode()
     assert "<h2>Public update</h2>" not in browser_for(ian).get(incident.get_absolute_url()).content.decode()

@@ -54,7 +54,7 @@ def test_link_shows_only_updates_for_its_audience(client, incident, ian):
 )
 def test_tampered_link_returns_404(client, incident, ian, change):
     token = shared_links.get_token(shared_links.create_link(incident, by=ian, audience="public"))
-    for name in ("link", "link_stream", "link_now"):
+    for name in ("link", "link_stream", "link_poll"):
         response = client.get(reverse(f"communications:{name}", args=[change(token)]))
         assert response.status_code == 404
     assert "Copy the full link" in response.content.decode()
@@ -111,7 +111,7 @@ def test_user_creates_and_revokes_link_in_ui(browser_for, ian, stella, incident)
     assert browser.post(path, {"audience": "public", "hours": "24"}).status_code == 302
     link = incident.links.get()
     assert shared_links.get_url(link) in browser.get(path).content.decode()
-    assert browser.post(reverse("communications:revocation", args=[incident.pk, link.pk])).status_code == 302
+    assert browser.post(reverse("communications:revoke_link", args=[incident.pk, link.pk])).status_code == 302
     assert shared_links.get_url(link) not in browser.get(path).content.decode()
 
 

@@ -271,7 +271,7 @@ def test_admins_can_list_export_and_erase_subscribers(browser_for, api_client_fo
     assert f"{ADA},all components,heard," in csv_text
     assert "'=bo@agency.example" in csv_text  # prevents CSV formula injection
     ada = Subscription.objects.get(email=ADA)
-    assert browser.post(reverse("communications:erasure", args=[ada.pk])).status_code == 302
+    assert browser.post(reverse("communications:erase_subscriber", args=[ada.pk])).status_code == 302
     api = api_client_for(amy, ("read", "admin"))
     (bo,) = api.get("/subscribers").json()["items"]
     assert bo["address"] == "=bo@agency.example"

@@ -218,7 +218,7 @@ def test_admin_can_unlink_another_persons_chat_account(linked_account, mia, ian,
     amy = PersonFactory(organisation=environment.organisation, roles=["admin"])
     person_url, unlink_url = (
         reverse("accounts:person", args=[mia.pk]),
-        reverse("communications:end_chat", args=[linked_account.pk]),
+        reverse("communications:unlink_chat", args=[linked_account.pk]),
     )
     assert unlink_url not in browser_for(ian).get(person_url).content.decode()
     assert browser_for(ian).post(unlink_url).status_code == 403

@@ -17,17 +17,17 @@ RUNNER_VIEWS = {f"providers:runner_{name}" for name in ("enrol", "poll", "job_st
 PUBLIC_VIEWS = {
     "communications:link",  # secret link
     "communications:link_stream",
-    "communications:link_now",
+    "communications:link_poll",
     "communications:public",
     "communications:feed",
     "communications:rss",
     "communications:calendar",
     "communications:logo",
-    "communications:notice",
+    "communications:banner",
     "communications:subscribe",
     "communications:subscribe_by_link",  # secret link
     "communications:subscription",  # emailed token
-    "communications:agreement",
+    "communications:confirm_subscription",
     "communications:create_receipt",  # token in the push notification
     "drills:feed",  # secret URL
     "readyz",
@@ -41,7 +41,7 @@ PUBLIC_VIEWS = {
     "account_reset_password_done",
     "account_reset_password_from_key",
     "account_reset_password_from_key_done",
-    "accounts:set_up",
+    "accounts:setup",
     "accounts:welcome",  # signed invite link
     "mfa_authenticate",  # after a valid password; otherwise redirects to login
     "passkey_options",

@@ -151,7 +151,7 @@ def test_resolving_asks_first_and_a_repeat_reopens_and_pages(
     notify(source, "Checkout fails")
     list_pages()
     incident = Incident.objects.get()
-    page = browser_for(commander).post(reverse("incidents:create_resolution", args=[incident.pk]))
+    page = browser_for(commander).post(reverse("incidents:resolve", args=[incident.pk]))
     assert (page.status_code, "Checkout fails" in page.content.decode()) == (409, True)
     api, path = api_client_for(commander), f"/incidents/{incident.pk}/resolution"
     response = api.post(path, {})

@@ -236,7 +236,7 @@ def test_pre_approval_from_an_earlier_version_is_not_widened(calm_scenario, watc
     fail(calm_scenario.bad)
     poll_watch_now(watch)
     assert not Rollback.objects.exists()
-    assert "does not cover it" in sign_in(calm_scenario.rae).get(reverse("detection:signals")).text
+    assert "does not cover it" in sign_in(calm_scenario.rae).get(reverse("detection:automatic_rollbacks")).text
 
 
 def test_freeze_turns_the_automatic_start_into_a_proposal(calm_scenario, watch):

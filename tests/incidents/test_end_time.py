@@ -59,7 +59,7 @@ def test_past_incident_needs_start_time(environment, started_at, ian, api_client
 
 
 def test_resolve_form_keeps_input_through_errors_and_confirmation(incident, started_at, ian, browser_for):
-    browser, path = browser_for(ian), reverse("incidents:create_resolution", args=[incident.pk])
+    browser, path = browser_for(ian), reverse("incidents:resolve", args=[incident.pk])
     rejected = browser.post(path, {"note": "Restarted", "resolved_at": "2001-01-01T00:00"})
     assert (rejected.status_code, list(rejected.context["form"].errors)) == (422, ["resolved_at"])
     assert "Restarted" in rejected.content.decode()

@@ -75,7 +75,7 @@ def test_incident_can_close_once_follow_ups_are_done(browser_for, api_client_for
     checklists.set_item_result(checklist.items.get(), by=ian, result="done", evidence="Notes in the wiki")
     assert api_client.get(f"/incidents/{incident.pk}/follow-ups").json()["items"][0]["proof"] == "Notes in the wiki"
     browser = browser_for(ian)
-    path = reverse("incidents:promises", args=[incident.pk])
+    path = reverse("incidents:follow_ups", args=[incident.pk])
     assert "All follow-ups are complete" in browser.get(path).content.decode()
-    assert browser.post(reverse("incidents:create_closure", args=[incident.pk])).status_code == 302
+    assert browser.post(reverse("incidents:close", args=[incident.pk])).status_code == 302
     assert "was closed" in browser.get(path).content.decode()

@@ -60,7 +60,7 @@ def test_synthetic_error_rate_equals_chart_reading(environment: Any, failures: i
 def test_resolving_with_exceeded_limit_requires_confirmation(browser_for: Any, ian: Any, environment: Any) -> None:
     incident = IncidentFactory(environment=environment)
     record_probe_round(environment, 5)
-    browser, url = browser_for(ian), reverse("incidents:create_resolution", args=[incident.pk])
+    browser, url = browser_for(ian), reverse("incidents:resolve", args=[incident.pk])
     confirmation_page = browser.post(url, {"note": "restarted"})
     assert f"{LIMIT_EXCEEDED_MESSAGE}. Resolve anyway?" in confirmation_page.content.decode()
     incident.refresh_from_db()

@@ -46,7 +46,7 @@ def test_holidays_accept_several_date_formats(browser_for, admin, user_input, da
 
 
 def test_client_names_reject_ambiguous_commas_and_deduplicate(browser_for, api_client_for, admin):
-    browser, url = browser_for(admin), reverse("incidents:name_clients")
+    browser, url = browser_for(admin), reverse("incidents:update_clients")
     response = browser.post(url, {"names": "Acme, Globex, Initech"})
     assert "could be one name or 3 names" in compact_html(response)
     assert browser.post(url, {"names": "Acme, Inc.\n“Lee, Ann and Partners”"}).status_code == 302

@@ -82,8 +82,8 @@ def test_reads_redirect_and_writes_are_rejected(duplicate, survivor, ian, browse
     browser, api = browser_for(ian), api_client_for(ian)
     for name in ("incidents:incident", "incidents:timeline", "communications:status"):
         assert browser.get(reverse(name, args=[duplicate.pk])).url == reverse(name, args=[survivor.pk])
-    assert "data-merged" in browser.get(reverse("incidents:now", args=[duplicate.pk])).content.decode()
-    assert browser.post(reverse("incidents:create_resolution", args=[duplicate.pk])).status_code == 409
+    assert "data-merged" in browser.get(reverse("incidents:poll", args=[duplicate.pk])).content.decode()
+    assert browser.post(reverse("incidents:resolve", args=[duplicate.pk])).status_code == 409
     moved = api.get(f"/incidents/{duplicate.pk}/timeline", limit=5)
     assert (moved.status_code, moved["Location"]) == (301, f"/api/v1/incidents/{survivor.pk}/timeline?limit=5")
     for action, body in {"resolution": {}, "reopening": {"reason": "x"}, "notes": {"text": "x"}}.items():
@@ -113,7 +113,7 @@ def test_timeline_includes_duplicate_only_for_its_readers(duplicate, survivor, i
     portal_only = create_responder_for(survivor.service)
     pages = [
         browser_for(portal_only).get(reverse(f"incidents:{name}", args=[survivor.pk]))
-        for name in ("incident", "timeline", "now")
+        for name in ("incident", "timeline", "poll")
     ]
     for response in (*pages, api_client_for(portal_only).get(f"/incidents/{survivor.pk}/timeline")):
         assert response.status_code == 200

@@ -58,7 +58,7 @@ def test_stakeholder_sees_only_status_pages(browser_for, stella, active_incident
     assert "v2.31.0" not in html
     assert browser.get(active_incident.get_absolute_url()).url == active_incident.status_url
     assert browser.get("/incidents/").url == "/"
-    for name in ("incidents:stream", "incidents:now", "incidents:next", "incidents:picture", "incidents:timeline"):
+    for name in ("incidents:stream", "incidents:poll", "incidents:next_step", "incidents:chart", "incidents:timeline"):
         assert browser.get(reverse(name, args=[active_incident.pk])).status_code == 403
     for path in ("/now/", "/now/stream/", "/audit/"):
         assert browser.get(path).status_code == 403
@@ -68,9 +68,9 @@ def test_other_organisation_cannot_access_incident(browser_for, mallory, active_
     browser = browser_for(mallory)
     assert "Share links" not in browser.get("/").content.decode()
     assert "Share links" not in browser.get("/incidents/").content.decode()
-    for name in ("incident", "stream", "now", "next", "picture", "timeline"):
+    for name in ("incident", "stream", "poll", "next_step", "chart", "timeline"):
         assert browser.get(reverse(f"incidents:{name}", args=[active_incident.pk])).status_code == 404
-    for name in ("create_note", "create_severity", "create_command", "create_cause", "create_resolution"):
+    for name in ("create_note", "update_severity", "update_commander", "update_cause", "resolve"):
         assert browser.post(reverse(f"incidents:{name}", args=[active_incident.pk])).status_code == 404
 
 
@@ -106,12 +106,12 @@ def test_every_action_works_as_plain_form_post(browser_for, ian, active_incident
     browser = browser_for(ian)
     suspect = environment.deployments.get(version="v2.31.0")
     for name, form_data in (
-        ("create_command", {}),
+        ("update_commander", {}),
         ("create_note", {"text": "Line one\r\nline two"}),
-        ("create_severity", {"severity": "P0", "reason": "all of them"}),
-        ("create_privacy_judgement", {"at_risk": "yes"}),
-        ("create_cause", {"suspect": suspect.pk, "reason": "errors began after it"}),
-        ("create_resolution", {"note": "restarted"}),
+        ("update_severity", {"severity": "P0", "reason": "all of them"}),
+        ("update_privacy_risk", {"at_risk": "yes"}),
+        ("update_cause", {"suspect": suspect.pk, "reason": "errors began after it"}),
+        ("resolve", {"note": "restarted"}),
     ):
         response = browser.post(reverse(f"incidents:{name}", args=[active_incident.pk]), form_data)
         assert response.url == active_incident.get_absolute_url(), name
@@ -126,7 +126,7 @@ def test_every_action_works_as_plain_form_post(browser_for, ian, active_incident
 def test_rejected_action_shows_reason(browser_for, ian, active_incident):
     browser = browser_for(ian)
     lifecycle.start_recovery(active_incident)
-    response = browser.post(reverse("incidents:create_resolution", args=[active_incident.pk]))
+    response = browser.post(reverse("incidents:resolve", args=[active_incident.pk]))
     assert response.status_code == 409
     assert "A rollback is in progress" in response.content.decode()
     assert browser.post(reverse("incidents:create_note", args=[active_incident.pk]), {"text": " "}).status_code == 422
@@ -161,7 +161,7 @@ def test_streamed_fragments_match_page_fragments(browser_for, ian, active_incide
     browser = browser_for(ian)
     for path, partials_url in (
         ("/", "/now/"),
-        (active_incident.get_absolute_url(), reverse("incidents:now", args=[active_incident.pk])),
+        (active_incident.get_absolute_url(), reverse("incidents:poll", args=[active_incident.pk])),
     ):
         full_page = browser.get(path).content.decode()
         partials = browser.get(partials_url).content.decode()

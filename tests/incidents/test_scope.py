@@ -100,7 +100,7 @@ def test_pages_declare_change_and_move(environment, billing, ian, browser_for) -
     assert b"Roll back billing production" in browser.post(reverse("incidents:new"), form, follow=True).content
     incident, invoices = Incident.objects.get(), billing.service.components.get()
     for marks in ({}, {f"impact_{invoices.pk}": "degraded"}):
-        browser.post(reverse("incidents:create_marks", args=[incident.pk]), {"parts": [invoices.pk], **marks})
+        browser.post(reverse("incidents:update_affected", args=[incident.pk]), {"parts": [invoices.pk], **marks})
     assert "Invoices (degraded performance)" in browser.get(incident.status_url).content.decode()
     browser.post(reverse("incidents:update_impact", args=[incident.pk, billing.pk]), {"impact": "recovered"})
     assert scope.list_affected(incident)[1].recovered_at

@@ -174,7 +174,7 @@ def test_entered_expiry_date_applies_until_the_credentials_are_replaced(scenario
 def test_expiry_date_is_entered_on_the_edit_page(scenario):
     flags = get_connection(scenario, "flags")
     client = sign_in(PersonFactory(organisation=scenario.organisation, roles=["admin"]))
-    url = reverse("providers:change", args=[flags.pk])
+    url = reverse("providers:edit_connection", args=[flags.pk])
     form = {f"settings_{name}": value for name, value in flags.settings.items()}
 
     response = client.post(url, {**form, "name": flags.name, "base_url": flags.base_url, "expires_on": "2031-05-06"})

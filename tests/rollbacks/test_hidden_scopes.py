@@ -97,7 +97,7 @@ def test_run_pages_link_to_the_incident_only_for_those_who_can_open_it(fleet):
         assert {response.status_code for response in responses.values()} == {200}
         return [url for url, response in responses.items() if text in response.content.decode()]
 
-    forward_url = reverse("rollbacks:forward", args=[fleet.eu.pk])
+    forward_url = reverse("rollbacks:roll_forward", args=[fleet.eu.pk])
     assert list_urls_containing(str(fleet.incident.pk), fleet.rae) == urls
     assert list_urls_containing(str(fleet.incident.pk), viewer) == []
     assert list_urls_containing(forward_url, viewer) == []

@@ -142,7 +142,7 @@ def test_wizard_lists_a_runners_targets_or_says_why_it_cannot(admin: Person, bro
 def test_edit_changes_the_runner_and_rejects_a_used_name(admin: Person, browser: Client) -> None:
     runner = create_enrolled_runner(admin.organisation)
     create_enrolled_runner(admin.organisation, "taken")
-    url = reverse("providers:change_runner", args=[runner.pk])
+    url = reverse("providers:edit_runner", args=[runner.pk])
     assert list(browser.post(url, {"name": "taken", "environments": "production"}).context["form"].errors) == ["name"]
     browser.post(url, {"name": "shop-1", "environments": "shop/production"})
     runner.refresh_from_db()

@@ -15,15 +15,15 @@ from rollback_portal import errors
 
 SECRET = "never-shown" * 4
 SECRET_URL_ARGS = {
-    "accounts:set_up": [SECRET],
+    "accounts:setup": [SECRET],
     "accounts:welcome": [SECRET],
     "account_reset_password_from_key": ["1", SECRET],
     "communications:link": [SECRET],
-    "communications:link_now": [SECRET],
+    "communications:link_poll": [SECRET],
     "communications:link_stream": [SECRET],
     "communications:subscribe_by_link": [SECRET],
     "communications:subscription": [SECRET],
-    "communications:agreement": [SECRET],
+    "communications:confirm_subscription": [SECRET],
     "communications:create_receipt": [SECRET],
     "communications:link_chat": [SECRET],
     "drills:feed": [SECRET],

@@ -27,7 +27,7 @@ def create_link() -> str:
             "No setup link was created because an organisation already exists. Ask its administrator for an invitation."
         )
     secret = secrets.token_urlsafe(32)
-    path = reverse("accounts:set_up", args=[secret])  # may import the URLconf, which is too slow for a transaction
+    path = reverse("accounts:setup", args=[secret])  # may import the URLconf, which is too slow for a transaction
     with transaction.atomic():
         SetUpLink.objects.filter(used_at=None).delete()
         SetUpLink.objects.create(secret_hash=_hash_secret(secret), expires_at=timezone.now() + LINK_LIFETIME)

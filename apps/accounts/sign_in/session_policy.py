@@ -14,11 +14,16 @@ from apps.accounts import mfa_policy, sessions
 from apps.core.base_path import is_api_path
 
 NEXT_URL_SESSION_KEY = "wished_page"  # the page to return to after MFA setup
-MFA_REQUIRED_VIEW = "accounts:owed_factor"
+MFA_REQUIRED_VIEW = "accounts:mfa_required"
 EXEMPT_VIEWS = frozenset(
     {
-        *(MFA_REQUIRED_VIEW, "accounts:create_app", "accounts:create_passkey", "accounts:new_passkey_options"),
-        *("accounts:switch", "account_logout", "account_reauthenticate"),
+        *(
+            MFA_REQUIRED_VIEW,
+            "accounts:add_authenticator_app",
+            "accounts:create_passkey",
+            "accounts:new_passkey_options",
+        ),
+        *("accounts:switch_organisation", "account_logout", "account_reauthenticate"),
     }
 )
 

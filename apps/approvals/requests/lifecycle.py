@@ -119,7 +119,7 @@ def request_approval(
         organisation=organisation,
         kind=kind,
         title=title,
-        url=url or reverse("approvals:question", args=[request_id]),
+        url=url or reverse("approvals:detail", args=[request_id]),
         subject_kind=get_subject_kind(subject),
         subject_id=str(subject.pk),
         incident_id=_get_id(incident),

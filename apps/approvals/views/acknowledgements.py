@@ -18,4 +18,4 @@ def acknowledge(request: Request, pk: UUID) -> HttpResponse:
     acknowledgements.acknowledge(
         acknowledgements.get_acknowledgement_or_404(request, request.person, pk), by=request.person
     )
-    return redirect("approvals:questions")
+    return redirect("approvals:list")

@@ -96,7 +96,7 @@ def build_decision_context(request: Request, approval_request: ApprovalRequest) 
 def create_vote(request: Request, pk: UUID) -> HttpResponse:
     """Vote on the content that was displayed."""
     approval_request = get_approval_request(request, pk)
-    page_url = reverse("approvals:question", args=[approval_request.pk])
+    page_url = reverse("approvals:detail", args=[approval_request.pk])
     require_recent_sign_in(request, next_url=page_url)
     try:
         lifecycle.cast_vote(approval_request, VoteForm(request.POST).to_ballot(), by=request.person)
@@ -110,7 +110,7 @@ def confirm_own_request(request: Request, pk: UUID) -> HttpResponse:
     """Confirm a request that the user made in chat. Like making it in the portal, this needs no reauthentication."""
     approval_request = confirm_request(get_approval_request(request, pk), by=request.person)
     messages.info(request, "Request confirmed.")
-    return redirect(reverse("approvals:question", args=[approval_request.pk]))
+    return redirect(reverse("approvals:detail", args=[approval_request.pk]))
 
 
 @require_POST
@@ -119,7 +119,7 @@ def withdraw_vote(request: Request, pk: UUID) -> HttpResponse:
     approval_request = get_approval_request(request, pk)
     lifecycle.withdraw_vote(get_own_vote(approval_request, request.person), by=request.person)
     messages.info(request, "Your decision was withdrawn. You can approve or reject again.")
-    return redirect(reverse("approvals:question", args=[approval_request.pk]))
+    return redirect(reverse("approvals:detail", args=[approval_request.pk]))
 
 
 @require_POST
@@ -128,7 +128,7 @@ def withdraw_control_change(request: Request, pk: UUID) -> HttpResponse:
     approval_request = get_approval_request(request, pk)
     control_changes.withdraw(approval_request, by=request.person)
     messages.info(request, "Request withdrawn. Nothing was changed.")
-    return redirect(reverse("approvals:question", args=[approval_request.pk]))
+    return redirect(reverse("approvals:detail", args=[approval_request.pk]))
 
 
 def get_approval_request(request: Request, pk: UUID) -> ApprovalRequest:

@@ -74,7 +74,7 @@ def review_session(request: Request, pk: UUID) -> HttpResponse:
 def confirm_bypass(request: Request, pk: UUID) -> HttpResponse:
     """Explain starting without approval and show the form, restoring input saved before reauthentication."""
     approval_request = get_approval_request(request, pk)
-    pending_form = pop_pending_form(request, reverse("approvals:create_start", args=[approval_request.pk]))
+    pending_form = pop_pending_form(request, reverse("approvals:start_without_approval", args=[approval_request.pk]))
     permission = bypass.may_bypass_approval(request.person, approval_request, now=database_now())
     context = {
         "approval_request": approval_request,
@@ -97,7 +97,7 @@ def confirm_bypass(request: Request, pk: UUID) -> HttpResponse:
 def start_without_approval(request: Request, pk: UUID) -> HttpResponse:
     """Start the request under break-glass. A recent sign-in is required even if a session is already open."""
     approval_request = get_approval_request(request, pk)
-    page_url = reverse("approvals:alone", args=[approval_request.pk])
+    page_url = reverse("approvals:confirm_bypass", args=[approval_request.pk])
     require_recent_sign_in(request, next_url=page_url)
     try:
         data = clean_or_raise(BreakGlassStartForm(request.POST))

@@ -96,7 +96,7 @@ class PendingUpdateResponse(ResponseSchema):
             approval=update.approval_request_id,
             state=update.approval_request.state,
             expires_at=update.approval_request.expires_at,
-            html_url=settings.BASE_URL + reverse("communications:waiting", args=[update.incident_id]),
+            html_url=settings.BASE_URL + reverse("communications:pending_updates", args=[update.incident_id]),
         )
 
 

@@ -132,7 +132,7 @@ def submit_update(person: Person, submission: FormSubmission) -> Message:
         return Message(
             f"{subject} has not been posted yet. It will be posted once it is approved.",
             title="Approval requested",
-            buttons=(build_link_button("View request", reverse("communications:waiting", args=[incident.pk])),),
+            buttons=(build_link_button("View request", reverse("communications:pending_updates", args=[incident.pk])),),
         )
     return _build_confirmation("Update posted", f"{subject} was posted.", incident)
 

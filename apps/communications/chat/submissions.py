@@ -169,7 +169,7 @@ def _ask_for_confirmation(approval_request: ApprovalRequest, message: Message) -
     if not affects_production(approval_request):
         return message
     require_confirmation(approval_request)
-    button = build_link_button("Review and confirm", reverse("approvals:question", args=[approval_request.pk]))
+    button = build_link_button("Review and confirm", reverse("approvals:detail", args=[approval_request.pk]))
     return replace(message, text=f"{message.text}\n{CONFIRMATION_MESSAGE}", buttons=(button,))
 
 

@@ -102,7 +102,7 @@ def request_approval(
         title=(
             f"{'Edit' if corrects else 'Post'} {incident.reference} update for {audience_label}: {pending_update.text}"
         )[:300],
-        url=reverse("communications:waiting", args=[incident.pk]),
+        url=reverse("communications:pending_updates", args=[incident.pk]),
         subject=pending_update,
         requester=by,
         content=pending_update.content,

@@ -87,7 +87,7 @@ def save_notification_settings(request: Request) -> HttpResponse:
             form.add_error(error.extra.get("field"), error.message)
         else:
             messages.success(request, "Notification settings saved.")
-            return redirect("communications:ways")
+            return redirect("communications:notification_settings")
     return _render_settings(request, form, status=422)
 
 
@@ -98,7 +98,7 @@ def register_device(request: Request) -> HttpResponse:
     push_subscription = clean_or_raise(PushSubscriptionForm(request.POST))
     device = devices.register(request.person, name=browser_name, **push_subscription)
     messages.success(request, f"Push notifications enabled on {device.name}. Send a test notification to verify.")
-    return redirect("communications:ways")
+    return redirect("communications:notification_settings")
 
 
 @require_POST
@@ -107,7 +107,7 @@ def remove_device(request: Request, pk: UUID) -> HttpResponse:
     device = get_or_404(Device.objects.filter(person=request.person), request, pk=pk)
     devices.deactivate(device, by=request.person)
     messages.info(request, f"Push notifications disabled on {device.name}.")
-    return redirect("communications:ways")
+    return redirect("communications:notification_settings")
 
 
 @require_POST
@@ -121,7 +121,7 @@ def send_test(request: Request) -> HttpResponse:
             "No test was sent because you have no notification channels. Enable push notifications or ask an "
             "administrator to set up email.",
         )
-    return redirect("communications:ways")
+    return redirect("communications:notification_settings")
 
 
 @require_GET

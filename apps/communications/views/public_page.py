@@ -155,7 +155,7 @@ def edit_page(request: Request) -> HttpResponse:
         messages.success(
             request, f"Settings saved. The status page is {'public' if saved_page.open else 'not public'}."
         )
-        return redirect("communications:edit_public")
+        return redirect("communications:edit_status_page")
     slug = request.organisation.slug
     context = {
         "form": form,

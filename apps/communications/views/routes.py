@@ -158,7 +158,7 @@ def link_external_incident(request: Request, pk: UUID) -> HttpResponse:
             request,
             f"Linked {connection.name} incident {external_incident.reference}. Future updates will also be sent there.",
         )
-    return redirect("communications:sent", pk)
+    return redirect("communications:delivery_log", pk)
 
 
 @require_POST
@@ -168,4 +168,4 @@ def send_to_route(request: Request, pk: UUID, update_id: UUID, route: UUID) -> H
     update = get_or_404(Update.objects.filter(incident=incident).select_related("incident"), request, pk=update_id)
     notification_routes.send_manually(update, get_or_404(Route, request, pk=route), by=request.person)
     messages.success(request, "Update queued for delivery.")
-    return redirect("communications:sent", pk)
+    return redirect("communications:delivery_log", pk)

@@ -110,7 +110,7 @@ def edit_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
         else:
             if isinstance(outcome, ApprovalRequest):
                 messages.info(request, "Approval requested. The edit will be published once it is approved.")
-                return redirect("communications:waiting", incident.pk)
+                return redirect("communications:pending_updates", incident.pk)
             messages.success(request, "Update saved. No new emails were sent.")
             return redirect(incident)
     context = {"form": form, "update": update}
@@ -143,7 +143,7 @@ def withdraw_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse
         raise NotFoundError("Pending update not found.")
     approval.withdraw(pending_update, by=request.person)
     messages.success(request, "Update withdrawn. Nothing was published.")
-    return redirect("communications:waiting", incident.pk)
+    return redirect("communications:pending_updates", incident.pk)
 
 
 def submit_update(request: Request, incident: Incident, form: UpdateForm) -> str:
@@ -152,7 +152,7 @@ def submit_update(request: Request, incident: Incident, form: UpdateForm) -> str
     outcome = lifecycle.post_update(incident, by=request.person, **fields)
     if isinstance(outcome, ApprovalRequest):
         messages.info(request, "Approval requested. The update will be published once it is approved.")
-        return reverse("communications:waiting", args=[incident.pk])
+        return reverse("communications:pending_updates", args=[incident.pk])
     messages.success(request, "Update posted.")
     return incident.get_absolute_url()
 

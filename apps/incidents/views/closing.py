@@ -42,4 +42,4 @@ def close_incident(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     lifecycle.close(incident, by=request.person, reason=ReasonForm(request.POST).get_reason())
     messages.success(request, "Incident closed. Its history remains available.")
-    return redirect("incidents:promises", pk)
+    return redirect("incidents:follow_ups", pk)

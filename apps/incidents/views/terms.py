@@ -31,7 +31,7 @@ def define_severities(request: Request) -> HttpResponse:
         with capture_form_errors(form):
             form.save(by=request.person)
             messages.success(request, "Severity definitions saved.")
-            return redirect("incidents:terms")
+            return redirect("incidents:settings")
     return _render_settings_page(request, form, ClientsForm(request.organisation))
 
 
@@ -44,7 +44,7 @@ def update_clients(request: Request) -> HttpResponse:
         with capture_form_errors(form):
             incident_terms.set_clients(request.organisation, by=request.person, names=form.cleaned_data["names"])
             messages.success(request, "Client list saved.")
-            return redirect("incidents:terms")
+            return redirect("incidents:settings")
     return _render_settings_page(request, SeveritiesForm(request.organisation), form)
 
 

@@ -4,7 +4,7 @@ from django.urls import path
 
 from apps.metrics.segregation_of_duties import views
 
-app_name = "duties"
+app_name = "segregation_of_duties"
 urlpatterns = [
     path("", views.change_list, name="changes"),
     path("bundle/", views.create_bundle, name="create_bundle"),

@@ -191,6 +191,6 @@ def _find_review(revision: Revision | None) -> PlaybookAwaitingReview | Playbook
     if revision is None or revision.state != RevisionState.DRAFT:
         return None
     if approval_request := get_open_requests(revision).first():
-        url = settings.BASE_URL + reverse("approvals:question", args=[approval_request.pk])
+        url = settings.BASE_URL + reverse("approvals:detail", args=[approval_request.pk])
         return PlaybookAwaitingReview(state="awaiting_review", approval=approval_request.pk, html_url=url)
     return PlaybookChangesRequested(state="changes_requested") if push.is_rejected(revision) else None

@@ -196,7 +196,7 @@ def redirect_to_publication(revision: Revision, comment: str = "") -> HttpRespon
 def redirect_to_dry_run(request: Request, slug: str) -> HttpResponse:
     """Redirect to a dry run of the latest revision in the environment that the request's query string names."""
     query_string = urlencode({"environment": request.GET.get("environment", "")})
-    return redirect(f"{reverse('rollbacks:trial', args=[slug])}?{query_string}")
+    return redirect(f"{reverse('rollbacks:dry_run', args=[slug])}?{query_string}")
 
 
 def _render_save_error(

@@ -49,7 +49,7 @@ def list_unsaved_tabs(draft: Revision, person: Person) -> list[dict[str, str]]:
         for position, step in enumerate(read_document(draft.content)["steps"], start=1)
     ]
     tabs += [
-        (f"parts/{section.slug}", section.title, reverse("playbooks:part", args=[slug, section.slug]))
+        (f"parts/{section.slug}", section.title, reverse("playbooks:section", args=[slug, section.slug]))
         for section in sections.SECTIONS
     ]
     tabs.append(("text", "YAML", reverse("playbooks:draft", args=[slug])))

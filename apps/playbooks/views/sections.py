@@ -30,7 +30,7 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     operation = ControlForm(request.POST).get("operation")
     if operation == Operation.DISCARD:
         unsaved.discard(playbook, autosave_key, by=request.person)
-        return redirect("playbooks:part", slug, part)
+        return redirect("playbooks:section", slug, part)
     if request.method == "GET":
         autosave = unsaved.find(playbook, autosave_key, by=request.person)
         form = _build_form(playbook, section, unsaved.to_query_dict(autosave) if autosave else None)
@@ -64,7 +64,7 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     if operation == Operation.PUBLISH:
         return redirect_to_publication(draft)
     messages.success(request, f"“{section.title}” saved to the draft.")
-    return redirect("playbooks:part", slug, part)
+    return redirect("playbooks:section", slug, part)
 
 
 def _build_form(playbook: Playbook, section: EditorSection, data: QueryDict | None) -> SectionForm:

@@ -172,5 +172,5 @@ def _build_continue_url(request: Request, runner: Runner) -> str:
     if origin == SETUP_ORIGIN:
         return reverse("getting_started:start", query={"provider": slug, "runner": str(runner.pk)})
     if origin == CONNECTION_ORIGIN and slug:
-        return reverse("providers:create", args=[slug], query={"runner": str(runner.pk)})
+        return reverse("providers:create_connection", args=[slug], query={"runner": str(runner.pk)})
     return ""

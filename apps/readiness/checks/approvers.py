@@ -237,7 +237,7 @@ def _build_roles_fix(context: CheckContext, severity: str) -> Fix:
     assert context.definition is not None
     query = {"severity": severity, "procedure": context.definition.slug, "environment": str(context.environment.pk)}
     instruction = "Give the required role to another user, or add a backup approver."
-    return Fix(instruction, reverse("rules:authority", query=query))
+    return Fix(instruction, reverse("rules:eligible_approvers", query=query))
 
 
 def _get_cause(context: CheckContext, code: str) -> str:

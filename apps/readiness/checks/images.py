@@ -87,6 +87,6 @@ def _build_unknown_result(context: CheckContext, message: str, report: ImageRepo
     provider_slug = "aws_ecr" if ecr.REGISTRY_RE.fullmatch(report.registry) else "oci_registry"
     fix = Fix(
         f"Add a connection for {report.registry} with pull access. For a private network, select a runner.",
-        reverse("providers:create", args=[provider_slug]),
+        reverse("providers:create_connection", args=[provider_slug]),
     )
     return CheckResult(CheckName.IMAGES, ReadinessState.UNKNOWN, message, f"registry:{report.registry}", fix)

@@ -130,7 +130,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "rollout_progress": _get_rollout_progress(traffic_steps),
         "pin": _get_active_pin(rollback),
         **blockers.context,
-        "forward_url": reverse("rollbacks:forward", args=[rollback.environment_id]),
+        "forward_url": reverse("rollbacks:roll_forward", args=[rollback.environment_id]),
         "entries": list_run_entries(rollback, plan),
         "approval_card": approval_card,
         "control_changes": describe_recent_changes(rollback.organisation_id) if is_awaiting_votes else [],

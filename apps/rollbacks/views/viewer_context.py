@@ -147,7 +147,7 @@ def build_cancel_dialog(
         for step in steps
     ]
     return {
-        "url": reverse("rollbacks:create_cancellation", args=[rollback.pk]),
+        "url": reverse("rollbacks:cancel", args=[rollback.pk]),
         "title": "Withdraw this request?" if awaiting_approval else "Cancel this rollback?",
         "lead": NOTHING_SENT_MESSAGE
         if awaiting_approval

@@ -150,7 +150,7 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
     assert context["ballot"]["losses"] == [("New carts are lost.", str(fleet.us))]
     assert list_violations(get_page(browser, f"{url}progress/").content.decode()) == []
     assert get_next_step(browser, fleet).url == url
-    assert browser.get(reverse("approvals:question", args=[member.approval_request_id])).url == url
+    assert browser.get(reverse("approvals:detail", args=[member.approval_request_id])).url == url
     assert b'id="approve"' not in get_page(browser, member.get_absolute_url()).content
     assert browser.post(f"{member.get_absolute_url()}approval/", {"plan_hash": member.plan_hash}).url == url
 
@@ -161,7 +161,7 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
     expire_recent_sign_in(browser)
     assert browser.post(f"{url}approval/", vote).url.startswith(reverse("account_reauthenticate"))
     assert browser.post(f"{url}approval/", {**vote, "password": PASSWORD}).url == url
-    context = get_page(browser, reverse("approvals:questions")).context
+    context = get_page(browser, reverse("approvals:list")).context
     assert [len(context[name]) for name in ("awaiting_vote", "other_requests", "recent_votes")] == [0, 1, 1]
     assert (
         sum(entry.actor == "Ava" for entry in get_page(browser, fleet.incident.get_absolute_url()).context["entries"])

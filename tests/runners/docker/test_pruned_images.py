@@ -76,7 +76,7 @@ def test_deleted_image_is_noticed_without_a_request(project, registry, team):
     probe_targets(Environment.objects.get())
     assert run_requested_check() == "at_risk"
     fix = team.list_problems(is_requested=False)[0].fix
-    assert fix.url.startswith(reverse("rollbacks:trial", args=["only-hosting"]))
+    assert fix.url.startswith(reverse("rollbacks:dry_run", args=["only-hosting"]))
 
     target = Deployment.objects.get(version="1.0")
     del registry.objects[target.image_digest]

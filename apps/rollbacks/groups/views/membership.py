@@ -49,7 +49,7 @@ def get_controls(person: Person, status: GroupStatus) -> dict[str, object]:
 def build_cancel_dialog(status: GroupStatus) -> dict[str, object]:
     """Return the context of `rollbacks/_cancel.html` for cancelling the whole group."""
     group, total = status.group, len(status.members)
-    dialog = {"url": reverse("rollbacks:create_group_cancellation", args=[group.pk]), "points": []}
+    dialog = {"url": reverse("rollbacks:cancel_group", args=[group.pk]), "points": []}
     if group.approved_at is None:
         lead = "No requests have been sent, so nothing will change."
         title = f"Withdraw {group.reference} for all {total} environments?"
