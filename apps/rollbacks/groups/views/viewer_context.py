@@ -154,7 +154,7 @@ def _get_freeze_url(person: Person, progress: GroupProgress) -> str:
         return ""
     initial = {
         "stops": "rollbacks",
-        "where": f"environment:{environment.pk}",
+        "scope": f"environment:{environment.pk}",
         "reason": f"Halt {progress.group.reference}",
     }
     return f"{reverse('freezes:list')}?{urlencode(initial)}#new-freeze"
