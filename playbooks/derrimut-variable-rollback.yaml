@@ -33,7 +33,7 @@ inputs:
 
 steps:
   - name: Restore the previous value                # from the latest build before the change
-    use: hosting.put_variable_back
+    use: hosting.roll_back_variable
     with: {variable: "{inputs.variable}", deployment: "{inputs.build}"}
   - name: Redeploy
     use: hosting.redeploy

@@ -65,7 +65,7 @@ steps:
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
   - name: Move active sessions off the bad release  # skew protection would keep them on it
-    use: hosting.cut_off_pages
+    use: hosting.drain_release
     with: {deployment: "{previous.reference}"}
     on_failure: continue
   - name: Check that the application loads

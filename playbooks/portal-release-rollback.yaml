@@ -85,7 +85,7 @@ steps:
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
   - name: Move active sessions off the bad release  # skew protection would keep them on it
-    use: hosting.cut_off_pages
+    use: hosting.drain_release
     with: {deployment: "{previous.reference}"}
     on_failure: continue
   - name: Revert the migration                      # the team's script, run in GitHub Actions
@@ -95,7 +95,7 @@ steps:
     only_if: [release.migrations, release.reversible_migrations, inputs.migration]
     fallback_playbook: portal-disaster-recovery
   - name: Check that the migration was reverted
-    check: {use: data.migration_taken_back, with: {migration: "{inputs.migration}"}, within_seconds: 60}
+    check: {use: data.migration_reverted, with: {migration: "{inputs.migration}"}, within_seconds: 60}
     only_if: [release.migrations, release.reversible_migrations, inputs.migration, connected.data]
   - name: Track the compensating migration          # destructive migrations are never reverted automatically
     use: tracker.create_issue

@@ -74,11 +74,11 @@ steps:
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
   - name: Move active sessions off the bad release  # skew protection would keep them on it
-    use: hosting.cut_off_pages
+    use: hosting.drain_release
     with: {deployment: "{previous.reference}"}
     on_failure: continue
   - name: Restore the environment variable
-    use: hosting.put_variable_back
+    use: hosting.roll_back_variable
     with: {variable: "{inputs.setting}"}
     only_if: [release.env_changes, inputs.setting]
   - name: Revert the migration                      # the team's script, run in GitHub Actions
@@ -88,7 +88,7 @@ steps:
     only_if: [release.migrations, release.reversible_migrations, inputs.migration]
     fallback_playbook: portal-disaster-recovery
   - name: Check that the migration was reverted
-    check: {use: data.migration_taken_back, with: {migration: "{inputs.migration}"}, within_seconds: 30}
+    check: {use: data.migration_reverted, with: {migration: "{inputs.migration}"}, within_seconds: 30}
     only_if: [release.migrations, release.reversible_migrations, inputs.migration, connected.data]
   - name: Track the compensating migration
     use: tracker.create_issue

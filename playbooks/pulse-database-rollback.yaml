@@ -55,7 +55,7 @@ steps:
       - name: new-columns
         text: Data written to the migration's new columns is deleted from the database. A restore point is kept.
   - name: Check that the migration was reverted     # reads schema_migrations, regardless of the script's result
-    check: {use: database.migration_taken_back, with: {migration: "{inputs.migration}"}, within_seconds: 60}
+    check: {use: database.migration_reverted, with: {migration: "{inputs.migration}"}, within_seconds: 60}
   - name: Verify the data                           # npm run db:verify
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: verify}}

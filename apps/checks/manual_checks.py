@@ -14,6 +14,7 @@ from apps.providers.connections import credentials, validate
 from apps.providers.connections.credentials import load_config
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
+from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import ActionCall, CheckResult
 
@@ -29,7 +30,7 @@ def run_check(connection: Connection, *, by: Principal, check: str, parameters: 
     permissions.may_ask(by, connection).raise_if_denied()
     provider, call = validate.require_provider(connection.provider), ActionCall(check, dict(parameters))
     if problems := provider.validate_check(call):
-        is_known_check = any(check == declared_check.name for declared_check in provider.checks)
+        is_known_check = get_standard_name(check) in {get_standard_name(known.name) for known in provider.checks}
         raise InvalidInputError(" ".join(problems), field="parameters" if is_known_check else "check")
     if reason := get_query_denial_reason(connection, provider, call, by=by):
         raise ApplicationError(reason, code="not_published")

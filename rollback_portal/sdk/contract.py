@@ -7,15 +7,18 @@ itself.
 
 from __future__ import annotations
 
+import functools
+import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any
+from typing import Any, TypeVar
 
 from rollback_portal.sdk.account_identity.account import Account, normalise_url
+from rollback_portal.sdk.aliases import match_keys, match_name
 from rollback_portal.sdk.command_lines import CommandLine
-from rollback_portal.sdk.compat import alias_methods, keep_old_names
+from rollback_portal.sdk.compat import METHODS, alias_methods, keep_old_names
 from rollback_portal.sdk.declarations import (
     Action,
     Check,
@@ -77,7 +80,26 @@ __all__ = [
     "always_permitted",
 ]
 
+ProviderT = TypeVar("ProviderT", bound="Provider")
+
 ROLLOUT_POLL_SPEEDUP = 6
+CALL_METHODS = (  # the methods of `Provider` that receive an `ActionCall`
+    "apply",
+    "call_seconds",
+    "has_custom_read",
+    "inverse_of",
+    "link",
+    "list_lasting_effects",
+    "list_lasting_effects_for",
+    "list_queries",
+    "observe",
+    "preview_data_loss",
+    "resolve_parameters",
+    "run_check",
+    "validate_action",
+    "validate_check",
+    "verify",
+)
 
 
 @dataclass(frozen=True)
@@ -156,7 +178,40 @@ class AttemptContext:
     accepted_evidence: Mapping[str, Any] = field(default_factory=dict)
 
 
+def _accept_aliases(cls: type[ProviderT]) -> type[ProviderT]:
+    """Make a provider's methods receive each call with the names that it declares. See `aliases`."""
+    old_names = [old for old, new in METHODS.items() if new in CALL_METHODS]
+    for name in (*CALL_METHODS, *old_names):
+        method = inspect.getattr_static(cls, name, None)
+        if inspect.isfunction(method) and not hasattr(method, "accepts_aliases"):
+            setattr(cls, name, _translate_calls(method))
+    return cls
+
+
+def _translate_calls(method: Callable[..., object]) -> Callable[..., object]:
+    @functools.wraps(method)
+    def wrapper(provider: Provider, /, *args: object, **kwargs: object) -> object:
+        def translate(argument: object) -> object:
+            return _to_declared_names(provider, argument) if isinstance(argument, ActionCall) else argument
+
+        return method(provider, *map(translate, args), **{name: translate(value) for name, value in kwargs.items()})
+
+    vars(wrapper)["accepts_aliases"] = True
+    return wrapper
+
+
+def _to_declared_names(provider: Provider, call: ActionCall) -> ActionCall:
+    declarations: list[Action | Check] = [*provider.actions, *provider.checks]
+    action = match_name(call.action, {declaration.name for declaration in declarations})
+    parameter_names: set[str] = set()
+    for declaration in declarations:
+        if declaration.name == action:
+            parameter_names.update(parameter.name for parameter in declaration.parameters)
+    return replace(call, action=action, parameters=match_keys(call.parameters, parameter_names))
+
+
 @keep_old_names
+@_accept_aliases
 class Provider(ABC):
     """An external system that the portal reads and acts on. Subclasses declare data and implement the operations."""
 
@@ -182,16 +237,15 @@ class Provider(ABC):
     min_poll_seconds = 0.0  # between routine polls, if the provider's rate limit is tight
     rate_limit: RateLimit | None = None  # of a hosting provider; readiness checks use at most a fifth of it
 
-    def __init_subclass__(cls, **kwargs: Any) -> None:
+    def __init_subclass__(cls, **kwargs: object) -> None:
         super().__init_subclass__(**kwargs)
+        _accept_aliases(cls)
         alias_methods(cls)
 
     def action(self, name: str) -> Action:
-        """Return the declared action called `name`. Raises `KeyError` if there is none."""
-        for action in self.actions:
-            if action.name == name:
-                return action
-        raise KeyError(name)
+        """Return the declared action that has this name or alias. Raises `KeyError` if there is none."""
+        actions = {action.name: action for action in self.actions}
+        return actions[match_name(name, actions)]
 
     def get_rollout_poll_seconds(self) -> float:
         """Return the shortest interval between polls that follow a change. They are few, and users wait for them."""
@@ -249,11 +303,9 @@ class Provider(ABC):
         return url
 
     def get_check(self, name: str) -> Check:
-        """Return the declared check called `name`. Raises `KeyError` if there is none."""
-        for check in self.checks:
-            if check.name == name:
-                return check
-        raise KeyError(name)
+        """Return the declared check that has this name or alias. Raises `KeyError` if there is none."""
+        checks = {check.name: check for check in self.checks}
+        return checks[match_name(name, checks)]
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
         """Return a message for each reason why the call is invalid as written. Empty if it is valid."""
@@ -342,5 +394,13 @@ class Provider(ABC):
         return ""
 
 
-def _normalise_setting(value: Any) -> str:
+def find_action(provider: Provider, name: str) -> Action | None:
+    """Return the provider's action that has this name or alias, or None."""
+    try:
+        return provider.action(name)
+    except KeyError:
+        return None
+
+
+def _normalise_setting(value: object) -> str:
     return str(value or "").strip().strip("/").lower()

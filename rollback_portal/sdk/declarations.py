@@ -66,6 +66,7 @@ class Field:
     `is_destination` marks a value that decides which server receives the secrets, such as a host, a TLS mode or a CA
     certificate. Changing it withholds them. The base URL, the runner and settings of kind url always count.
     `is_inbound_only` marks a credential that only verifies incoming requests. The adapter must never send it.
+    `alias` is the documented name of a renamed setting. The adapter and the stored connections keep using `name`.
     """
 
     name: str
@@ -82,6 +83,7 @@ class Field:
     local_only: bool = False
     is_destination: bool = False
     is_inbound_only: bool = False
+    alias: str = ""
 
 
 @dataclass(frozen=True)

@@ -105,6 +105,23 @@ def build_deprecated_playbook_fields_table() -> str:
     return _format_table(("Deprecated", "Replacement", "Field of"), rows)
 
 
+def build_deprecated_provider_names_table() -> str:
+    """Return the table of deprecated actions, checks, parameters and connection settings."""
+    from apps.providers.registry import list_providers
+    from rollback_portal.sdk import aliases
+
+    names_by_kind = {
+        "Action": aliases.RENAMED_ACTIONS,
+        "Check": aliases.RENAMED_CHECKS,
+        "Parameter": aliases.RENAMED_PARAMETERS,
+    }
+    for provider in list_providers():
+        renamed_settings = {field.name: field.alias for field in provider.settings if field.alias}
+        names_by_kind[f"Setting of `{provider.slug}`"] = renamed_settings
+    rows = [(f"`{old}`", f"`{new}`", kind) for kind, names in names_by_kind.items() for old, new in names.items()]
+    return _format_table(("Deprecated", "Replacement", "Type"), rows)
+
+
 def _format_table(headers: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
     header, *body = (f"| {' | '.join(cells)} |" for cells in (headers, *rows))
     return "\n".join([header, "|---" * len(headers) + "|", *body])
@@ -120,6 +137,7 @@ GENERATED_TABLES: tuple[tuple[str, str, Callable[[], str]], ...] = (
     ("reference/deprecations.md", "deprecated-commands", build_deprecated_commands_table),
     ("reference/deprecations.md", "deprecated-settings", build_deprecated_settings_table),
     ("reference/deprecations.md", "deprecated-playbook-fields", build_deprecated_playbook_fields_table),
+    ("reference/deprecations.md", "deprecated-provider-names", build_deprecated_provider_names_table),
 )
 
 

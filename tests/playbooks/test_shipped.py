@@ -53,7 +53,7 @@ def test_portal_rollback_follows_team_procedure():
     assert uses == [
         "flags.flags_off",
         "hosting.rollback",
-        "hosting.cut_off_pages",
+        "hosting.drain_release",
         "code.dispatch_workflow",
         "check",
         "tracker.create_issue",

@@ -77,7 +77,7 @@ ACTION_CASES = (
     ActionCase("vercel", ActionCall("redeploy", {"deployment": "dpl_7Qm2xVtR"}), waits=30),
     ActionCase(
         "vercel",
-        ActionCall("put_variable_back", {"variable": "SHARE_SIGNING_KEY_ID", "deployment": "dpl_4Hc9nWbK"}),
+        ActionCall("roll_back_variable", {"variable": "SHARE_SIGNING_KEY_ID", "deployment": "dpl_4Hc9nWbK"}),
     ),
     ActionCase("vercel", ActionCall("maintenance_on", {}), changes=2, last="routes/versions"),
     ActionCase(
@@ -103,7 +103,7 @@ ACTION_CASES = (
     ),
     ActionCase(
         "vercel",
-        ActionCall("cut_off_pages", {"deployment": "dpl_7Qm2xVtR"}),
+        ActionCall("drain_release", {"deployment": "dpl_7Qm2xVtR"}),
         setup_actions=(("configure", {"project": "prj_portal", "skewProtectionMaxAge": 43200}),),
     ),
     ActionCase("vercel", ActionCall("stop_rolling_release", {}), waits=30, setup_actions=ROLLING_RELEASE_SETUP),
@@ -329,7 +329,7 @@ ACTION_CASES = (
     ),
     ActionCase(
         "supabase",
-        ActionCall("restore_to_point", {"name": "before-release", "copy_made_by_hand": True}),
+        ActionCall("restore_to_point", {"name": "before-release", "manual_backup_taken": True}),
         observable=False,
         waits=900,
     ),
@@ -477,7 +477,7 @@ CHECK_CASES = (
     CheckCase(
         "supabase", ActionCall("migration_applied", {"migration": "20250118_split_view"}), holds=False
     ),  # only in Pulse
-    CheckCase("supabase", ActionCall("migration_taken_back", {"migration": "20250118_split_view"})),
+    CheckCase("supabase", ActionCall("migration_reverted", {"migration": "20250118_split_view"})),
     CheckCase("clerk", ActionCall("users", {"at_least": 10})),
     CheckCase("clerk", ActionCall("signing_keys", {})),
     CheckCase("mux", ActionCall("playback", {"playback_id": "MOTIONMAReadyPlay"}), evaluates_response=True),

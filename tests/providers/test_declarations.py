@@ -68,8 +68,9 @@ def test_provider_with_checks_implements_examine(provider: Provider) -> None:
 def test_readme_documents_every_declaration(provider: Provider) -> None:
     folder = registry.BUILT_IN_PROVIDERS[provider.slug].removesuffix(".provider").replace(".", "/")
     text = (Path(__file__).resolve().parents[2] / folder / "README.md").read_text()
-    declarations = (*provider.settings, *provider.credentials, *provider.actions, *provider.checks)
-    assert [declaration.name for declaration in declarations if f"`{declaration.name}" not in text] == []
+    names = [field.alias or field.name for field in (*provider.settings, *provider.credentials)]
+    names += [declaration.name for declaration in (*provider.actions, *provider.checks)]
+    assert [name for name in names if f"`{name}" not in text] == []
 
 
 @each_provider

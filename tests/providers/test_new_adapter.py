@@ -6,7 +6,7 @@ import pytest
 
 from apps.providers import registry
 from apps.providers.simulation.registry import SIMULATOR_MODULES as SIMULATORS
-from rollback_portal.sdk.shared.hosting.actions import CONFIRM_REPLACED
+from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 from tests.providers.cast import ACTION_CASES, CHECK_CASES
 
 # Tested against real Postgres, processes, Kubernetes and an SMTP server.
@@ -20,8 +20,8 @@ WITHOUT_SIMULATOR |= {"oci_registry", "aws_ecr"}  # tested in tests/images, with
 def test_adapter_has_simulator_and_contract_cases(slug: str) -> None:
     provider = registry.get_provider(slug)
     assert slug in SIMULATORS, f"Add a simulator to apps/providers/adapters/{slug}."
-    # CONFIRM_REPLACED sends no request, and is tested in tests/providers/hosts.
-    missing_actions = {action.name for action in provider.actions if action.name != CONFIRM_REPLACED.name} - {
+    # DRAIN_RELEASE sends no request, and is tested in tests/providers/hosts.
+    missing_actions = {action.name for action in provider.actions if action.name != DRAIN_RELEASE.name} - {
         case.call.action for case in ACTION_CASES if case.slug == slug
     }
     assert missing_actions == set(), "Add a typical call of each action to ACTION_CASES in tests/providers/cast.py."

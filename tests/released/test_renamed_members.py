@@ -69,7 +69,7 @@ def test_super_follows_a_chain_that_mixes_old_and_new_names():
         def list_queries(self, call):
             return [*super().list_queries(call), "new"]
 
-    call = sdk.ActionCall("run_script", {"look": "SELECT 1"})
+    call = sdk.ActionCall("run_seen_script", {"look": "SELECT 1"})
     built_in_queries = get_provider("sql").list_queries(call)
     assert built_in_queries
     assert New().list_queries(call) == New().questions(call) == [*built_in_queries, "old", "new"]

@@ -86,7 +86,7 @@ def build_phone_call(channel: str, content: MessageContent, callback_url: str) -
     else:
         url = content.text.rsplit(maxsplit=1)[-1]  # the text ends with the link
         text = f"{content.subject[:MAX_PAGE_SUMMARY_LENGTH]}\n{url}"
-    params = {"to": [number], "text": text, **({"report_to": callback_url} if callback_url else {})}
+    params = {"to": [number], "text": text, **({"status_callback_url": callback_url} if callback_url else {})}
     return ActionCall(str(channel), params, part=number)
 
 

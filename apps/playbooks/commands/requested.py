@@ -13,6 +13,7 @@ from apps.playbooks.commands.matching import list_declarations
 from apps.playbooks.commands.offers import CHECK_KEY, MAX_REPLACED_LENGTH, Fields, Offer, build_offer
 from apps.playbooks.commands.script import Script, Surroundings
 from apps.providers.registry import list_providers
+from rollback_portal.sdk.aliases import get_standard_name
 
 CHANNEL_RE = re.compile(r"(?<![\w/&#(])#[a-z][\w-]{1,60}")
 FLAG_RE = re.compile(r"(?:disable|turn off|switch off) (?:the )?(?:feature )?(?:flag )?`([\w.-]{2,60})`", re.IGNORECASE)
@@ -39,7 +40,7 @@ REQUESTABLE_OFFERS: Mapping[str, Offer] = {
         _declare("hosting.maintenance_off", "Disable maintenance mode", {"turns_off": "maintenance"}),
         _declare("flags.flags_off", "Disable the release's feature flags", {"with": {"flags": "{release.flags}"}}),
         _declare(
-            "hosting.put_variable_back",
+            "hosting.roll_back_variable",
             "Restore an environment variable",
             {"with": {"variable": "{inputs.variable}"}},
             variable="Variable to restore",
@@ -69,7 +70,7 @@ REQUESTABLE_OFFERS: Mapping[str, Offer] = {
 def is_offer_key(key: str) -> bool:
     """Return whether `key` can name an offer or a requested action."""
     uses = {declaration.use for declaration in list_declarations(list_providers())}
-    return key == CHECK_KEY or key in REQUESTABLE_OFFERS or key in uses
+    return key == CHECK_KEY or get_standard_name(key) in REQUESTABLE_OFFERS or key in uses
 
 
 def build_requested_offer(key: str, name: str, script: Script, surroundings: Surroundings) -> Offer | None:
@@ -77,7 +78,7 @@ def build_requested_offer(key: str, name: str, script: Script, surroundings: Sur
 
     It replaces the step's commands for that action, even if they are not equivalent, or else the whole step.
     """
-    offer = REQUESTABLE_OFFERS.get(key)
+    offer = REQUESTABLE_OFFERS.get(get_standard_name(key))
     if offer is None or len(script.markdown) > MAX_REPLACED_LENGTH:
         return None
     matches = {index: match for index, match in script.matches.items() if match.declaration.use == key}

@@ -10,6 +10,7 @@ from typing import TypeVar
 from apps.deployments.connection_roles import READ_ONLY_ROLES
 from apps.playbooks.definition.playbook import Definition
 from apps.providers.registry import list_providers
+from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.contract import Action, Check, Provider
 
 T = TypeVar("T")
@@ -65,7 +66,7 @@ class Catalogue:
 
     def get_actions(self, use: str) -> tuple[ProviderAction, ...]:
         """Return the providers' implementations of `<role>.<action>`."""
-        return self._action_index.get(use, ())
+        return self._action_index.get(get_standard_name(use), ())
 
     def get_actions_on(self, use: str, hosts: Collection[str]) -> tuple[ProviderAction, ...]:
         """Like `get_actions`, but limit a hosting action to these providers if any of them implements it."""
@@ -82,7 +83,7 @@ class Catalogue:
 
     def get_checks(self, use: str) -> tuple[ProviderCheck, ...]:
         """Return the providers' implementations of `<role>.<check>`."""
-        return self._check_index.get(use, ())
+        return self._check_index.get(get_standard_name(use), ())
 
     def iter_uses(self) -> Iterator[str]:
         """Yield every known `<role>.<action>`."""
@@ -105,14 +106,16 @@ def build_provider_catalogue(providers: Iterable[Provider]) -> Catalogue:
         for role in provider.roles:
             for check in provider.checks:
                 if provider.offers(role, check):
-                    checks.setdefault(f"{role}.{check.name}", []).append(ProviderCheck(provider, check))
+                    checks.setdefault(f"{role}.{get_standard_name(check.name)}", []).append(
+                        ProviderCheck(provider, check)
+                    )
             for action in provider.actions:
                 if role in READ_ONLY_ROLES or not provider.offers(role, action):
                     continue
                 # A provider reports data loss by overriding `preview_data_loss`.
                 previews_data_loss = type(provider).preview_data_loss is not Provider.preview_data_loss
                 provider_action = ProviderAction(provider.slug, provider.name, action, reports_loss=previews_data_loss)
-                actions.setdefault(f"{role}.{action.name}", []).append(provider_action)
+                actions.setdefault(f"{role}.{get_standard_name(action.name)}", []).append(provider_action)
     return Catalogue(_freeze_sorted(actions), checks_by_use=_freeze_sorted(checks))
 
 

@@ -20,6 +20,7 @@ from apps.playbooks.editor.section_form import DynamicForm
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.file_format.parse_steps import MAX_STEP_SECONDS
 from apps.providers.views.forms import build_parameter_field
+from rollback_portal.sdk.aliases import match_name
 from rollback_portal.sdk.contract import Parameter
 
 PARAMETER_PREFIX = "with-"
@@ -152,7 +153,7 @@ def _get_parameters(step: Step) -> Mapping[str, object]:
 def _iter_parameter_fields(
     accepted: Iterable[Parameter], values: Mapping[str, object]
 ) -> Iterator[tuple[str, forms.Field]]:
-    declared = {parameter.name: parameter for parameter in accepted}
+    declared = {match_name(parameter.name, values): parameter for parameter in accepted}
     for name in dict.fromkeys((*declared, *values)):
         value = values.get(name)
         if _is_form_editable(value):

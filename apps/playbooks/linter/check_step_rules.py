@@ -10,6 +10,7 @@ from apps.playbooks.definition.catalogue import Catalogue, ProviderCheck
 from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import Check, CheckStep, Definition
 from apps.playbooks.linter.findings import Finding, error
+from rollback_portal.sdk.aliases import match_keys
 from rollback_portal.sdk.contract import ActionCall
 from rollback_portal.sdk.network import egress_policy
 
@@ -29,7 +30,7 @@ def check_provider_checks_exist(definition: Definition, catalogue: Catalogue) ->
     known_uses = {use for use, _ in catalogue.checks_by_use}
     for path, subject, check in iter_checks(definition):
         use, role = check.use, check.role
-        if not use or use in known_uses or not (known_uses or catalogue.actions_by_use):
+        if not use or catalogue.get_checks(use) or not (known_uses or catalogue.actions_by_use):
             continue
         role_checks = sorted(known_use for known_use in known_uses if known_use.startswith(f"{role}."))
         advice = (
@@ -95,9 +96,10 @@ def _get_parameter_error(check: Check, provider_check: ProviderCheck) -> str:
     if not any(iter_nested_names(check.parameters)):
         return " ".join(provider_check.provider.validate_check(ActionCall(check.name, check.parameters))[:1])
     declared = {parameter.name: parameter for parameter in provider_check.check.list_parameters()}
+    values = match_keys(check.parameters, declared)
     for name, parameter in declared.items():
-        value = check.parameters.get(name)
+        value = values.get(name)
         if not any(iter_nested_names(value)) and (problem := parameter.get_error(value)):
             return problem
-    unknown_name = next((name for name in check.parameters if name not in declared), "")
+    unknown_name = next((name for name in values if name not in declared), "")
     return f"{provider_check.check.title} has no parameter “{unknown_name}”." if unknown_name else ""

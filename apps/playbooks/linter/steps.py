@@ -12,6 +12,7 @@ from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.playbooks.linter.approvals import iter_checklist_items
 from apps.playbooks.linter.findings import Finding, error, warning
+from rollback_portal.sdk.aliases import match_keys
 from rollback_portal.sdk.contract import Parameter, Risk
 
 WILDCARDS = "*?%. "
@@ -32,7 +33,7 @@ def check_actions_exist(definition: Definition, catalogue: Catalogue) -> Iterato
     """Report actions that no provider in that role implements."""
     known_uses = set(catalogue.iter_uses())
     for position, step in enumerate_actions(definition):
-        if known_uses and step.use not in known_uses:
+        if known_uses and not catalogue.get_actions(step.use):
             role_actions = sorted(use for use in known_uses if use.startswith(f"{step.role}."))
             advice = (
                 f"Available {step.role} actions: {', '.join(role_actions)}."
@@ -62,11 +63,12 @@ def check_action_parameters(definition: Definition, catalogue: Catalogue) -> Ite
 
 def _get_parameter_error(step: ActionStep, parameters: Sequence[Parameter]) -> str:
     names = {parameter.name for parameter in parameters}
-    for name in step.parameters:
+    values = match_keys(step.parameters, names)
+    for name in values:
         if name not in names:
             return f"{step.use} has no parameter “{name}”"
     for parameter in parameters:
-        if parameter.required and step.parameters.get(parameter.name) in (None, "", []):
+        if parameter.required and values.get(parameter.name) in (None, "", []):
             return f"{step.use} requires “{parameter.name}”"
     return ""
 

@@ -6,9 +6,11 @@ import json
 import re
 from collections.abc import Mapping
 
+from rollback_portal.sdk.aliases import get_standard_name
+
 # `{parameter}` is replaced with the step's parameter. Text in backticks is typed verbatim.
 MANUAL_INSTRUCTIONS: Mapping[str, str] = {
-    "hosting.put_configuration_back": "Run `kubectl apply` with the previous manifest for {configuration}.",
+    "hosting.roll_back_configuration": "Run `kubectl apply` with the previous manifest for {configuration}.",
     "hosting.resume_gitops": (
         "Check that Git has the fix. Then run `argocd app set NAME --sync-policy automated` or `flux resume "
         "helmrelease NAME`, or remove the workload's Flux annotation with the value `disabled`."
@@ -21,7 +23,7 @@ MANUAL_INSTRUCTIONS: Mapping[str, str] = {
     "hosting.stop_rolling_release": "In Vercel: Project → Rolling Release → Abort.",
     "hosting.continue_rolling_release": "In Vercel: Project → Rolling Release → Approve the next stage.",
     "hosting.finish_rolling_release": "In Vercel: Project → Rolling Release → Complete.",
-    "hosting.put_variable_back": (
+    "hosting.roll_back_variable": (
         "In Vercel: Settings → Environment Variables → {variable} → Edit. Enter the previous value and save."
     ),
     "hosting.maintenance_on": "In Vercel: Project → Redirects. Add a 307 redirect from `/*` to {page}.",
@@ -45,7 +47,7 @@ MANUAL_INSTRUCTIONS: Mapping[str, str] = {
     "code.lift_freeze": "In GitHub: Settings → Rules. Delete the ruleset that restricts updates.",
     "database.run": "Run `{command}` on a machine where the command is installed.",
     "database.run_script": 'Run `psql "$DATABASE_URL" -1 -v ON_ERROR_STOP=1` and paste: {script}',
-    "database.run_seen_script": 'Run `psql "$DATABASE_URL" -1 -v ON_ERROR_STOP=1` and paste: {script}',
+    "database.run_verified_script": 'Run `psql "$DATABASE_URL" -1 -v ON_ERROR_STOP=1` and paste: {script}',
     "database.copy_tables": 'Back up {tables}: run `pg_dump "$DATABASE_URL" -t TABLE -f copy.sql` for each table.',
     "database.restore_preserved": "In Neon: Backup & Restore → select the branch → restore from branch {preserved}.",
     "database.safety_copy": (
@@ -119,7 +121,7 @@ def format_manual_instruction(use: str, parameters: Mapping[str, object], *, ver
         body = f" with `{formatted['json']}`" if "json" in formatted else ""
         request_line = f"{formatted.get('method', 'POST')} {formatted['path']}"
         return f"Send `{request_line}`{body} to the API of the “{use.partition('.')[0]}” connection."
-    template = MANUAL_INSTRUCTIONS.get(ACTION_ALIASES.get(use, use))
+    template = MANUAL_INSTRUCTIONS.get(ACTION_ALIASES.get(use, get_standard_name(use)))
     if template is None:
         parameter_list = ", ".join(f"{name}: {value}" for name, value in formatted.items())
         return f"{verb} the manual equivalent of `{use}`{f' ({parameter_list})' if parameter_list else ''}."

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from apps.playbooks.definition.catalogue import Catalogue, get_installed_catalogue
+from apps.playbooks.definition.catalogue import Catalogue, ProviderAction, get_installed_catalogue
 from apps.playbooks.definition.durations import estimate_step_seconds, get_step_timeout_seconds
 from apps.playbooks.definition.placeholders import iter_names, substitute
 from apps.playbooks.definition.playbook import (
@@ -28,6 +28,7 @@ from apps.playbooks.file_format.difference import Difference, format_approvers
 from apps.playbooks.file_format.writer import serialize_step
 from apps.playbooks.linter.destructive_steps import is_destructive
 from apps.playbooks.linter.findings import ERROR
+from rollback_portal.sdk.aliases import match_keys
 
 CHANGE_SEPARATOR_RE = re.compile(r"(?<=:) |(?:(?<=changed|renamed)|(?<=increased|decreased)) (?=from )")
 
@@ -129,11 +130,7 @@ def _describe_action(step: ActionStep, catalogue: Catalogue, hosts: Collection[s
     provider_actions = catalogue.get_actions_on(step.use, hosts)
     if not provider_actions:
         return step.use
-    compatible = [
-        provider_action
-        for provider_action in provider_actions
-        if step.parameters.keys() <= {parameter.name for parameter in provider_action.action.parameters}
-    ]
+    compatible = [provider_action for provider_action in provider_actions if _accepts_parameters(provider_action, step)]
     candidates = compatible or provider_actions  # same-named actions may differ between providers
     provider_names = " or ".join(dict.fromkeys(provider_action.name for provider_action in candidates))
     return f"{provider_names}: {candidates[0].action.title}"
@@ -243,3 +240,8 @@ def build_diff_rows(diff: Difference) -> list[dict[str, object]]:
         }
         for line in diff.lines
     ]
+
+
+def _accepts_parameters(provider_action: ProviderAction, step: ActionStep) -> bool:
+    names = {parameter.name for parameter in provider_action.action.parameters}
+    return match_keys(step.parameters, names).keys() <= names

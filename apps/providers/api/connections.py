@@ -115,7 +115,7 @@ class ConnectionResponse(rest_api.ResponseSchema):
             name=connection.name,
             provider=connection.provider,
             base_url=connection.base_url,
-            settings=connection.settings,
+            settings={**connection.settings, **_get_aliased_settings(connection)},
             runner=connection.runner_id,
             check=ConnectionCheckResponse.from_model(connection),
             credentials_expire_on=connection.credentials_expire_on,
@@ -243,3 +243,13 @@ def create_credential_release(request: Request, id: str) -> Status[ConnectionRes
     credential_release.request_release(connection, by=rest_api.get_actor(request))
     connection.refresh_from_db()
     return Status(201, ConnectionResponse.from_model(connection))
+
+
+def _get_aliased_settings(connection: Connection) -> dict[str, str]:
+    """Return the renamed settings under their documented names."""
+    try:
+        fields = registry.get_provider(connection.provider).settings
+    except registry.UnknownProviderError:
+        return {}
+    stored = connection.settings
+    return {field.alias: stored[field.name] for field in fields if field.alias and field.name in stored}

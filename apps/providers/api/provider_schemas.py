@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Annotated, Self
 
 from pydantic import Field
@@ -104,7 +105,10 @@ class ProviderResponse(rest_api.ResponseSchema):
             name=provider.name,
             default_base_url=provider.default_base_url,
             roles=list(provider.roles),
-            settings=[ProviderField.model_validate(field) for field in provider.settings],
+            settings=[
+                ProviderField.model_validate(replace(field, name=field.alias or field.name))
+                for field in provider.settings
+            ],
             credentials=[ProviderField.model_validate(field) for field in provider.credentials],
             actions=[ProviderAction.from_declaration(action) for action in provider.actions],
             checks=[ProviderCheck.from_declaration(check) for check in provider.checks],

@@ -95,13 +95,13 @@ def _honour_old_overrides(owner: Any, members: Mapping[str, str]) -> None:
     own_hook = vars(owner).get("__init_subclass__")
 
     def init_subclass(cls: type, **kwargs: object) -> None:
+        for old, new in members.items():
+            if old in vars(cls) and new not in vars(cls):
+                setattr(cls, new, vars(cls)[old])
         if own_hook:
             own_hook.__func__(cls, **kwargs)
         else:
             super(owner, cls).__init_subclass__(**kwargs)
-        for old, new in members.items():
-            if old in vars(cls) and new not in vars(cls):
-                setattr(cls, new, vars(cls)[old])
 
     owner.__init_subclass__ = classmethod(init_subclass)
 

@@ -65,7 +65,7 @@ def connect(
         runner=selected_runner,
         credentials_expire_on=credentials_expire_on,
         base_url=_validate_base_url(adapter, entered.base_url, has_runner=has_runner),
-        settings=validate.clean_fields(adapter.settings, entered.settings, "settings", has_runner=has_runner),
+        settings=validate.clean_settings(adapter, entered.settings, {}, has_runner=has_runner),
     )
     clean_credentials = validate.clean_fields(
         adapter.credentials, entered.credentials, "credentials", has_runner=has_runner
@@ -150,7 +150,7 @@ def update(
             new_url = connection.base_url if base_url is None else base_url
             connection.base_url = _validate_base_url(adapter, new_url, has_runner=has_runner)
         if settings is not None:
-            connection.settings = validate.clean_fields(adapter.settings, settings, "settings", has_runner=has_runner)
+            connection.settings = validate.clean_settings(adapter, settings, connection.settings, has_runner=has_runner)
         changes = [f"renamed to “{new_name}”"] if new_name != connection.name else []
         connection.name = new_name
         is_retargeted = runner_changed or old_target != (connection.base_url, connection.settings)

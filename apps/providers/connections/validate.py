@@ -104,8 +104,25 @@ def clean_fields(
         if value is not None:
             clean_values[name] = value
         elif field.required and not (has_runner and field.local_only):
-            raise InvalidInputError(f"“{name}” ({field.label}) is required.", field=f"{group}.{name}")
+            raise InvalidInputError(f"“{field.alias or name}” ({field.label}) is required.", field=f"{group}.{name}")
     return clean_values
+
+
+def clean_settings(
+    provider: Provider, raw_values: Mapping[str, object], current: Mapping[str, object], *, has_runner: bool
+) -> dict[str, object]:
+    """Validate settings, which may be given under their aliases, and return them under their stored names.
+
+    API responses include both names, so a client may send both back. The one that differs from `current` is used.
+    """
+    values = dict(raw_values)
+    for field in provider.settings:
+        if not field.alias or field.alias not in values:
+            continue
+        value = values.pop(field.alias)
+        if field.name not in values or value != current.get(field.name):
+            values[field.name] = value
+    return clean_fields(provider.settings, values, "settings", has_runner=has_runner)
 
 
 def reject_shared_account(provider: Provider, access: ConnectionConfig) -> None:

@@ -22,9 +22,10 @@ from apps.rollbacks.planning.plan_types import StepKind, StepSpec, load_plan
 from apps.rollbacks.planning.production_reach import FLAG_ACTIONS
 from apps.rollbacks.states import NO_EFFECT_STATES
 from apps.timeline.isolation.foreign_keys import OrganisationRow
+from rollback_portal.sdk.aliases import match_keys, match_name
 from rollback_portal.sdk.contract import Action, ActionCall, AttemptContext, ConnectionConfig, Provider, Risk
 
-MENTIONS_PARAMETER = "calls"  # lists the accounts to mention
+MENTIONS_PARAMETER = "mentions"  # lists the accounts to mention
 _mention_resolver: RequiredHook[Callable[[Any, str], Sequence[str]]] = RequiredHook("mention resolver")
 
 
@@ -95,13 +96,16 @@ class PlannedStep:
         Only the template is scanned. Substituted values, such as an incident title, are untrusted and mention no one.
         """
         text = str(self.spec["parameters"].get("text", ""))
-        if "@" not in text or all(parameter.name != MENTIONS_PARAMETER for parameter in self.action.parameters):
+        declared_names = {parameter.name for parameter in self.action.parameters}
+        name = match_name(MENTIONS_PARAMETER, declared_names)
+        if "@" not in text or name not in declared_names:
             return parameters
         resolve_mentions = _mention_resolver.get()
         mentions = resolve_mentions(self.spec["connection"]["id"], text)
         if not mentions:
             return parameters
-        return {**parameters, MENTIONS_PARAMETER: [*(parameters.get(MENTIONS_PARAMETER) or []), *mentions]}
+        parameters = match_keys(parameters, declared_names)
+        return {**parameters, name: [*(parameters.get(name) or []), *mentions]}
 
     def build_undo_call(self, part: str) -> ActionCall | None:
         """Return the approved call that undoes a part, or None."""

@@ -37,7 +37,7 @@ from apps.rollbacks.planning.plan_types import (
     TimingFields,
 )
 from apps.rollbacks.planning.provider_state import PartReading
-from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Provider, Risk
+from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Provider, Risk, find_action
 from rollback_portal.sdk.network import egress_policy
 
 OPTIONAL_STEP_FIELDS: Final = ("if_it_fails", "turns_on", "turns_off")  # included only when set
@@ -202,7 +202,7 @@ def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, r
         raise context.build_error(f"{step.role} connections are read-only.")
     connection = _require_connection(step.role, context)
     provider = registry.get_provider(connection.provider)
-    action = next((candidate for candidate in provider.actions if candidate.name == step.action), None)
+    action = find_action(provider, step.action)
     if action is None or not provider.offers(step.role, action):
         raise context.build_error(
             f"{provider.name} does not support “{step.action}” in the {step.role} role. "
@@ -214,7 +214,7 @@ def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, r
         **base,
         "kind": "action",
         **_serialize_connection(step.role, provider, connection),
-        "action": action.name,
+        "action": step.action,
         "parts": parts,
         "risk": str(action.risk),
         "idempotency_class": str(action.idempotency_class),
@@ -238,7 +238,7 @@ def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, r
         raise _build_credentials_error(connection, base["position"], withheld_reason, code="credentials_withheld")
     access = credentials.build_config(connection, {}) if withheld_reason else _load_config(connection, base["position"])
     for part in parts:
-        call = ActionCall(action.name, parameters, part)
+        call = ActionCall(step.action, parameters, part)
         if problems := provider.validate_action(call):
             raise context.build_error(problems[0])
         if seconds := provider.call_seconds(access, call):

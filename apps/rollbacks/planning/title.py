@@ -19,6 +19,7 @@ from apps.deployments.models import Environment
 from apps.deployments.versions import SHORT_COMMIT_LENGTH
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec
+from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.capabilities.hosting import RESUME_GITOPS_ACTION
 
 Steps = Sequence[StepSpec]
@@ -133,7 +134,7 @@ def _build_release_title(service: str, plan: PlanDocument) -> Title | None:
 
 def _build_variable_title(service: str, steps: Steps, target: DeploymentRef) -> Title | None:
     for step in steps:
-        if step["action"] == "put_variable_back":
+        if get_standard_name(step["action"]) == "roll_back_variable":
             name = step["parameters"]["variable"]
             value = f"its value in {target['version']}" if _mentions_target(step, target) else "its previous value"
             return Title(f"Revert {name} on {service} to {value}", f"revert of {name}")

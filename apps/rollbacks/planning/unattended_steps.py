@@ -11,7 +11,7 @@ from apps.playbooks.definition.vocabulary import OnFailure
 from apps.providers import registry
 from apps.rollbacks.planning.applicable_steps import OmittedStep, StepSelection
 from apps.rollbacks.planning.production_reach import GENERIC_HTTP_PROVIDER
-from rollback_portal.sdk.contract import Action
+from rollback_portal.sdk.contract import Action, find_action
 
 CACHE_ROLE = "cache"
 
@@ -49,7 +49,7 @@ class DrillSteps:
         if not isinstance(step, ActionStep) or step.role not in self.providers_by_role:
             return None
         provider = registry.get_provider(self.providers_by_role[step.role])
-        return next((action for action in provider.actions if action.name == step.action), None)
+        return find_action(provider, step.action)
 
     def _get_omission_reason(self, step: Step) -> str:
         if isinstance(step, ActionStep) and step.role in NOTIFICATION_ROLES:

@@ -50,12 +50,12 @@ MIGRATION_PARAMETER = Parameter(
 )
 MIGRATION_APPLIED_CHECK = Check("migration_applied", "Migration is applied", (MIGRATION_PARAMETER,))
 MIGRATION_REVERTED_CHECK = Check(
-    "migration_taken_back",
+    "migration_reverted",
     "Migration is reverted",
     (
         MIGRATION_PARAMETER,
         Parameter(
-            "newest",
+            "expected_head",
             "Expected head revision",
             required=False,
             help="Alembic only, because it stores just the head revision.",
@@ -117,14 +117,16 @@ def run_migration_check(run_query: QueryFunction, check_name: str, params: Mappi
             f"{', '.join(MIGRATION_NAME_FORMATS)}."
         )
     applied = is_migration_applied(
-        run_query(_build_rows_query(tables)), str(params["migration"]).strip(), str(params.get("newest") or "").strip()
+        run_query(_build_rows_query(tables)),
+        str(params["migration"]).strip(),
+        str(params.get("expected_head") or "").strip(),
     )
     table_names = ", ".join(f"{schema}.{table}" for schema, table in tables)
     migration = sanitise_text(str(params["migration"]))
     if applied is None:
         return unknown_result(
             f"Could not determine whether {migration} was reverted: {table_names} stores only the head "
-            "revision. Set “newest” to the expected head revision."
+            "revision. Set “expected_head” to the expected head revision."
         )
     message = f"{migration} is {'applied' if applied else 'not applied'} according to {table_names}."
     passed = applied is (check_name == MIGRATION_APPLIED_CHECK.name)

@@ -36,7 +36,7 @@ from rollback_portal.sdk.runners import MAX_JOB_SECONDS, Job, JobKind, JobResult
 from rollback_portal.sdk.shared import runner_jobs
 from rollback_portal.sdk.shared.action_handler import ActionHandler
 from rollback_portal.sdk.shared.hosting.actions import (
-    CONFIRM_REPLACED,
+    DRAIN_RELEASE,
     PROMOTE,
     ROLLBACK,
     build_inverse,
@@ -122,7 +122,7 @@ class RunnerHostingProvider(BaseHostingProvider):
         return [*findings, Finding("ok" if count else "warning", message, "targets")]
 
     def get_handler(self, action: str) -> ActionHandler:
-        if action == CONFIRM_REPLACED.name:
+        if action == DRAIN_RELEASE.name:
             return ActionHandler(self._observe_drain, self._confirm_drained)
         return ActionHandler(
             self._observe_switch,
@@ -175,7 +175,7 @@ class RunnerHostingProvider(BaseHostingProvider):
 
     def call_seconds(self, access: ConnectionConfig, call: ActionCall) -> float:
         """Return the time limit in the runner's configuration."""
-        if call.action == CONFIRM_REPLACED.name:
+        if call.action == DRAIN_RELEASE.name:
             return 0.0
         try:
             target = runner_jobs.describe_target(access, self.runner_kind, _get_target_name(access))

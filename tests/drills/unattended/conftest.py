@@ -30,7 +30,7 @@ steps:
   - {name: Page the team, use: paging.trigger, with: {summary: Rolling back}, on_failure: continue}
   - {name: Turn off the flags, use: flags.flags_off, with: {flags: "{release.flags}"}}
   - {name: Roll back, use: hosting.rollback, with: {deployment: "{target.reference}"}}
-  - {name: Move sessions, use: hosting.cut_off_pages, with: {deployment: "{previous.reference}"}, on_failure: continue}
+  - {name: Move sessions, use: hosting.drain_release, with: {deployment: "{previous.reference}"}, on_failure: continue}
   - {name: Clear the cache, use: cache.delete_prefix, with: {prefix: "share:"}}
   - {name: Check the URL, check: {path: /api/health, status: 200, within_seconds: 10}}
 verification:

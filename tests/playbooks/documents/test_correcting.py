@@ -79,7 +79,7 @@ RELEASED_CONVERSIONS = [
     ("hosting.switch_alias", "Run `vercel alias set <url> shop.example.com`", {"alias": "shop.example.com", **TARGET}),
     ("hosting.maintenance_on", "Enable maintenance mode", {}),
     ("hosting.maintenance_off", "Disable maintenance mode", {}),
-    ("hosting.put_variable_back", "Set the environment variable to its old value", {"variable": "{inputs.variable}"}),
+    ("hosting.roll_back_variable", "Set the environment variable to its old value", {"variable": "{inputs.variable}"}),
     ("cache.delete_prefix", "Clear the page cache", {"prefix": "{inputs.cache_prefix}"}),
     ("cache.delete_prefix", "`redis-cli --scan --pattern 'page:*' | xargs redis-cli del`", {"prefix": "page:"}),
     ("code.revert_pull_request", "Revert the pull request", {"pull_request": "{inputs.pull_request}"}),

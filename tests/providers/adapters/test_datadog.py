@@ -88,7 +88,7 @@ def test_custom_metric_uses_requested_aggregation(
     datadog: Provider, access: ConnectionConfig, aggregation: str | None, expected: float
 ) -> None:
     # The simulated site receives at least 240 requests per minute, and the window is 5 minutes.
-    parameters = {"query": QUERY, "over": aggregation} if aggregation else {"query": QUERY}
+    parameters = {"query": QUERY, "aggregation": aggregation} if aggregation else {"query": QUERY}
     result = run_check(datadog, access, "value", **parameters)
     assert expected <= (result.value or 0) <= expected * 1.2
 

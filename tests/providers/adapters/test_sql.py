@@ -46,8 +46,8 @@ from tests.providers.relay import COMMIT, Relay, write_certificate
 
 DATABASE_NAME = f"sql_scripts_{os.getpid()}"
 FIX_SQL = "UPDATE orders SET state = 'open' WHERE state = 'lost'"
-VERIFICATION_QUERY = {"look": "SELECT count(*) FROM orders WHERE state = 'lost'", "wanted": "0"}
-NO_COPY = {"no_copy_because": "It only reopens orders."}
+VERIFICATION_QUERY = {"verification_query": "SELECT count(*) FROM orders WHERE state = 'lost'", "expected_value": "0"}
+NO_COPY = {"no_copy_reason": "It only reopens orders."}
 
 
 def build_script_call(text: str, **overrides: Any) -> ActionCall:
@@ -58,7 +58,7 @@ def build_script_call(text: str, **overrides: Any) -> ActionCall:
 
 def build_verified_script_call(text: str, **overrides: Any) -> ActionCall:
     """Return a script call with a verification query."""
-    return ActionCall("run_seen_script", {"script": text, **NO_COPY, **VERIFICATION_QUERY, **overrides})
+    return ActionCall("run_verified_script", {"script": text, **NO_COPY, **VERIFICATION_QUERY, **overrides})
 
 
 @pytest.fixture(scope="module")
@@ -525,7 +525,7 @@ def test_procedure_that_commits_is_rejected_by_server(
     assert count_lost_orders(orders_db) == 2
 
 
-@pytest.mark.parametrize("guards", [{}, {"copy": "a", "no_copy_because": "b"}, {"copy": "a b"}], ids=str)
+@pytest.mark.parametrize("guards", [{}, {"copy": "a", "no_copy_reason": "b"}, {"copy": "a b"}], ids=str)
 def test_script_requires_either_copy_or_reason(guards: dict[str, str], sql: Provider, access: ConnectionConfig) -> None:
     assert sql.validate_action(ActionCall("run_script", {"script": FIX_SQL, **guards}))
 
@@ -537,8 +537,8 @@ def test_table_name_must_be_plain_identifier(table: str, sql: Provider, access: 
 
 @pytest.mark.parametrize("query", ["DELETE FROM orders", "SELECT 1; SELECT 2", ""])
 def test_query_must_be_single_read_only_statement(query: str, sql: Provider, access: ConnectionConfig) -> None:
-    # `look` is the verification query; `holds` is None when a check cannot be evaluated.
-    assert sql.validate_action(build_verified_script_call(FIX_SQL, look=query))
+    # `verification_query` is the verification query; `holds` is None when a check cannot be evaluated.
+    assert sql.validate_action(build_verified_script_call(FIX_SQL, verification_query=query))
     assert sql.run_check(access, ActionCall("query", {"query": query})).passed is None
 
 

@@ -134,19 +134,19 @@ def test_migration_counts_as_reverted_when_absent_from_history(
     server.execute(f"INSERT INTO {name} VALUES {row}")
     try:
         results = [
-            sql.run_check(access, ActionCall("migration_taken_back", {"migration": migration}))
+            sql.run_check(access, ActionCall("migration_reverted", {"migration": migration}))
             for migration in (applied, reverted or "x")
         ]
         # The applied migration is not reverted; the absent one is. None (unknown) if the history cannot tell.
         assert [result.passed for result in results] == [False, True if reverted else None], results
         assert sql.run_check(access, ActionCall("migration_applied", {"migration": applied})).passed
         if not reverted:  # Alembic stores only the head
-            parameters = {"migration": "ff20", "newest": "ae10"}
-            assert sql.run_check(access, ActionCall("migration_taken_back", parameters)).passed
+            parameters = {"migration": "ff20", "expected_head": "ae10"}
+            assert sql.run_check(access, ActionCall("migration_reverted", parameters)).passed
     finally:
         server.execute(f"DROP TABLE {name}")
     # Without any history table, the result is unknown.
-    assert sql.run_check(access, ActionCall("migration_taken_back", {"migration": applied})).passed is None
+    assert sql.run_check(access, ActionCall("migration_reverted", {"migration": applied})).passed is None
 
 
 def test_function_names_are_parsed_like_postgres() -> None:

@@ -23,7 +23,7 @@ from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_in_sequence, respond_with
 
 RESTORE_POINT_COPY = {"restore_point": "before-release"}
-MANUAL_COPY = {"copy_made_by_hand": True}
+MANUAL_COPY = {"manual_backup_taken": True}
 # 4006 is one of the seeded daily backups (4001 to 4007).
 RESTORE_BACKUP = ActionCall("restore_backup", {"backup": 4006, **RESTORE_POINT_COPY})
 CREATE_POINT = ActionCall("create_restore_point", {"name": "before-inc-1"})
@@ -207,7 +207,7 @@ def test_restore_must_declare_one_valid_safety_copy(supabase: Provider) -> None:
     for copy in (
         {},
         {**RESTORE_POINT_COPY, **MANUAL_COPY},
-        {"copy_made_by_hand": False},
+        {"manual_backup_taken": False},
         {"restore_point": "much-too-long-a-name-for-it"},
     ):
         assert supabase.validate_action(ActionCall("restore_backup", {"backup": 4006, **copy}))

@@ -49,7 +49,7 @@ def test_rollback_aborts_canary_and_restores_stable_template(shop: Shop, rollout
     assert shop.provider.observe(shop.access, rollback).state is ObservedState.DESIRED
     assert shop.provider.live(shop.access).reference == "1"
     # Argo Rollouts removes the canary pods itself.
-    old_pods = shop.provider.observe(shop.access, shop.build_call("cut_off_pages", "2"))
+    old_pods = shop.provider.observe(shop.access, shop.build_call("drain_release", "2"))
     assert (old_pods.state, old_pods.summary) == (
         ObservedState.DESIRED,
         "2 pods remain from revision 2. They receive no traffic, and Argo Rollouts will terminate them.",

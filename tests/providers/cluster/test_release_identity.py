@@ -31,7 +31,7 @@ name: Revision rollback
 approvals: {all_of: [founder, client-success-lead]}
 steps:
   - {name: Roll back, use: hosting.rollback, with: {deployment: "{target.reference}"}}
-  - {name: Terminate old pods, use: hosting.cut_off_pages, with: {deployment: "{release.reference}"}}
+  - {name: Terminate old pods, use: hosting.drain_release, with: {deployment: "{release.reference}"}}
 """
 
 

@@ -66,14 +66,14 @@ def test_edited_config_map_is_restored_and_backed_up(shop: Shop) -> None:
     settings = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "web"}, "data": {"theme": "light"}}
     shop.kubectl("apply", "--filename=-", stdin=json.dumps(settings))
     shop.kubectl("patch", "configmap/web", "--patch", '{"data": {"theme": "dark", "sale": "yes"}}')
-    restore = shop.plan_call("put_configuration_back", configuration="configmap/web")
+    restore = shop.plan_call("roll_back_configuration", configuration="configmap/web")
     # Notes are (level, text) pairs.
     assert shop.provider.resolve_parameters(shop.access, restore).notes[0][1].endswith("Changed keys: sale, theme.")
     assert shop.apply(restore).kind is OutcomeKind.SUCCEEDED
     shop.wait_for_verification(restore)
     copies = json.loads(shop.kubectl("get", "configmaps", "--selector=rollback-portal/copy-of=web", "--output=json"))
     assert [config_map["data"] for config_map in copies["items"]] == [{"theme": "dark", "sale": "yes"}]
-    second_restore = shop.plan_call("put_configuration_back", configuration="cm/web")
+    second_restore = shop.plan_call("roll_back_configuration", configuration="cm/web")
     assert second_restore.parameters["copy"] == copies["items"][0]["metadata"]["name"], (
         "with no drift from the last applied configuration, the backup is the source"
     )
@@ -89,7 +89,7 @@ def test_secret_is_restored_from_copy_without_disclosure(shop: Shop) -> None:
         "create secret generic web-of-october --from-literal=key=older",
     ):
         shop.kubectl(*command.split())
-    restore = shop.plan_call("put_configuration_back", configuration="secret/web", copy="web-of-october")
+    restore = shop.plan_call("roll_back_configuration", configuration="secret/web", copy="web-of-october")
     # Notes are (level, text) pairs. The text names the changed key but not its value.
     note = shop.provider.resolve_parameters(shop.access, restore).notes[0][1]
     assert note == "web will be restored from web-of-october. Changed keys: key."

@@ -6,6 +6,7 @@ import pytest
 from django.test import Client
 
 from apps.accounts.models import Organisation
+from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers.factories import ConnectionFactory
@@ -134,3 +135,20 @@ def test_both_permission_and_token_scope_are_required(team: Organisation) -> Non
         == "scope_missing"
     )
     assert api_client_for(stakeholder).get("/api/v1/connections").status_code == 403
+
+
+@pytest.mark.parametrize("name", ["place", "group"])
+def test_renamed_setting_is_accepted_under_either_name(admin: Client, name: str) -> None:
+    payload = {"name": "Commands", "provider": "command", "settings": {name: "shop"}, "credentials": {"key": SECRET}}
+    created = post(admin, "/connections", payload).json()
+    assert created["settings"] == {"place": "shop", "group": "shop"}
+    assert Connection.objects.get(pk=created["id"]).settings == {"place": "shop"}
+
+    changes = {"settings": {**created["settings"], name: "billing"}}
+    updated = admin.patch(f"/api/v1/connections/{created['id']}", changes, content_type="application/json").json()
+    assert updated["settings"] == {"place": "billing", "group": "billing"}
+
+
+def test_renamed_setting_is_offered_under_its_standard_name(admin: Client) -> None:
+    providers = {provider["slug"]: provider for provider in admin.get("/api/v1/providers").json()["items"]}
+    assert [field["name"] for field in providers["command"]["settings"]] == ["group"]

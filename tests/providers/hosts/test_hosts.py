@@ -124,7 +124,7 @@ def test_inverse_restores_the_previous_release(host: Host, driver: HostDriver, a
 def test_replacement_is_confirmed_without_a_request(
     host: Host, driver: HostDriver, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    call = driver.build_call("cut_off_pages", BAD_VERSION)
+    call = driver.build_call("drain_release", BAD_VERSION)
     assert host.provider.apply(driver.access, call, attempt_context).kind is OutcomeKind.REJECTED
     assert host.provider.observe(driver.access, call).state is ObservedState.OTHER
     driver.control("switch", version=GOOD_VERSION)

@@ -29,7 +29,7 @@ RESTORE = make_action_step(
     "restore", "database", "destructive", airlock={"": {"lost_from": "2026-02-28T22:00:00+00:00"}}
 )
 VARIABLE = make_action_step(
-    "put_variable_back", "hosting", parameters={"variable": "DATABASE_URL", "deployment": "dpl_1"}
+    "roll_back_variable", "hosting", parameters={"variable": "DATABASE_URL", "deployment": "dpl_1"}
 )
 REBUILD = make_action_step("redeploy", "hosting", parameters={"deployment": "dpl_2"}, changes_release=True)
 ENVIRONMENT_ROLLBACK = make_action_step(

@@ -26,7 +26,7 @@ BLUE_GREEN_PLAYBOOK = (
 )
 RESTORE_VARIABLE_STEP = """
   - name: Put the signing key back
-    use: hosting.put_variable_back
+    use: hosting.roll_back_variable
     with: {variable: SHARE_SIGNING_KEY_ID, deployment: "{target.reference}"}
     on_failure: compensate
 """

@@ -1,5 +1,7 @@
 """The shipped playbooks and coordinated rollbacks run through the engine on every hosting provider."""
 
+from dataclasses import replace
+
 import pytest
 
 from apps.accounts.models import Organisation, Person
@@ -17,6 +19,7 @@ from apps.rollbacks.groups import proposals as group_proposals
 from apps.rollbacks.models import Attempt, Rollback
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import DeploymentFactory
+from tests.playbooks.factories import RevisionFactory
 from tests.providers.hosts.catalogue import HOSTS, Host
 from tests.providers.hosts.driver import FIXED_VERSION, HostDriver
 from tests.providers.hosts.environments import create_hosted_environment
@@ -154,3 +157,35 @@ def test_coordinated_rollback_spans_different_hosts(simulators: Simulators, comm
     group.refresh_from_db()
     assert group.state == "succeeded", list(group.members.values_list("service__slug", "state", "reason"))
     assert [driver.get_served_versions() for driver in drivers] == [{GOOD_VERSION}] * len(drivers)
+
+
+def test_shipped_playbook_runs_on_a_plugin_that_declares_a_deprecated_action(
+    simulators: Simulators, commander: Person, approver: Person, monkeypatch: pytest.MonkeyPatch
+):
+    host = next(host for host in HOSTS if host.slug == "netlify")
+    old_actions = tuple(
+        replace(action, name="cut_off_pages") if action.name == "drain_release" else action
+        for action in host.provider.actions
+    )
+    monkeypatch.setattr(type(host.provider), "actions", old_actions)
+    driver = HostDriver(host, simulators)
+    incident = declare_incident(create_hosted_environment(commander.organisation, driver), commander)
+
+    run_playbook(incident, "instant-rollback", GOOD_VERSION, commander, approver, simulators)
+
+    assert driver.get_served_versions() == {GOOD_VERSION}
+
+
+def test_plan_with_a_deprecated_action_keeps_the_name_and_runs(
+    simulators: Simulators, commander: Person, approver: Person
+):
+    organisation = commander.organisation
+    driver = HostDriver(next(host for host in HOSTS if host.slug == "netlify"), simulators)
+    incident = declare_incident(create_hosted_environment(organisation, driver), commander)
+    content = get_shipped_revision(organisation, "instant-rollback").content
+    content = content.replace("drain_release", "cut_off_pages").replace("slug: instant-rollback", "slug: old-names")
+    RevisionFactory(organisation=organisation, content=content, published=True)
+
+    run = run_playbook(incident, "old-names", GOOD_VERSION, commander, approver, simulators)
+
+    assert run.steps.get(position=2).action == "cut_off_pages"

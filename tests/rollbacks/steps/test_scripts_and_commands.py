@@ -44,13 +44,13 @@ approvals: {all_of: [cto]}
 steps:
   - {name: Keep the orders, use: database.copy_tables, with: {tables: [orders], copy: inc-1}}
   - name: Open them again
-    use: database.run_seen_script
+    use: database.run_verified_script
     with:
       script: UPDATE orders SET state = 'open' WHERE state = 'lost'
       expected_rows: 2
       copy: inc-1
-      look: SELECT count(*) FROM orders WHERE state = 'lost'
-      wanted: "0"
+      verification_query: SELECT count(*) FROM orders WHERE state = 'lost'
+      expected_value: "0"
   - name: None is lost
     check:
       use: database.query
@@ -65,7 +65,7 @@ approvals: {all_of: [cto]}
 steps:
   - name: Take one order away
     use: database.run_script
-    with: {script: DELETE FROM orders WHERE id = 1, no_copy_because: It is a test order.}
+    with: {script: DELETE FROM orders WHERE id = 1, no_copy_reason: It is a test order.}
   - name: No rows are missing
     check: {use: data.counts, with: {tables: [orders], queries: {lost: "SELECT count(*) FROM orders WHERE id > 3"}}}
     only_if: connected.data

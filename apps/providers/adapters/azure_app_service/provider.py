@@ -39,7 +39,7 @@ from rollback_portal.sdk.shared.hosting import (
     HostState,
     declare_actions,
 )
-from rollback_portal.sdk.shared.hosting.actions import CONFIRM_REPLACED
+from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 from rollback_portal.sdk.shared.hosting.provider import SWITCHES, UnavailableReleaseError
 
 SUBSCRIPTIONS_API_VERSION = "2022-12-01"
@@ -89,7 +89,7 @@ class AzureAppService(HostingProvider[SlotPair]):
     account_settings = ("subscription_id", "resource_group", "app")
     actions = tuple(
         replace(action, title="Confirm that a release gets no production traffic")
-        if action == CONFIRM_REPLACED
+        if action == DRAIN_RELEASE
         else action
         for action in declare_actions(
             idempotency_class=IdempotencyClass.UNREPEATABLE, usual_seconds=120, timeout_seconds=1200, commands=COMMANDS

@@ -110,6 +110,7 @@ class CommandRunner(Provider):
             help="A table name in the allowlist file, or the NAME of a [command.NAME] table on the runner. Only "
             "commands in that group can run.",
             is_destination=True,
+            alias="group",
         ),
     )
     credentials = (

@@ -63,7 +63,7 @@ def measure_custom_query(check: Check, access: ConnectionConfig, parameters: Map
     series = query_points(access, time_window, parameters["query"], "The query")
     if not series or _is_stale(time_window, series):
         return _build_no_data_result(check, parameters, time_window, series)
-    aggregate = AGGREGATORS[parameters.get("over") or "avg"]([value for _, value in series])
+    aggregate = AGGREGATORS[parameters.get("aggregation") or "avg"]([value for _, value in series])
     return _build_result(check, parameters, aggregate, time_window, series, None)
 
 

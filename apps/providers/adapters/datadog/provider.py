@@ -54,7 +54,7 @@ CHECKS = {
         "Metric",
         (
             QUERY,
-            Parameter("over", "Aggregation", "choice", required=False, choices=tuple(measurements.AGGREGATORS)),
+            Parameter("aggregation", "Aggregation", "choice", required=False, choices=tuple(measurements.AGGREGATORS)),
         ),
         "units",
         60,

@@ -103,7 +103,7 @@ PROMOTE = replace(
     inverse="rollback",
 )
 DELETE_STALE_PODS = Action(
-    name="cut_off_pages",
+    name="drain_release",
     title="Terminate a revision's remaining pods",
     parameters=(
         Parameter("deployment", "Revision", help="The revision whose pods should be terminated."),
@@ -174,7 +174,7 @@ RESUME_ROLLOUT = replace(
     manual_instructions="Run `kubectl rollout resume` for the workloads in {workload} (namespace {namespace}).",
 )
 RESTORE_CONFIGURATION = Action(
-    name="put_configuration_back",
+    name="roll_back_configuration",
     title="Restore a ConfigMap or Secret",
     parameters=(
         Parameter(

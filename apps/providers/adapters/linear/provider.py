@@ -55,6 +55,7 @@ class Linear(Provider):
             "are personal API keys.",
             kind="choice",
             choices=("personal API key", "OAuth token"),
+            alias="token_type",
         ),
     )
     credentials = (

@@ -35,7 +35,7 @@ RICH_MESSAGE_PARAMETERS = (
         help="The URL that the message's button opens. Must start with https:// or http://.",
     ),
     Parameter(
-        "calls",
+        "mentions",
         "Mentions",
         kind="list",
         required=False,
@@ -49,7 +49,7 @@ _MARKUP_RE = re.compile(r"<((?:https?:|mailto:|[@#!])[^<>|\s]+)(?:\|([^<>]*))?>"
 def build_content(parameters: Mapping[str, Any]) -> dict[str, Any]:
     """Return the message's `text` and, for a rich message, its `blocks`."""
     message_blocks = build_blocks(parameters)
-    text = "\n".join(filter(None, (format_mentions(parameters.get("calls") or ()), escape_text(parameters["text"]))))
+    text = "\n".join(filter(None, (format_mentions(parameters.get("mentions") or ()), escape_text(parameters["text"]))))
     return {"text": text, "blocks": message_blocks} if message_blocks else {"text": text}
 
 
@@ -80,7 +80,7 @@ def build_blocks(parameters: Mapping[str, Any]) -> list[dict[str, object]]:
     if not (title or facts or link):
         return []
     message_blocks: list[Block] = [HeaderBlock(text=title)] if title else []
-    if mentions := format_mentions(parameters.get("calls") or ()):
+    if mentions := format_mentions(parameters.get("mentions") or ()):
         message_blocks.append(SectionBlock(text=MarkdownTextObject(text=mentions)))
     message_blocks.append(SectionBlock(text=MarkdownTextObject(text=escape_text(parameters["text"]))))
     if facts:

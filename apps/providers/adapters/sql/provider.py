@@ -50,13 +50,13 @@ SCRIPT_PARAMETERS = (
         help="Total rows affected by INSERT, UPDATE, DELETE and MERGE. A mismatch rolls back the script.",
     ),
     Parameter("copy", "Required safety copy", required=False, help="The name of a copy created by “copy_tables”."),
-    Parameter("no_copy_because", "Reason for no safety copy", required=False),
+    Parameter("no_copy_reason", "Reason for no safety copy", required=False),
     Parameter("statement_seconds", "Statement timeout (seconds)", kind="number", required=False, help="15"),
     Parameter("lock_seconds", "Lock timeout (seconds)", kind="number", required=False, help="3"),
 )  # fmt: skip
 VERIFICATION_PARAMETERS = (
-    Parameter("look", "Verification query", help="A read-only statement that returns a single value."),
-    Parameter("wanted", "Expected value", help="In Postgres text format, such as 3, t or v42."),
+    Parameter("verification_query", "Verification query", help="A read-only statement that returns a single value."),
+    Parameter("expected_value", "Expected value", help="In Postgres text format, such as 3, t or v42."),
 )
 DATA_LOSS_MESSAGE = "Any data the script overwrites, deletes or drops. It can only be recovered from an earlier copy."
 MAX_CALL_SECONDS = 3600.0
@@ -90,7 +90,7 @@ RUN_SCRIPT = Action(
     ),
 )
 RUN_VERIFIED_SCRIPT = Action(
-    name="run_seen_script",
+    name="run_verified_script",
     title="Run and verify a SQL script",
     parameters=(*SCRIPT_PARAMETERS, *VERIFICATION_PARAMETERS),
     risk=Risk.DESTRUCTIVE,
@@ -195,7 +195,7 @@ class Sql(Provider):
             return [text for text in errors if text]
         errors = [*scripts.validate_script(params["script"]), *_validate_safeguards(call)]
         if call.action == RUN_VERIFIED_SCRIPT.name:
-            errors += [text for text in (scripts.validate_read_query(params["look"]),) if text]
+            errors += [text for text in (scripts.validate_read_query(params["verification_query"]),) if text]
         return errors
 
     def list_queries(self, call: ActionCall) -> Sequence[str]:
@@ -203,7 +203,9 @@ class Sql(Provider):
         params = call.parameters
         named_queries = params.get("queries") or {}
         count_queries = named_queries.values() if isinstance(named_queries, dict) else ()
-        return [str(query) for query in (params.get("look"), params.get("query"), *count_queries) if query]
+        return [
+            str(query) for query in (params.get("verification_query"), params.get("query"), *count_queries) if query
+        ]
 
     def validate_check(self, call: ActionCall) -> Sequence[str]:
         """Return validation errors for a check: it needs a single read-only query, or something to count."""
@@ -279,8 +281,8 @@ class Sql(Provider):
 def _validate_safeguards(call: ActionCall) -> list[str]:
     """Return validation errors for a script's safety copy and timeout parameters."""
     params, errors = call.parameters, []
-    if bool(params.get("copy")) is bool(params.get("no_copy_because")):
-        errors.append("Specify either a safety copy (“copy”) or a reason for not having one (“no_copy_because”).")
+    if bool(params.get("copy")) is bool(params.get("no_copy_reason")):
+        errors.append("Specify either a safety copy (“copy”) or a reason for not having one (“no_copy_reason”).")
     elif params.get("copy") and (error := safety_copy.validate_name(params["copy"])):
         errors.append(error)
     for name in ("statement_seconds", "lock_seconds"):

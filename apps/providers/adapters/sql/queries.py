@@ -53,10 +53,10 @@ def fetch_safe_scalar(connection: Connection, query: str) -> str | None:
 
 def observe_script(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Run the script's verification query and compare the result with the value in the plan."""
-    expected = call.parameters["wanted"]
+    expected = call.parameters["expected_value"]
     with read_only_connection(access) as connection:
         in_progress = attempt is not None and _has_open_transaction(connection, attempt)
-        actual = fetch_safe_scalar(connection, call.parameters["look"])
+        actual = fetch_safe_scalar(connection, call.parameters["verification_query"])
     text = f"The query returned “{_format_value(actual)}”; expected “{_format_value(expected)}”."
     if in_progress:
         text = f"The script is still running. {text}"
@@ -107,7 +107,7 @@ def build_preview(access: ConnectionConfig, call: ActionCall) -> DestructivePrev
     statement_summary = ", ".join(f"{count} × {verb}" for verb, count in verb_counts.items())
     with read_only_connection(access) as connection:
         refusals = _list_write_blockers(connection)
-        copy_text = _describe_safety_copy(connection, params.get("copy"), params.get("no_copy_because"))
+        copy_text = _describe_safety_copy(connection, params.get("copy"), params.get("no_copy_reason"))
     expected_rows = params.get("expected_rows")
     rows_note = (
         f" The script is rolled back unless it changes exactly {expected_rows:g} rows."

@@ -175,7 +175,7 @@ def get_max_seconds(call: ActionCall) -> float:
 
 def _check_expectations(connection: Connection, state: TransactionState, call: ActionCall) -> None:
     """Check the row count and the verification query against the plan before committing."""
-    expected_rows, query = call.parameters.get("expected_rows"), call.parameters.get("look")
+    expected_rows, query = call.parameters.get("expected_rows"), call.parameters.get("verification_query")
     if expected_rows is not None and state.rows_changed != expected_rows:
         text = f"The script affected {state.rows_changed} rows; expected {expected_rows:g}. {ROLLED_BACK_MESSAGE}"
         raise TransactionAbortedError(
@@ -186,11 +186,9 @@ def _check_expectations(connection: Connection, state: TransactionState, call: A
             value = client.fetch_scalar(connection, query)
         except ProviderError as error:
             raise TransactionAbortedError(rejected_outcome(f"{error} {ROLLED_BACK_MESSAGE}"))
-        if value != call.parameters["wanted"]:
-            text = (
-                f"The verification query returned “{value}”; expected “{call.parameters['wanted']}”. "
-                f"{ROLLED_BACK_MESSAGE}"
-            )
+        expected = call.parameters["expected_value"]
+        if value != expected:
+            text = f"The verification query returned “{value}”; expected “{expected}”. {ROLLED_BACK_MESSAGE}"
             raise TransactionAbortedError(rejected_outcome(text, needs_operator=True))
 
 

@@ -83,9 +83,9 @@ def validate_restore_target(access: ConnectionConfig, call: ActionCall) -> list[
 def validate_copy_parameters(parameters: Mapping[str, object]) -> str:
     """Return an error message unless exactly one kind of safety copy is specified, or an empty string."""
     name = str(parameters.get("restore_point") or "").strip()
-    if bool(name) is bool(parameters.get("copy_made_by_hand")):
+    if bool(name) is bool(parameters.get("manual_backup_taken")):
         return (
-            "Specify one safety copy: a “restore_point” created by an earlier step, or “copy_made_by_hand”: "
+            "Specify one safety copy: a “restore_point” created by an earlier step, or “manual_backup_taken”: "
             "true if a dump was taken manually."
         )
     return validate_point_name(name) if name else ""

@@ -42,7 +42,7 @@ SAFETY_COPY_PARAMETERS = (
         help="The name of a restore point created by an earlier step. The restore does not start without it.",
     ),
     Parameter(
-        "copy_made_by_hand",
+        "manual_backup_taken",
         "Manual backup taken",
         kind="yes_no",
         required=False,

@@ -53,7 +53,7 @@ CARD_PARAMETERS = (
         help="The URL that the message's button opens. Must start with https:// or http://.",
     ),
     Parameter(
-        "calls",
+        "mentions",
         "Mentions",
         kind="list",
         required=False,
@@ -215,7 +215,7 @@ def _build_message(parameters: Mapping[str, Any]) -> Message:
         title=parameters.get("title") or "",
         facts=tuple(parameters.get("facts") or ()),
         buttons=(Button(OPEN_BUTTON_LABEL, "open", url=link),) if link else (),
-        mentions=tuple(parameters.get("calls") or ()),
+        mentions=tuple(parameters.get("mentions") or ()),
         channel=parameters.get("channel") or "",
     )
 

@@ -53,7 +53,10 @@ RECIPIENTS_PARAMETER = Parameter(
     "to", "To", kind="list", help="Phone numbers with country code, such as +49 170 1234567."
 )
 CALLBACK_PARAMETER = Parameter(
-    "report_to", "Status callback URL", required=False, help="Twilio sends delivery status updates to this URL."
+    "status_callback_url",
+    "Status callback URL",
+    required=False,
+    help="Twilio sends delivery status updates to this URL.",
 )
 TEXT = Action(
     name="text",
@@ -139,7 +142,7 @@ class Twilio(Provider):
         number = normalise_phone_number(recipients[0])
         sender = access.settings.get("sender", "").strip()
         form = {"To": number, **_build_sender_fields(sender), **_build_content_fields(call)}
-        if callback_url := call.parameters.get("report_to"):
+        if callback_url := call.parameters.get("status_callback_url"):
             form["StatusCallback"] = callback_url
         path = f"{get_account_path(access)}/{'Calls' if call.action == CALL.name else 'Messages'}.json"
         response = API.mutate(access, attempt, "POST", path, form=form)

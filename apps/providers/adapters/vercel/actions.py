@@ -129,7 +129,7 @@ PROMOTE_BUILD = replace(
     commands=(),
 )
 RESTORE_VARIABLE = Action(
-    name="put_variable_back",
+    name="roll_back_variable",
     title="Restore an environment variable",
     parameters=(
         Parameter("variable", "Variable", help="The variable name, such as SHARE_SIGNING_KEY_ID."),
@@ -148,7 +148,7 @@ RESTORE_VARIABLE = Action(
     usual_seconds=3,
     timeout_seconds=60,
     settle_seconds=2,
-    inverse="put_variable_back",
+    inverse="roll_back_variable",
     reversibility=Reversibility.AUTOMATIC,
 )
 MAINTENANCE_ON = Action(
@@ -163,7 +163,7 @@ MAINTENANCE_ON = Action(
             "/maintenance.html.",
         ),
         Parameter(
-            "let_through",
+            "excluded_paths",
             "Excluded paths",
             kind="list",
             required=False,
@@ -250,9 +250,9 @@ CONTINUE_ROLLING_RELEASE = replace(
     ),
     undo="Stop the rolling release. Vercel cannot return to a previous stage.",
 )
-CUT_OFF_PAGES = replace(
+DRAIN_RELEASE = replace(
     HOLD_RELEASES,
-    name="cut_off_pages",
+    name="drain_release",
     title="Move active sessions off an old deployment",
     parameters=(
         Parameter("deployment", "Deployment", help="The ID of the deployment that active sessions must stop using."),
@@ -277,7 +277,7 @@ ACTIONS = (
         manual_instructions="In Vercel: Settings → Environments → Production. Disable “Auto-assign Custom Production "
         "Domains”.",
     ),
-    CUT_OFF_PAGES,
+    DRAIN_RELEASE,
     STOP_ROLLING_RELEASE,
     CONTINUE_ROLLING_RELEASE,
     FINISH_ROLLING_RELEASE,

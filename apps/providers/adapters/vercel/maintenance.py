@@ -54,7 +54,7 @@ def validate_call(call: ActionCall) -> str:
     if page != OFF and not PAGE_RE.fullmatch(page):
         return "“page” must be a path, such as /maintenance.html, or an HTTPS URL."
     if not all(EXEMPT_PATH_RE.fullmatch(path) for path in _get_exempt_paths(call)):
-        return "“let_through” must contain paths, such as /health. “*” is only allowed at the end of a path."
+        return "“excluded_paths” must contain paths, such as /health. “*” is only allowed at the end of a path."
     return ""
 
 
@@ -117,7 +117,7 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
         return ActionCall(MAINTENANCE_OFF.name, {})
     exempt_paths = baseline.readings.get("let through")
     return ActionCall(
-        MAINTENANCE_ON.name, {"page": previous_page, **({"let_through": exempt_paths} if exempt_paths else {})}
+        MAINTENANCE_ON.name, {"page": previous_page, **({"excluded_paths": exempt_paths} if exempt_paths else {})}
     )
 
 
@@ -130,7 +130,7 @@ def list_lasting_effects(call: ActionCall) -> Sequence[str]:
 
 
 def _get_exempt_paths(call: ActionCall) -> list[str]:
-    return [str(path) for path in call.parameters.get("let_through") or ()]
+    return [str(path) for path in call.parameters.get("excluded_paths") or ()]
 
 
 def _parse_exempt_paths(rules: Sequence[Rule]) -> list[str]:
@@ -217,7 +217,7 @@ def _build_source_pattern(call: ActionCall) -> str:
     """Return the regex for the paths to redirect.
 
     Every spelling of the maintenance page is exempt to avoid a redirect loop: Vercel redirects /x.html to /x with clean
-    URLs, and to /x/ with trailing slashes. Static assets and the `let_through` paths are exempt too.
+    URLs, and to /x/ with trailing slashes. Static assets and the `excluded_paths` paths are exempt too.
     """
     page, exempt_patterns = get_target_page(call), []
     if page.startswith("/"):

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from apps.providers.adapters.vercel import client, outcomes, production_state, rolling_release
-from apps.providers.adapters.vercel.actions import CUT_OFF_PAGES, HOLD_RELEASES, PROMOTE, PROMOTE_BUILD, ROLLBACK
+from apps.providers.adapters.vercel.actions import DRAIN_RELEASE, HOLD_RELEASES, PROMOTE, PROMOTE_BUILD, ROLLBACK
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.contract import (
@@ -45,7 +45,7 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
             return ResolvedParameters()
         text = (
             f"Skew protection keeps active sessions on {production.live.reference or 'the old deployment'} "
-            f"for up to {production.skew_protection_hours:g} hours. Add a “{CUT_OFF_PAGES.name}” step to move "
+            f"for up to {production.skew_protection_hours:g} hours. Add a “{DRAIN_RELEASE.name}” step to move "
             "them sooner."
         )
         return ResolvedParameters(notes=(("warning", text),))

@@ -115,6 +115,6 @@ def _list_drain_effects(call: ActionCall) -> Sequence[str]:
 
 
 HOLD_RELEASES_HANDLER = ActionHandler(observe_auto_assignment, hold_releases, list_lasting_effects=_list_hold_effects)
-CUT_OFF_PAGES_HANDLER = ActionHandler(
+DRAIN_RELEASE_HANDLER = ActionHandler(
     observe_skew_protection, set_skew_boundary, list_lasting_effects=_list_drain_effects
 )

@@ -49,7 +49,7 @@ DASHBOARD_PAGES = {
     actions.PAUSE.name: "settings",
     actions.UNPAUSE.name: "settings",
     actions.HOLD_RELEASES.name: "settings",
-    actions.CUT_OFF_PAGES.name: "settings",
+    actions.DRAIN_RELEASE.name: "settings",
 }
 HANDLERS: Mapping[str, ActionHandler] = {
     actions.ROLLBACK.name: production_switch.HANDLER,
@@ -64,7 +64,7 @@ HANDLERS: Mapping[str, ActionHandler] = {
     actions.PAUSE.name: pause.HANDLER,
     actions.UNPAUSE.name: pause.HANDLER,
     actions.HOLD_RELEASES.name: project_settings.HOLD_RELEASES_HANDLER,
-    actions.CUT_OFF_PAGES.name: project_settings.CUT_OFF_PAGES_HANDLER,
+    actions.DRAIN_RELEASE.name: project_settings.DRAIN_RELEASE_HANDLER,
     actions.STOP_ROLLING_RELEASE.name: release_stages.HANDLER,
     actions.CONTINUE_ROLLING_RELEASE.name: release_stages.HANDLER,
     actions.FINISH_ROLLING_RELEASE.name: release_stages.HANDLER,

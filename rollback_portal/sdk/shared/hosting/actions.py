@@ -40,8 +40,8 @@ PROMOTE = replace(
     undo="Roll back to the release that was live before.",
     inverse="rollback",
 )
-CONFIRM_REPLACED = Action(
-    name="cut_off_pages",
+DRAIN_RELEASE = Action(
+    name="drain_release",
     title="Confirm that a release no longer runs",
     parameters=(replace(DEPLOYMENT, help="The release that must no longer run."),),
     risk=Risk.SAFE,
@@ -72,7 +72,7 @@ def declare_actions(
     A host `pins` if a rollback also stops new releases from going live, until a roll-forward.
     """
     switches = (replace(action, parameters=(DEPLOYMENT, *parameters), **overrides) for action in (ROLLBACK, PROMOTE))
-    return (*switches, CONFIRM_REPLACED, *([HOLD_RELEASES] if pins else []))
+    return (*switches, DRAIN_RELEASE, *([HOLD_RELEASES] if pins else []))
 
 
 def build_inverse(action: Action, call: ActionCall, baseline: Observation) -> ActionCall | None:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Generic, TypeVar
 
+from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.api_client import ApiClient
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments, LiveRelease, ProductionPin
@@ -169,7 +170,7 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         """Read the state, then send the requests that are still needed."""
         try:
             state = read_prerequisite(lambda: self._fetch_state(access))
-            if call.action == actions.CONFIRM_REPLACED.name:
+            if get_standard_name(call.action) == actions.DRAIN_RELEASE.name:
                 return actions.confirm_drained(self._compare(state, call))
             goal = self._get_goal(state, call)
             changes = ChangeSender(self.api, access, attempt, self.classify_error)
@@ -207,7 +208,7 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         if call.action == actions.HOLD_RELEASES.name:
             return _build_observation(state, {"held": state.is_held}, is_desired=state.is_held)
         reference = state.resolve(call.parameters.get("deployment", ""))
-        if call.action == actions.CONFIRM_REPLACED.name:
+        if get_standard_name(call.action) == actions.DRAIN_RELEASE.name:
             is_serving = reference in state.shares
             return _build_observation(state, {"serves": is_serving}, is_desired=bool(state.shares) and not is_serving)
         return self._compare_switch(state, call, reference)

@@ -303,7 +303,7 @@ def test_dashboard_link_is_only_built_for_real_vercel(vercel: Vercel, access: Co
     # `access` points at the simulator; STUB_ACCESS has no base URL, which means the real Vercel.
     assert vercel.link(access, ROLLBACK) == ""
     assert vercel.link(STUB_ACCESS, ROLLBACK).endswith("%5Bproject%5D%2Fdeployments")
-    assert vercel.link(STUB_ACCESS, ActionCall("put_variable_back", {})).endswith("settings/environment-variables")
+    assert vercel.link(STUB_ACCESS, ActionCall("roll_back_variable", {})).endswith("settings/environment-variables")
 
 
 PROJECT_ROUTE = "GET /v9/projects/prj_1"

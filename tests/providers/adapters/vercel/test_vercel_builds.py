@@ -21,7 +21,7 @@ from tests.providers.simulators import accounts
 
 LIVE, PREVIOUS = "dpl_7Qm2xVtR", "dpl_4Hc9nWbK"
 VARIABLE_NAME = "SHARE_SIGNING_KEY_ID"
-RESTORE_VARIABLE = ActionCall("put_variable_back", {"variable": VARIABLE_NAME})
+RESTORE_VARIABLE = ActionCall("roll_back_variable", {"variable": VARIABLE_NAME})
 REDEPLOY = ActionCall("redeploy", {"deployment": LIVE, "until": "built"})
 PROMOTE_BUILD = ActionCall("promote_build", {})
 
@@ -86,7 +86,7 @@ def test_variable_changed_after_build_is_restored_from_live_release(
 def test_variable_changed_by_live_release_is_restored_from_previous(vercel: Vercel, access: ConnectionConfig) -> None:
     # settle() returns the parameters that it fills in at plan time: none if the deployment is given.
     assert vercel.resolve_parameters(access, RESTORE_VARIABLE).parameters == {"deployment": PREVIOUS}
-    explicit_call = ActionCall("put_variable_back", {"variable": VARIABLE_NAME, "deployment": "dpl_9Gk4hVsJ"})
+    explicit_call = ActionCall("roll_back_variable", {"variable": VARIABLE_NAME, "deployment": "dpl_9Gk4hVsJ"})
     assert vercel.resolve_parameters(access, explicit_call).parameters == {}
 
 
@@ -105,7 +105,7 @@ def test_unrestorable_variable_is_reported_at_plan_time(
     name: str,
     reason: str,
 ) -> None:
-    call = ActionCall("put_variable_back", {"variable": name})
+    call = ActionCall("roll_back_variable", {"variable": name})
     with pytest.raises(ProviderError, match=reason):
         vercel.resolve_parameters(access, call)
     assert vercel.apply(access, call, attempt_context).needs_operator
@@ -189,7 +189,7 @@ def test_skew_protection_is_reported_and_can_be_cut_off(
 ) -> None:
     rollback, cut_off = (
         ActionCall("rollback", {"deployment": PREVIOUS}),
-        ActionCall("cut_off_pages", {"deployment": LIVE}),
+        ActionCall("drain_release", {"deployment": LIVE}),
     )
     # With skew protection off, the plan has no notes and there is nothing to cut off.
     assert vercel.resolve_parameters(access, rollback).notes == ()

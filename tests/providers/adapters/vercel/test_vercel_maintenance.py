@@ -64,7 +64,7 @@ def test_maintenance_redirects_all_paths_until_disabled(
 
 
 def test_maintenance_page_assets_and_allowed_paths_are_exempt() -> None:
-    call = ActionCall("maintenance_on", {"let_through": ["/api/hooks/*", "/health"]})
+    call = ActionCall("maintenance_on", {"excluded_paths": ["/api/hooks/*", "/health"]})
     # The pattern matches the paths that are redirected to the maintenance page.
     pattern = re.compile(maintenance._build_source_pattern(call))
     exempt_paths = [
@@ -82,13 +82,13 @@ def test_maintenance_page_assets_and_allowed_paths_are_exempt() -> None:
 def test_inverse_restores_exempt_paths(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
-    with_exemptions = ActionCall("maintenance_on", {"page": "/away", "let_through": ["/health", "/api/hooks/*"]})
+    with_exemptions = ActionCall("maintenance_on", {"page": "/away", "excluded_paths": ["/health", "/api/hooks/*"]})
     vercel.apply(access, with_exemptions, attempt_context)
     assert vercel.inverse_of(MAINTENANCE_OFF, vercel.observe(access, MAINTENANCE_OFF)) == with_exemptions
     without_exemptions = ActionCall("maintenance_on", {"page": "/away"})
     assert vercel.observe(access, without_exemptions).state is ObservedState.OTHER
     # An exempt path must start with a slash.
-    assert vercel.validate_action(ActionCall("maintenance_on", {"let_through": ["health"]}))
+    assert vercel.validate_action(ActionCall("maintenance_on", {"excluded_paths": ["health"]}))
 
 
 def test_on_and_off_are_inverses(vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext) -> None:

@@ -26,7 +26,7 @@ from tests.providers.simulators import accounts
 # Seeded deployments. NAME is the only variable whose value differs between them.
 LIVE, PREVIOUS = "dpl_7Qm2xVtR", "dpl_4Hc9nWbK"
 NAME, SECRET, SENSITIVE = "SHARE_SIGNING_KEY_ID", "canary-value-of-a-variable", "MAIL_API_KEY"
-RESTORE_VARIABLE = ActionCall("put_variable_back", {"variable": NAME, "deployment": PREVIOUS})
+RESTORE_VARIABLE = ActionCall("roll_back_variable", {"variable": NAME, "deployment": PREVIOUS})
 UNCHANGED_CHECK = ActionCall("variables_unchanged", {"deployment": PREVIOUS})
 FINGERPRINT_KEY = b"key of a test"
 STUB_ACCESS = ConnectionConfig("", {"project_id": "prj_1"}, {"token": "vercel-token"})
@@ -187,7 +187,7 @@ def test_restore_never_discloses_value(
     set_variable(account, NAME, SECRET)
     pushed = simulators.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
     set_variable(account, NAME, "wrong-value-after-it")
-    call = ActionCall("put_variable_back", {"variable": NAME, "deployment": pushed["deployment"]})
+    call = ActionCall("roll_back_variable", {"variable": NAME, "deployment": pushed["deployment"]})
     outputs: list[Any] = [vercel.observe(access, call), vercel.apply(access, call, attempt_context)]
     outputs += [vercel.verify(access, call, attempt_context), vercel.observe(access, call)]
     outputs.append(vercel.run_check(access, ActionCall("variables_unchanged", {"deployment": PREVIOUS})))
@@ -233,7 +233,7 @@ def test_inverse_uses_live_build_only_if_it_had_the_value(
 ) -> None:
     observation = vercel.observe(access, RESTORE_VARIABLE)
     assert vercel.inverse_of(RESTORE_VARIABLE, observation) == ActionCall(
-        "put_variable_back", {"variable": NAME, "deployment": LIVE}
+        "roll_back_variable", {"variable": NAME, "deployment": LIVE}
     )
     set_variable(account, NAME, "a value that no build has")
     assert vercel.inverse_of(RESTORE_VARIABLE, vercel.observe(access, RESTORE_VARIABLE)) is None
@@ -251,7 +251,7 @@ def test_out_of_band_change_is_drift(
 def test_sensitive_variable_needs_operator(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    call = ActionCall("put_variable_back", {"variable": SENSITIVE, "deployment": PREVIOUS})
+    call = ActionCall("roll_back_variable", {"variable": SENSITIVE, "deployment": PREVIOUS})
     assert vercel.observe(access, call).state is ObservedState.UNREADABLE
     outcome = vercel.apply(access, call, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
@@ -290,7 +290,7 @@ def test_deleted_sensitive_variable_needs_operator(
 ) -> None:
     account("DELETE", f"/v9/projects/prj_portal/env/{get_variable(account, SENSITIVE)['id']}")
     before = simulators.journal("vercel")
-    call = ActionCall("put_variable_back", {"variable": SENSITIVE, "deployment": PREVIOUS})
+    call = ActionCall("roll_back_variable", {"variable": SENSITIVE, "deployment": PREVIOUS})
     assert vercel.observe(access, call).state is ObservedState.UNREADABLE
     outcome = vercel.apply(access, call, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
@@ -305,7 +305,7 @@ def test_variable_missing_from_build_is_rejected(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     outcome = vercel.apply(
-        access, ActionCall("put_variable_back", {"variable": "NOPE", "deployment": PREVIOUS}), attempt_context
+        access, ActionCall("roll_back_variable", {"variable": "NOPE", "deployment": PREVIOUS}), attempt_context
     )
     assert outcome.kind is OutcomeKind.REJECTED
     assert "built without" in outcome.message
@@ -317,7 +317,7 @@ def test_environments_that_share_the_value_are_named(
 ) -> None:
     set_variable(account, "PUBLIC_API_URL", "https://wrong.example")
     observation = vercel.observe(
-        access, ActionCall("put_variable_back", {"variable": "PUBLIC_API_URL", "deployment": PREVIOUS})
+        access, ActionCall("roll_back_variable", {"variable": "PUBLIC_API_URL", "deployment": PREVIOUS})
     )
     assert "shared with preview" in observation.summary
 
