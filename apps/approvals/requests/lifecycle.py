@@ -40,7 +40,6 @@ from apps.approvals.states import ApprovalState
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.voters import get_eligible_holdings
 from apps.core.clock import database_now
-from apps.core.ids import new_id
 from apps.timeline.audit_log import EventActor, System, get_subject_kind, record_event
 
 __all__ = [
@@ -113,13 +112,11 @@ def request_approval(
     now = database_now()
     slot_roles = expand_slots(rule)
     is_open = bool(slot_roles) or waits
-    request_id = new_id()
-    approval_request = ApprovalRequest.objects.create(
-        id=request_id,
+    approval_request = ApprovalRequest(
         organisation=organisation,
         kind=kind,
         title=title,
-        url=url or reverse("approvals:detail", args=[request_id]),
+        url=url,
         subject_kind=get_subject_kind(subject),
         subject_id=str(subject.pk),
         incident_id=_get_id(incident),
@@ -128,7 +125,6 @@ def request_approval(
         required_permission=required_permission,
         joint=joint,
         requester=requester,
-        involved=[UUID(person_id) for person_id in causes or {}],
         causes=dict(causes or {}),
         content_hash=hash_content(content),
         rule=dict(rule),
@@ -140,9 +136,8 @@ def request_approval(
         due_at=now + timedelta(minutes=due_minutes) if due_minutes and slot_roles else None,
         requested_at=now,
         expires_at=now + timedelta(minutes=expires_minutes),
-        decided_at=None if is_open else now,
     )
-    _create_slots(approval_request, slot_roles, now)
+    _insert_with_slots(approval_request, slot_roles)
     _record_requested_event(approval_request, by=by or requester, incident=incident)
     _schedule_follow_ups(approval_request, now, escalation_policy, acknowledgement_roles, acknowledgement_minutes)
     return approval_request
@@ -150,6 +145,16 @@ def request_approval(
 
 def _get_id(row: models.Model | UUID | None) -> UUID | None:
     return row.pk if isinstance(row, models.Model) else row
+
+
+def _insert_with_slots(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> None:
+    """Fill in the columns that derive from the others, then insert the request and its approver slots."""
+    approval_request.url = approval_request.url or reverse("approvals:detail", args=[approval_request.pk])
+    approval_request.involved = [UUID(person_id) for person_id in approval_request.causes]
+    if approval_request.state == ApprovalState.GRANTED:
+        approval_request.decided_at = approval_request.requested_at
+    approval_request.save(force_insert=True)
+    _create_slots(approval_request, slot_roles, approval_request.requested_at)
 
 
 def _create_slots(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]], now: datetime) -> None:

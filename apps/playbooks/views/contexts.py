@@ -198,7 +198,8 @@ def build_preview_context(
     if definition:
         steps = presenters.build_step_rows(definition, get_role_names(person.organisation_id), catalogue)
     for step in steps:
-        step.state = next((finding.state for finding in findings if finding.step == step.position), "")  # errors first
+        finding_states = (finding.state for finding in findings if finding.step == step.position)  # errors first
+        step.finding_state = next(finding_states, "")
     return {
         "playbook": playbook,
         "preview": preview,

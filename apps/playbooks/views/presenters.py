@@ -35,7 +35,7 @@ CHANGE_SEPARATOR_RE = re.compile(r"(?<=:) |(?:(?<=changed|renamed)|(?<=increased
 
 @dataclass
 class StepRow:
-    """A step in a list. The editor adds `state`, the level of its worst finding, and the `offers` to automate it."""
+    """A step in a list. The editor adds the state of its worst finding and the `offers` to automate it."""
 
     position: int
     name: str
@@ -48,7 +48,7 @@ class StepRow:
     timeout_seconds: float | None
     on_failure: str
     destructive: bool
-    state: str = ""
+    finding_state: str = ""
     offers: Sequence[Replacement] = ()
 
 
