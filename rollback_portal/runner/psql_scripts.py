@@ -12,7 +12,7 @@ from pathlib import Path
 
 MAX_SCRIPT_LENGTH = 5_000_000  # characters; a longer script is assumed to commit partially
 _QUOTED_OR_COMMENT_RE = re.compile(
-    r"""--[^\n]*|/\*.*?\*/|\$(?P<tag>\w*)\$.*?\$(?P=tag)\$|'(?:[^']|'')*'|"[^"]*\"""", re.DOTALL
+    r"""--[^\r\n]*|/\*.*?\*/|\$(?P<tag>\w*)\$.*?\$(?P=tag)\$|'(?:[^']|'')*'|"[^"]*\"""", re.DOTALL
 )
 _TRANSACTION_CONTROL_RE = re.compile(
     r"(?:\A|;|\n)[^\S\n]*(?:(?:begin|start\s+transaction|commit|end|abort|prepare\s+transaction)\b"

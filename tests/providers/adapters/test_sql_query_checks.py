@@ -189,3 +189,8 @@ def test_manual_query_must_be_published_and_is_audited(connection_and_engineer: 
     assert "do not have permission" in get_query_denial_reason(
         connection, get_provider("sql"), call, by=founder
     )  # nor via a draft
+
+
+@pytest.mark.parametrize("line_end", ["\n", "\r", "\r\n"])
+def test_line_comment_ends_where_postgres_ends_it(line_end):
+    assert list_called_functions(f"SELECT -- note{line_end} pg_terminate_backend(1)") == ["pg_terminate_backend"]

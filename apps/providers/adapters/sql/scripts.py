@@ -14,7 +14,7 @@ from dataclasses import dataclass
 MAX_SCRIPT_LENGTH = 100_000  # characters
 MAX_STATEMENTS = 200
 _TOKEN_RE = re.compile(
-    r"""(?P<comment>--[^\n]*)
+    r"""(?P<comment>--[^\r\n]*)
     |(?P<open>/\*)
     |(?P<dollar>\$(?:[^\W\d]\w*)?\$)
     |(?P<escaped>\b[eE]'(?:[^'\\]|\\.|'')*')
