@@ -60,15 +60,15 @@ def _redact(incident: Incident, text: str) -> str:
     clients = list(Client.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
     actor_names = Event.objects.for_incident(incident.pk).exclude(actor=None).values_list("actor_name", flat=True)
     name_parts = [part for name in set(actor_names) for part in name.split() if len(part) >= MIN_NAME_PART_LENGTH]
+    text = URL_OR_EMAIL_RE.sub(REDACTED, text)  # first, because replacing a name inside a URL would split the URL
     for names, replacement in (
         (clients, CLIENT_REPLACEMENT),
         (people, PERSON_REPLACEMENT),
         (name_parts, PERSON_REPLACEMENT),
     ):
         text = _replace_names(text, names, replacement)
-    for pattern, replacement in ((BRACKETED_REFERENCE_RE, ""), (REFERENCE_RE, REDACTED), (URL_OR_EMAIL_RE, REDACTED)):
-        text = pattern.sub(replacement, text)
-    return text
+    text = BRACKETED_REFERENCE_RE.sub("", text)
+    return REFERENCE_RE.sub(REDACTED, text)
 
 
 def _replace_names(text: str, names: Sequence[str], replacement: str) -> str:

@@ -47,6 +47,14 @@ def test_first_draft_is_generated_from_audit_log(incident, postmortem, ian):
     assert lifecycle.start(incident, by=ian) == postmortem
 
 
+def test_external_version_omits_a_whole_url_that_contains_a_client_name(incident, postmortem, ian):
+    terms.set_clients(incident.organisation, by=SYSTEM, names=["Acme"])
+    lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": "See https://wiki.example/Acme/contract-7"})
+    text = render_public_document(incident, Postmortem.objects.get(pk=postmortem.pk).latest_revision)
+    assert "See [redacted]" in text
+    assert "contract-7" not in text
+
+
 def test_external_version_omits_names_and_internal_details(incident, postmortem, ian, tom):
     terms.set_clients(incident.organisation, by=SYSTEM, names=["Northwind Ltd"])
     corrections.correct(incident, by=ian, title="Some share links fail")
