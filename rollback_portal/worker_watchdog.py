@@ -7,6 +7,7 @@ needs no database connection, and no worker exits while Postgres is unreachable.
 from __future__ import annotations
 
 import contextlib
+import gc
 import logging
 import os
 import sys
@@ -77,7 +78,12 @@ def _is_database_reachable() -> bool:
 
 
 def _format_thread_stacks() -> str:
+    # Python 3.11 can deadlock if a garbage collection starts inside _current_frames().
+    was_enabled = gc.isenabled()
+    gc.disable()
     frames = sys._current_frames()
+    if was_enabled:
+        gc.enable()
     return "\n".join(
         f"Thread {thread.name}:\n{''.join(traceback.format_stack(frames[thread.ident]))}"
         for thread in threading.enumerate()
