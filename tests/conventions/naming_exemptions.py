@@ -12,11 +12,9 @@ EXEMPT_NAMES: dict[str, set[str]] = {
     "apps/timeline/anchors/webhooks.py": {"trouble"},
     # API schemas and fields.
     "apps/approvals/api/schemas.py": {"given"},
+    "rollback_portal/client/resources.py": {"given"},
     # Form fields.
-    "apps/approvals/views/rule_forms.py": {"because"},
     "apps/communications/views/chat.py": {"mine"},
-    "apps/communications/views/personal_messages.py": {"ways"},
-    "apps/playbooks/editor/import_forms.py": {"wish"},
     "apps/postmortems/forms.py": {"chosen"},
     # The SDK's released interface.
     "rollback_portal/sdk/api_client.py": {"shown"},

@@ -25,7 +25,6 @@ STATE_TRANSITION_MODULES = {
     "apps/readiness/notifications/dispatch.py": "stores the state that a recipient was last notified of",
     "apps/readiness/notifications/tracking.py": "stores the latest state of a problem",
     "apps/rollbacks/transitions.py": "move(), move_step(), move_attempt()",
-    "apps/providers/simulation/traffic.py": "simulated deployments, which are plain dictionaries",
 }
 # Modules whose raw HTML contains no untrusted input.
 RAW_HTML_MODULES = {

@@ -90,14 +90,14 @@ def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
 def _drop_repeated(routes: list[Route]) -> list[Route]:
     """Where several affected services have the same rule, keep one, so that its destination is notified once."""
     first_service_ids: dict[Hashable, UUID] = {}
-    kept = []
+    distinct_routes = []
     for route in routes:
         rule = (route.connection_id, route.timing, route.client_id, frozenset(route.recipients))
         if route.service_id:
             first_service_ids.setdefault(rule, route.service_id)
         if route.service_id in (None, first_service_ids.get(rule)):
-            kept.append(route)
-    return kept
+            distinct_routes.append(route)
+    return distinct_routes
 
 
 def _should_send_now(route: Route, update: Update) -> bool:

@@ -31,7 +31,7 @@ def test_kubeconfig_offers_the_helm_release_first_and_is_not_stored(scenario: Sc
     token = helm_shop.access.credentials["token"]
     place = f"namespace={helm_shop.namespace} workload=helm/shop"
     form = ConnectResourceForm(
-        "hosting", {"provider": "kubernetes", "kubeconfig": kubeconfig, "token": token, "place": place}
+        "hosting", {"provider": "kubernetes", "kubeconfig": kubeconfig, "token": token, "resource": place}
     )
     assert form.is_valid()
     choice = form.get_choice()
