@@ -41,7 +41,7 @@ from rollback_portal.sdk.shared.hosting.actions import (
     ROLLBACK,
     build_inverse,
     confirm_drained,
-    declare_actions,
+    declare_host_actions,
 )
 from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider
 
@@ -49,7 +49,7 @@ READ_TIMEOUT_SECONDS = 20.0
 DELIVERY_SECONDS = 20.0  # for delivering a job and its result, on top of its own time limit
 MAX_RELEASES, MAX_ALIASES = 100, 5
 MAX_IMAGES = 50
-ACTIONS = declare_actions(
+ACTIONS = declare_host_actions(
     idempotency_class=IdempotencyClass.UNREPEATABLE,  # a job whose result is missing may still be running
     call_seconds=MAX_JOB_SECONDS + DELIVERY_SECONDS,
     when_cancelled="Cancelling stops the job within seconds if the runner is connected. Partial changes may remain.",

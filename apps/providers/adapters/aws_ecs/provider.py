@@ -35,7 +35,7 @@ from rollback_portal.sdk.shared.hosting import (
     Goal,
     HostingProvider,
     HostState,
-    declare_actions,
+    declare_host_actions,
 )
 
 MAX_CLUSTERS = 50
@@ -78,7 +78,7 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
         ),
     )
     credentials = aws.AWS_CREDENTIALS
-    actions = declare_actions(usual_seconds=180, timeout_seconds=1800, commands=COMMANDS)
+    actions = declare_host_actions(usual_seconds=180, timeout_seconds=1800, commands=COMMANDS)
     discovery_settings = aws.AWS_DISCOVERY_SETTINGS
     account_settings = ("region", "cluster", "service")
     address_example = "https://ecs.us-east-1.amazonaws.com"

@@ -28,7 +28,7 @@ from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, rejected_outcome, retry_later_outcome, sanitise_text
 from rollback_portal.sdk.shared import aws
 from rollback_portal.sdk.shared.aws import AWS_CREDENTIALS, AWS_DISCOVERY_SETTINGS, AWS_SETTINGS
-from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_actions
+from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_host_actions
 
 MAX_DISCOVERED_FUNCTIONS = 40  # each costs a request, from a quota of 15 per second for the whole account
 MAX_RELEASES = 100
@@ -83,7 +83,7 @@ class AwsLambda(HostingProvider[Alias]):
     min_poll_seconds = 30.0
     rate_limit = RateLimit(requests=900, seconds=60, requests_per_poll=4)
     support = "https://console.aws.amazon.com/support/home"
-    actions = declare_actions(
+    actions = declare_host_actions(
         usual_seconds=5, timeout_seconds=600, commands=COMMANDS
     )  # provisioned concurrency takes minutes
     restores = (

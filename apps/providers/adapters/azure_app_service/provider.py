@@ -37,7 +37,7 @@ from rollback_portal.sdk.shared.hosting import (
     Goal,
     HostingProvider,
     HostState,
-    declare_actions,
+    declare_host_actions,
 )
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 from rollback_portal.sdk.shared.hosting.provider import SWITCHES, UnavailableReleaseError
@@ -91,7 +91,7 @@ class AzureAppService(HostingProvider[SlotPair]):
         replace(action, title="Confirm that a release gets no production traffic")
         if action == DRAIN_RELEASE
         else action
-        for action in declare_actions(
+        for action in declare_host_actions(
             idempotency_class=IdempotencyClass.UNREPEATABLE, usual_seconds=120, timeout_seconds=1200, commands=COMMANDS
         )
     )

@@ -21,7 +21,7 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, retry_later_outcome, sanitise_url
 from rollback_portal.sdk.shared import google_cloud
-from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_actions
+from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_host_actions
 
 UPDATE_PERMISSION = "run.services.update"
 CONFLICT_RETRY_SECONDS = 1.0
@@ -59,7 +59,7 @@ class CloudRun(HostingProvider[Service]):
     )
     discovery_settings = ("project_id", "region")
     account_settings = ("project_id", "region", "service")
-    actions = declare_actions(pins=True, usual_seconds=30, timeout_seconds=600, commands=COMMANDS)
+    actions = declare_host_actions(pins=True, usual_seconds=30, timeout_seconds=600, commands=COMMANDS)
     restores = "The revision brings its own image, environment variables, resource limits and service account."
     lasting_effects = (
         "The service's template is not restored, so the next configuration change builds on the newest revision.",

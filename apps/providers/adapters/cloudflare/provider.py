@@ -23,7 +23,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import sanitise_url
-from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, declare_actions
+from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, declare_host_actions
 
 SECRETS_CHANGED_CODE = 10220
 COMMANDS = (
@@ -79,7 +79,7 @@ class Cloudflare(HostingProvider[Project]):
     )
     discovery_settings = ("account_id",)
     account_settings = ("account_id", "product", "name")
-    actions = declare_actions(
+    actions = declare_host_actions(
         parameters=(workers.FORCE,),
         usual_seconds=10,
         commands=COMMANDS,

@@ -21,7 +21,7 @@ from rollback_portal.sdk.contract import (
     ResolvedParameters,
 )
 from rollback_portal.sdk.outcomes import sanitise_text, sanitise_url
-from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_actions
+from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_host_actions
 from rollback_portal.sdk.shared.hosting.provider import SWITCHES
 
 APPS_QUERY = "query Apps { apps(first: 200) { nodes { name hostname organization { slug } } } }"
@@ -54,7 +54,7 @@ class Fly(HostingProvider[App]):
         ),
     )
     account_settings = ("app",)
-    actions = declare_actions(
+    actions = declare_host_actions(
         usual_seconds=60,
         timeout_seconds=300,
         call_seconds=900,

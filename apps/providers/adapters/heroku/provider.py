@@ -27,7 +27,7 @@ from rollback_portal.sdk.contract import (
     ResolvedParameters,
 )
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
-from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_actions
+from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_host_actions
 
 APP_ID_RE = re.compile(r"[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}", re.IGNORECASE)
 COMMANDS = (
@@ -66,7 +66,7 @@ class Heroku(HostingProvider[App]):
             scope="write-protected. A token covers all of its user's apps, so create a separate user for the portal.",
         ),
     )
-    actions = declare_actions(usual_seconds=45, timeout_seconds=900, settle_seconds=5.0, commands=COMMANDS)
+    actions = declare_host_actions(usual_seconds=45, timeout_seconds=900, settle_seconds=5.0, commands=COMMANDS)
     account_settings = ("app",)
     support = "https://help.heroku.com"
     min_poll_seconds = 15.0  # an account has 4,500 requests an hour for all its apps

@@ -21,7 +21,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
-from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_actions
+from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_host_actions
 
 API = ApiClient(
     "Netlify",
@@ -87,7 +87,7 @@ class Netlify(HostingProvider[Site]):
         ),
     )
     account_settings = ("site_id",)
-    actions = declare_actions(pins=True, usual_seconds=5, commands=COMMANDS)
+    actions = declare_host_actions(pins=True, usual_seconds=5, commands=COMMANDS)
     restores = "Netlify restores the deploy's files and functions, with the variables that it was built with."
     lasting_effects = ("Netlify project settings, form submissions and site-wide blobs are not rolled back.",)
     support = "https://www.netlify.com/support/"

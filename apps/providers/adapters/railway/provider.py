@@ -20,7 +20,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
-from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_actions
+from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_host_actions
 
 ROLLBACK_MUTATION = "mutation Rollback($id: String!) { deploymentRollback(id: $id) }"
 MIN_SPARE_REQUESTS = 200  # enough to follow a rollout of a few minutes
@@ -58,7 +58,7 @@ class Railway(HostingProvider[Service]):
     discovery_settings = ("token_type",)
     min_poll_seconds = 60.0  # the Free plan allows 100 requests an hour
     rate_limit = RateLimit(requests=1000, seconds=3600, requests_per_poll=1)  # the Hobby plan
-    actions = declare_actions(
+    actions = declare_host_actions(
         usual_seconds=45,
         timeout_seconds=600,
         settle_seconds=15,

@@ -27,7 +27,7 @@ from rollback_portal.sdk.shared.hosting import (
     Goal,
     HostingProvider,
     HostState,
-    declare_actions,
+    declare_host_actions,
 )
 from rollback_portal.sdk.shared.hosting.actions import HOLD_RELEASES
 
@@ -76,7 +76,9 @@ class Render(HostingProvider[Service]):
             scope="A key has all the permissions of its user. Create a separate user in only this workspace.",
         ),
     )
-    actions = declare_actions(pins=True, usual_seconds=90, timeout_seconds=1200, settle_seconds=5.0, commands=COMMANDS)
+    actions = declare_host_actions(
+        pins=True, usual_seconds=90, timeout_seconds=1200, settle_seconds=5.0, commands=COMMANDS
+    )
     account_settings = ("service_id",)
     support = "https://render.com/support"
     min_poll_seconds = 3.0  # a read takes up to three of the 400 requests a minute

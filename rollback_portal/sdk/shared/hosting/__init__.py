@@ -1,8 +1,16 @@
 """The base of hosting adapters. See "Add a hosting provider" in docs/architecture/writing-a-provider.md."""
 
-from rollback_portal.sdk.shared.hosting.actions import declare_actions
+from rollback_portal.sdk.shared.hosting.actions import declare_actions, declare_host_actions
 from rollback_portal.sdk.shared.hosting.changes import ChangeFailedError, ChangeSender
 from rollback_portal.sdk.shared.hosting.provider import HostingProvider
 from rollback_portal.sdk.shared.hosting.state import Goal, HostState
 
-__all__ = ["ChangeFailedError", "ChangeSender", "Goal", "HostState", "HostingProvider", "declare_actions"]
+__all__ = [
+    "ChangeFailedError",
+    "ChangeSender",
+    "Goal",
+    "HostState",
+    "HostingProvider",
+    "declare_actions",
+    "declare_host_actions",
+]

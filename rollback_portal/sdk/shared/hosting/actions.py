@@ -64,7 +64,7 @@ HOLD_RELEASES = Action(
 )
 
 
-def declare_actions(
+def declare_host_actions(
     *, pins: bool = False, parameters: tuple[Parameter, ...] = (), **overrides: Any
 ) -> tuple[Action, ...]:
     """Return a host's actions. `parameters` and `overrides`, such as `usual_seconds`, apply to both switches.
@@ -73,6 +73,14 @@ def declare_actions(
     """
     switches = (replace(action, parameters=(DEPLOYMENT, *parameters), **overrides) for action in (ROLLBACK, PROMOTE))
     return (*switches, DRAIN_RELEASE, *([HOLD_RELEASES] if pins else []))
+
+
+def declare_actions(
+    *, pins: bool = False, parameters: tuple[Parameter, ...] = (), **overrides: Any
+) -> tuple[Action, ...]:
+    """Deprecated form of `declare_host_actions`, for plugins that know `drain_release` as `cut_off_pages`."""
+    actions = declare_host_actions(pins=pins, parameters=parameters, **overrides)
+    return tuple(replace(action, name="cut_off_pages") if action is DRAIN_RELEASE else action for action in actions)
 
 
 def build_inverse(action: Action, call: ActionCall, baseline: Observation) -> ActionCall | None:
