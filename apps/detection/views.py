@@ -79,7 +79,9 @@ def request_pre_approval(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def revoke_pre_approval(request: Request, pk: UUID) -> HttpResponse:
     """End a pre-approval. No re-authentication is needed, because this can only stop something."""
-    if (pre_approval := pre_approvals.find_current(_get_watch_or_404(request, pk))) is None:
+    watch = _get_watch_or_404(request, pk)
+    pre_approval = pre_approvals.find_current(watch)
+    if pre_approval is None:
         raise NotFoundError("Pre-approval not found.")
     pre_approvals.end(pre_approval, by=request.person, reason="revoked manually")
     messages.success(request, "Pre-approval revoked. Each rollback now requires approval.")
@@ -162,11 +164,11 @@ def create_verdict(request: Request, pk: UUID) -> HttpResponse:
 
 
 def _render_signals_page(request: Request, **bound_forms: forms.Form) -> HttpResponse:
+    """Render the automatic rollbacks page. `bound_forms` failed validation and replace the blank forms."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
-    person = request.person
     watch_page = search_queryset(
         request,
-        signals_page.get_visible_watches(person),
+        signals_page.get_visible_watches(request.person),
         search_fields=WATCH_SEARCH_FIELDS,
         singular="monitored playbook",
         plural="monitored playbooks",

@@ -56,15 +56,26 @@ def poll_watch(watch_id: UUID) -> bool:
     watch = _claim(watch_id)
     if watch is None:
         return False
-    readings = {get_trigger_key(trigger): (trigger, _read_trigger(watch, trigger)) for trigger in list_triggers(watch)}
+    readings = {}
+    for trigger in list_triggers(watch):
+        readings[get_trigger_key(trigger)] = (trigger, _read_trigger(watch, trigger))
     failure = trigger_response.find_pre_approved_failure(watch)
     states = _store_readings(watch, readings, has_failure=failure is not None)
-    if failure and states and trigger_response.handle_failed_verification(watch, failure):
+    if not states:  # there are no triggers, the claim was lost, or monitoring has ended
         return True
+
+    if failure:
+        is_handled = trigger_response.handle_failed_verification(watch, failure)
+        if is_handled:
+            return True
+
     # Act on at most one met trigger, preferring one in auto mode. Triggers that are off are ignored.
-    met_by_mode = {watch.modes.get(key, AUTO): (readings[key][0], state) for key, state in states.items() if state.met}
-    if met_trigger := met_by_mode.get(AUTO) or met_by_mode.get(SUGGEST):
-        trigger_response.handle_met_trigger(watch, *met_trigger, allow_auto_start=AUTO in met_by_mode)
+    met_key_by_mode = {watch.modes.get(key, AUTO): key for key, state in states.items() if state.met}
+    mode = AUTO if AUTO in met_key_by_mode else SUGGEST
+    if mode in met_key_by_mode:
+        met_key = met_key_by_mode[mode]
+        met_trigger, _reading = readings[met_key]
+        trigger_response.handle_met_trigger(watch, met_trigger, states[met_key], allow_auto_start=mode == AUTO)
     return True
 
 
@@ -96,8 +107,10 @@ def _store_readings(
 ) -> dict[str, TriggerState]:
     """Store and return the trigger states. Return nothing if the claim was lost or monitoring has ended."""
     watch = Watch.objects.select_for_update().get(pk=claimed.pk)
-    if watch.next_check_at != claimed.next_check_at or watch.ended_at or watch.environment.archived_at:
+    is_claim_lost = watch.next_check_at != claimed.next_check_at
+    if is_claim_lost or watch.ended_at or watch.environment.archived_at:
         return {}
+
     now = database_now()
     previous_states = {key: TriggerState.from_json(row) for key, row in watch.trigger_states.items()}
     states = {
@@ -108,8 +121,10 @@ def _store_readings(
     watch.metric_histories = {
         get_history_key(trigger): reading.history.as_json() for trigger, reading in readings.values() if reading.history
     }
-    watch.checked_at, watch.next_check_at = now, now + POLL_INTERVAL
-    if not has_failure and not any(state.met for state in states.values()):
+    watch.checked_at = now
+    watch.next_check_at = now + POLL_INTERVAL
+    needs_rollback = has_failure or any(state.met for state in states.values())
+    if not needs_rollback:
         watch.problem = ""
     watch.save(update_fields=["trigger_states", "metric_histories", "checked_at", "next_check_at", "problem"])
     return states

@@ -113,11 +113,12 @@ def get_unwatchable_reason(playbook: Playbook, environment: Environment) -> str:
     connected_roles = frozenset(environment.connections.values_list("role", flat=True))
     if missing_roles := sorted(definition.required_roles - connected_roles):
         return f"{playbook.name} requires connections that {environment} does not have: {', '.join(missing_roles)}."
-    if required_inputs := [
+    required_inputs = [
         playbook_input.title or playbook_input.name
         for playbook_input in definition.inputs
         if playbook_input.required and playbook_input.default in (None, "")
-    ]:
+    ]
+    if required_inputs:
         return f"{playbook.name} has required inputs with no default value: {', '.join(required_inputs)}."
     if not any(is_measurable(trigger) and is_readable(environment, trigger) for trigger in definition.triggers):
         return f"{playbook.name} has no triggers that can be measured in {environment}."

@@ -96,7 +96,7 @@ def create_drill(request: Request, body: NewDrill) -> Status[DrillResponse]:
 @router.post("/drills/start", response={201: DrillResponse}, summary="Start a drill")
 @rest_api.idempotent
 def create_drill_run(request: Request, body: DrillStart) -> Status[DrillResponse]:
-    """Propose the playbook for the returned `incident`, as in a real incident."""
+    """Declares a practice `incident`. Then propose the playbook for it, as in a real incident."""
     rest_api.require_scope(request, rest_api.WRITE)
     playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)
     environment = rest_api.resolve_reference(
@@ -118,7 +118,7 @@ def get_drill(request: Request, id: str) -> DrillDetailResponse:
 @router.post("/drills/{id}/outcome", response={201: DrillResponse}, summary="Close a drill and record the outcome")
 @rest_api.idempotent
 def create_drill_outcome(request: Request, id: str, body: NewDrillOutcome) -> Status[DrillResponse]:
-    """Returns 409 while one of the drill's runs is in progress."""
+    """Closes the drill with its outcome and lessons. Returns 409 while one of its runs is in progress."""
     rest_api.require_scope(request, rest_api.WRITE)
     drill = rest_api.get_or_404(_get_queryset(), request, pk=id)
     lifecycle.close(drill, by=rest_api.require_person(request), **body.model_dump())
@@ -128,7 +128,7 @@ def create_drill_outcome(request: Request, id: str, body: NewDrillOutcome) -> St
 @router.post("/drills/{id}/cancellation", response={201: DrillResponse}, summary="Cancel a drill")
 @rest_api.idempotent
 def create_drill_cancellation(request: Request, id: str, body: DrillCancellation) -> Status[DrillResponse]:
-    """The next drill is scheduled from the playbook's drill interval."""
+    """Cancels the drill. The next one is scheduled from the playbook's drill interval."""
     rest_api.require_scope(request, rest_api.WRITE)
     drill = rest_api.get_or_404(_get_queryset(), request, pk=id)
     lifecycle.cancel(drill, by=rest_api.require_person(request), reason=body.reason)

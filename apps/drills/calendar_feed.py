@@ -82,6 +82,7 @@ def render_ics(name: str, drills: Iterable[UpcomingDrill], now: datetime) -> str
 
 
 def _iter_events(upcoming: UpcomingDrill, now: datetime) -> Iterator[icalendar.Event]:
+    """Yield an all-day event for each date of a recurring drill. Only the first event names the leader."""
     url = settings.BASE_URL + reverse("drills:drills")
     leader_note = f"Led by {upcoming.leader.name}. " if upcoming.leader else "No leader assigned. "
     for index, day in enumerate(upcoming.iter_dates()):

@@ -43,9 +43,13 @@ class StartForm(forms.Form):
 
     def __init__(self, data: QueryDict | None = None, *, person: Person, playbook: Playbook) -> None:
         super().__init__(data)
-        eligible, required_roles = get_drill_environments(person, playbook.slug), get_required_roles(playbook)
+        eligible = get_drill_environments(person, playbook.slug)
+        required_roles = get_required_roles(playbook)
         bind_pickers(self, environment=with_search_url("practice-places", playbook.slug, eligible))
-        ineligible = get_non_production_environments(person).exclude(pk__in=eligible.rows.order_by().values("pk"))
+
+        # List the first few other environments, each with the connections that it lacks.
+        eligible_ids = eligible.rows.order_by().values("pk")
+        ineligible = get_non_production_environments(person).exclude(pk__in=eligible_ids)
         self.ineligible_environments = []
         for environment in ineligible.prefetch_related("connections")[:MAX_INELIGIBLE_ENVIRONMENTS]:
             missing_roles = required_roles - {binding.role for binding in environment.connections.all()}

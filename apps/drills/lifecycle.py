@@ -52,7 +52,8 @@ def plan(playbook: Playbook, *, by: Person, day: date, leader: Person | None = N
         )
     event_kind = events.RESCHEDULED if drill else events.PLANNED
     drill = drill or Drill(organisation_id=playbook.organisation_id, playbook=playbook)
-    drill.day, drill.leader = day, leader
+    drill.day = day
+    drill.leader = leader
     drill.save()
     leader_note = f", led by {leader.name}" if leader else ""
     record_event(event_kind, drill, by=by, playbook=playbook.name, day=f"{day:%d %B %Y}", leader=leader_note)
@@ -93,7 +94,8 @@ def begin(drill: Drill, *, by: Person | System, environment: Environment) -> Dri
         environment=environment,
         summary="This is a drill. No customers are affected.",
     )
-    drill.environment, drill.started_at = environment, timezone.now()
+    drill.environment = environment
+    drill.started_at = timezone.now()
     drill.save()
     record_event(
         events.STARTED, drill, by=by, incident=drill.incident, playbook=playbook.name, environment=str(environment)
@@ -116,7 +118,9 @@ def close(drill: Drill, *, by: Person, outcome: str, lessons: str) -> Drill:
     transition(drill, DrillState.HELD)
     if drill.incident and drill.incident.resolved_at is None:
         lifecycle.resolve(drill.incident, by=by, anyway=True)
-    drill.outcome, drill.lessons, drill.ended_at = outcome, lessons, timezone.now()
+    drill.outcome = outcome
+    drill.lessons = lessons
+    drill.ended_at = timezone.now()
     drill.save()
     upkeep.record_use(drill.playbook_id, ended_at=drill.ended_at, in_production=False)
     outcome_label = Outcome(outcome).label.lower()
@@ -152,22 +156,22 @@ def _require_isolated_from_production(playbook: Playbook, environment: Environme
     """Raise if a step would act on an account that production uses, through whichever connection."""
     steps = get_definition(playbook.published).steps if playbook.published else ()
     action_roles = {step.role for step in steps if isinstance(step, ActionStep)}
-    production_use = next(
-        (use for role, use in get_roles_reaching_production(environment).items() if role in action_roles), None
-    )
-    if production_use and production_use.shared_credential:
+    production_uses = get_roles_reaching_production(environment)
+    production_use = next((use for role, use in production_uses.items() if role in action_roles), None)
+    if production_use is None:
+        return
+    if production_use.shared_credential:
         raise ApplicationError(
             f"{environment} shares a credential with {production_use.environment}, so a drill could change production. "
             "The drill was not started. Give its connection other credentials, or mark it as separate on the "
             "service page."
         )
-    if production_use:
-        verb = "previously used" if production_use.is_past else "uses"
-        raise ApplicationError(
-            f"{environment} shares resources that {production_use.environment} {verb} through "
-            f"“{production_use.connection.name}”, so a drill would change production. The drill was not "
-            "started. Connect a separate account or project first."
-        )
+    verb = "previously used" if production_use.is_past else "uses"
+    raise ApplicationError(
+        f"{environment} shares resources that {production_use.environment} {verb} through "
+        f"“{production_use.connection.name}”, so a drill would change production. The drill was not "
+        "started. Connect a separate account or project first."
+    )
 
 
 def _record_drill_event(event_kind: EventKind, drill: Drill, by: Person, **details: Any) -> None:
@@ -186,7 +190,7 @@ def lock_drill(drill: Drill) -> Drill:
 
 
 def get_merge_blocker(duplicate: Incident, survivor: Incident) -> str:
-    """Explain that one of the incidents belongs to a drill, which resolves it when the drill ends, or return ""."""
+    """Return an error message if either incident belongs to a drill, which resolves it on ending. Otherwise ""."""
     drill = Drill.objects.filter(incident__in=[duplicate, survivor]).select_related("incident").first()
     if drill is None or drill.incident is None:
         return ""

@@ -25,10 +25,9 @@ def get_non_production_environments(person: Person) -> QuerySet[Environment]:
 
 def get_drill_environments(person: Person, qualifier: str) -> EnvironmentPicker:
     """Return the environments that have every connection used by the playbook with the slug `qualifier`."""
-    matches = Playbook.objects.filter(organisation_id=person.organisation_id, slug=qualifier).select_related(
-        "published"
-    )
-    if (playbook := matches.first()) is None:
+    matches = Playbook.objects.filter(organisation_id=person.organisation_id, slug=qualifier)
+    playbook = matches.select_related("published").first()
+    if playbook is None:
         return EnvironmentPicker(Environment.objects.none())
     candidates = get_non_production_environments(person)
     for role in sorted(get_required_roles(playbook)):

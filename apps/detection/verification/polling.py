@@ -71,7 +71,8 @@ def read_due_metrics() -> int:
     with ThreadPoolExecutor(MAX_THREADS, thread_name_prefix="verification") as executor:
         pending = process_each(claimed, partial(_submit_reading, executor=executor, now=now), lease=METRICS_LEASE)
         store = partial(_store_reading, now=now)
-        return len(process_each(pending, store, key=attrgetter("observation.pk"), lease=METRICS_LEASE))
+        stored = process_each(pending, store, key=attrgetter("observation.pk"), lease=METRICS_LEASE)
+    return len(stored)
 
 
 def _start_queued() -> int:
@@ -84,25 +85,30 @@ def _start_observation(deployment: Deployment) -> bool:
 
 
 def _advance_due() -> int:
+    """Claim the due observations, sample their public URLs in parallel, and return how many were stored."""
     now = database_now()
     claimed = _claim(get_due_checks(now), "next_check_at", now + CHECK_LEASE)
     with ThreadPoolExecutor(MAX_THREADS, thread_name_prefix="verification") as executor:
         pending = process_each(claimed, partial(_submit_check, executor=executor, now=now), lease=CHECK_LEASE)
         store = partial(_store_check, now=now)
-        return len(process_each(pending, store, key=attrgetter("observation.pk"), lease=CHECK_LEASE))
+        stored = process_each(pending, store, key=attrgetter("observation.pk"), lease=CHECK_LEASE)
+    return len(stored)
 
 
 def _claim(due: QuerySet[ReleaseObservation], due_field: str, lease_end: datetime) -> list[ReleaseObservation]:
     """Claim the most overdue observations by moving their due time to the end of the lease."""
     with transaction.atomic():
         unlocked = due.select_for_update(no_key=True, skip_locked=True).order_by(due_field)
-        claimed = ReleaseObservation.objects.filter(pk__in=list(unlocked.values_list("pk", flat=True)[:BATCH_SIZE]))
+        claimed_ids = list(unlocked.values_list("pk", flat=True)[:BATCH_SIZE])
+        claimed = ReleaseObservation.objects.filter(pk__in=claimed_ids)
         claimed.update(**{due_field: lease_end})
+    # The row locks are released, so skip any row whose due time has changed since.
     still_claimed = claimed.filter(**{due_field: lease_end})
     return load_rows(still_claimed.select_related("live_period__environment", "live_period__deployment"))
 
 
 def _submit_check(observation: ReleaseObservation, executor: Executor, now: datetime) -> PendingSamples:
+    """Start sampling the public URL in a thread. Without a URL or an open window, the result has no samples."""
     period = observation.live_period
     window = _get_window_if_serving(observation)
     samplers = []
@@ -112,6 +118,7 @@ def _submit_check(observation: ReleaseObservation, executor: Executor, now: date
 
 
 def _submit_reading(observation: ReleaseObservation, executor: Executor, now: datetime) -> PendingSamples:
+    """Start reading the environment's metrics in a thread. Without a recent window, the result has no samples."""
     window = _get_window_if_serving(observation)
     samplers = []
     if window and now < window.end + observations.MAX_METRICS_DELAY:
@@ -133,6 +140,7 @@ def _run_samplers(samplers: Sequence[Callable[[], VerificationSample]]) -> Sampl
 
 
 def _store_check(pending: PendingSamples, now: datetime) -> None:
+    """Store the samples and advance the observation. A failed verdict is deferred until the host has been polled."""
     observation = pending.observation
     verdict = observations.advance(observation, pending.future.result(), now, defer_failure=True)
     if verdict and verdict.state == VerificationState.FAILED:

@@ -31,6 +31,7 @@ def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: ob
 
 
 def _filter_environments(event: Event) -> QuerySet[Environment]:
+    """Return the environments that an event concerns, except those where its incident's suspect is still live."""
     if event.kind in ENVIRONMENT_EVENT_KINDS:
         return Environment.objects.filter(pk=event.subject_id)
     if event.kind == deployment_events.SERVICE_RESTORED.name:

@@ -50,13 +50,16 @@ def sample_public_url(
         if unusable is None and not final_results:
             unusable = _build_unusable_sample(SampleProblem.NO_DATA, f"{results[0].summary}. {REDIRECT_ADVICE}", now)
         if unusable:
+            has_usable_rounds = sample.requests > 0
             # After a switch to another version, earlier errors may be that version's too.
-            if unusable.problem == SampleProblem.OTHER_VERSION or not sample.requests:
+            if unusable.problem == SampleProblem.OTHER_VERSION or not has_usable_rounds:
                 return unusable
-            break
+            break  # keep the earlier rounds
+
         _add_round(sample, final_results)
-        if durations := [result.response.seconds for result in results if result.response]:
-            latencies.append(1000 * max(durations))
+        durations_ms = [1000 * result.response.seconds for result in results if result.response]
+        if durations_ms:
+            latencies.append(max(durations_ms))
     sample.latency_ms = median(latencies) if latencies else None
     return sample
 
@@ -88,7 +91,10 @@ def _is_success_or_server_failure(result: http.ProbeResult) -> bool:
 
 
 def _get_same_origin_location(result: http.ProbeResult) -> str | None:
-    if result.response is None or not _is_redirect(result) or "location" not in result.response.headers:
+    """Return the absolute URL that the response redirects to, or None if it is not a same-origin redirect."""
+    if result.response is None or not _is_redirect(result):
+        return None
+    if "location" not in result.response.headers:
         return None
     try:
         target = urlsplit(urljoin(result.url, result.response.headers["location"]))
@@ -100,11 +106,13 @@ def _get_same_origin_location(result: http.ProbeResult) -> str | None:
 
 
 def _add_round(sample: VerificationSample, results: list[http.ProbeResult]) -> None:
+    """Add the request and failure counts of one round of probes to the sample."""
     failures = [result for result in results if result.failed]
     statuses = [result.response.status for result in failures if result.response]
     sample.requests += len(results)
     sample.failures += len(failures)
-    sample.client_errors += sum(status < HTTPStatus.INTERNAL_SERVER_ERROR for status in statuses)
+    client_errors = [status for status in statuses if status < HTTPStatus.INTERNAL_SERVER_ERROR]
+    sample.client_errors += len(client_errors)
     if failures:
         sample.detail = failures[0].summary[:MAX_DETAIL_LENGTH]
 
@@ -112,7 +120,7 @@ def _add_round(sample: VerificationSample, results: list[http.ProbeResult]) -> N
 def _find_unusable_round(
     environment: Environment, deployment: Deployment, results: list[http.ProbeResult], now: datetime
 ) -> VerificationSample | None:
-    """Return a sample with the problem if the round says nothing about the deployment."""
+    """Return a sample that describes the problem if these probes did not measure the deployment, otherwise None."""
     for result in results:
         if result.is_blocked or not result.dns_resolved:
             return _build_unusable_sample(SampleProblem.SOURCE_ERROR, result.error, now)
@@ -125,11 +133,17 @@ def _find_unusable_round(
 
 
 def _read_served_version(environment: Environment, results: list[http.ProbeResult]) -> str | None:
-    if not environment.serving:
+    """Return the version that the version endpoint reports, probing it only if `results` do not include it."""
+    version_endpoint = environment.serving
+    if not version_endpoint:
         return None
-    url = http.build_url(environment, environment.serving)
-    result = next((result for result in results if result.url == url), None) or http.probe_url(url)
-    return served_version.parse_version(result.response, environment.serving).version if result.response else None
+    url = http.build_url(environment, version_endpoint)
+    result = next((probe for probe in results if probe.url == url), None)
+    if result is None:
+        result = http.probe_url(url)
+    if not result.response:
+        return None
+    return served_version.parse_version(result.response, version_endpoint).version
 
 
 def _build_unusable_sample(problem: SampleProblem, detail: str, now: datetime) -> VerificationSample:
@@ -190,15 +204,21 @@ def sample_metrics(source: MetricSource, window: Window, now: datetime) -> Verif
 
 
 def _build_metric_sample(results: dict[str, CheckResult], window: Window, now: datetime) -> VerificationSample:
+    """Combine a connection's check results into one sample, using only values measured within the window."""
     usable = {name: result for name, result in results.items() if _is_within_window(result, window, now)}
-    error_rate, latency, events = (usable.get(name) for name in UNIT_BY_CHECK)
+    error_rate = usable.get(ERROR_RATE_CHECK)
+    latency = usable.get(LATENCY_CHECK)
+    events = usable.get(ERROR_EVENTS_CHECK)
+
     errors = [result.message for result in results.values() if result.has_error]
-    if errors and error_rate is None and events is None:
+    has_error_metric = error_rate is not None or events is not None
+    if errors and not has_error_metric:
         return _build_unusable_sample(SampleProblem.SOURCE_ERROR, errors[0], now)
     if not usable:
         messages = [result.message for result in results.values() if result.value is None]
         detail = messages[0] if messages else "The latest data includes the time before the window."
         return _build_unusable_sample(SampleProblem.NO_DATA, detail, now)
+
     sample = VerificationSample(measured_at=now, latency_ms=latency.value if latency else None)
     if error_rate and error_rate.value is not None and error_rate.samples:
         sample.requests = max(error_rate.samples, 0)
@@ -210,7 +230,10 @@ def _build_metric_sample(results: dict[str, CheckResult], window: Window, now: d
 
 
 def _is_within_window(result: CheckResult, window: Window, now: datetime) -> bool:
-    """Providers lag and widen short periods, so an early value can include the previous release."""
+    """Return True if the result has a value that covers no time before the window.
+
+    Providers lag and widen short periods, so an early value can include the previous release.
+    """
     if result.value is None:
         return False
     covered_from = (result.as_of or now) - _get_span(result, window)

@@ -128,14 +128,17 @@ def compare_series(
     smallest_p_value = _get_smallest_p_value(len(observed_batches), len(baseline_batches))
     outcome = Outcome.INSUFFICIENT_DATA
     p_value = None
-    if smallest_p_value <= criteria.significance_level and (is_final or is_baseline_recent):
+    has_enough_batches = smallest_p_value <= criteria.significance_level
+    may_decide_now = is_final or is_baseline_recent
+    if has_enough_batches and may_decide_now:
         p_value = compute_mann_whitney_p(observed_batches, baseline_batches)
         effect = Effect(median(observed), median(baseline), min_increase)
         is_suspect = effect.meets(criteria) and p_value <= criteria.significance_level
         # A short series cannot reach the stricter level, so complete separation is enough.
         strict_level = max(OLD_BASELINE_CRITERIA.significance_level, smallest_p_value)
         is_strong = effect.meets(OLD_BASELINE_CRITERIA) and p_value <= strict_level
-        if is_suspect and (is_baseline_recent or is_strong):
+        is_confirmed = is_baseline_recent or is_strong
+        if is_suspect and is_confirmed:
             outcome = Outcome.REGRESSION
         elif is_final and not is_suspect:
             outcome = Outcome.NO_REGRESSION
@@ -171,6 +174,7 @@ def compare_errors(
 
 def compute_upper_bound_percent(counts: ErrorCounts) -> float:
     """Return the one-sided 95% Clopper-Pearson upper bound on the error rate, assuming independent requests."""
+    # Bisect for the rate at which more failures than observed would occur with probability CONFIDENCE.
     low, high = 0.0, 1.0
     for _ in range(BISECTION_STEPS):
         rate = (low + high) / 2
@@ -187,7 +191,8 @@ def compute_mann_whitney_p(observed: Sequence[float], baseline: Sequence[float])
     # Doubled, so that midranks are integers.
     ranks = {value: bisect_left(pooled, value) + bisect_right(pooled, value) for value in pooled}
     observed_sum = sum(ranks[value] for value in observed)
-    distribution = _count_rank_sums(tuple(ranks[value] for value in pooled), len(observed))
+    pooled_ranks = tuple(ranks[value] for value in pooled)
+    distribution = _count_rank_sums(pooled_ranks, subset_size=len(observed))
     extreme_count = sum(count for rank_sum, count in distribution.items() if rank_sum >= observed_sum)
     return extreme_count / distribution.total()
 
@@ -195,9 +200,9 @@ def compute_mann_whitney_p(observed: Sequence[float], baseline: Sequence[float])
 def compute_binomial_p(failures: int, requests: int, rate: float) -> float:
     """Return the probability of at least `failures` failures if each request fails with probability `rate`."""
     if rate <= 0:
-        return float(failures == 0)
+        return 1.0 if failures == 0 else 0.0
     if rate >= 1:
-        return float(failures <= requests)
+        return 1.0 if failures <= requests else 0.0
 
     def log_probability(count: int) -> float:
         return _log_comb(requests, count) + count * math.log(rate) + (requests - count) * math.log1p(-rate)
@@ -213,10 +218,13 @@ def compute_fisher_p(observed: ErrorCounts, baseline: ErrorCounts) -> float:
         return 1.0
 
     def log_probability(count: int) -> float:
+        """Return the hypergeometric log probability that `count` of all the failures are in `observed`."""
         log_tables = _log_comb(observed.requests, count) + _log_comb(baseline.requests, failures - count)
         return log_tables - _log_comb(requests, failures)
 
-    support = range(max(0, failures - baseline.requests), min(failures, observed.requests) + 1)
+    min_count = max(0, failures - baseline.requests)
+    max_count = min(failures, observed.requests)
+    support = range(min_count, max_count + 1)
     mean = failures * observed.requests / requests
     return _sum_upper_tail(log_probability, observed.failures, mean=mean, support=support)
 
@@ -229,13 +237,16 @@ def _exceeds_threshold(observed: ErrorCounts, threshold_percent: float, criteria
 
 
 def _exceeds_baseline(observed: ErrorCounts, baseline: ErrorCounts, criteria: Criteria) -> bool:
+    """Return True if the error rate is higher than the baseline's by a large and significant margin."""
     counts = _to_independent_counts(observed)
     if counts.failures < MIN_FAILURES:
         return False
     if not Effect(observed.percent, baseline.percent, MIN_ERROR_INCREASE_PERCENT).meets(criteria):
         return False
+    # Failures in one round were counted once, so scale the baseline down by the same factor.
     cluster_size = observed.failures / counts.failures
-    return compute_fisher_p(counts, _divide_counts(baseline, cluster_size)) <= criteria.significance_level
+    p_value = compute_fisher_p(counts, _divide_counts(baseline, cluster_size))
+    return p_value <= criteria.significance_level
 
 
 def _to_independent_counts(counts: ErrorCounts) -> ErrorCounts:
@@ -267,8 +278,9 @@ def _compute_batch_medians(values: Sequence[float], max_batches: int) -> list[fl
 def _count_rank_sums(ranks: tuple[int, ...], subset_size: int) -> Counter[int]:
     """Count the subsets of `ranks` that have `subset_size` elements, by their sum."""
     sums_by_size: list[Counter[int]] = [Counter() for _ in range(subset_size + 1)]
-    sums_by_size[0][0] = 1
+    sums_by_size[0][0] = 1  # the empty subset, whose sum is 0
     for rank in ranks:
+        # Extend the largest subsets first, so that no subset uses this rank twice.
         for size in range(subset_size, 0, -1):
             for rank_sum, count in sums_by_size[size - 1].items():
                 sums_by_size[size][rank_sum + rank] += count
@@ -279,10 +291,13 @@ def _sum_upper_tail(log_probability: Callable[[int], float], count: int, *, mean
     """Return P(X >= count) for a unimodal distribution, summing away from the mean so that the terms shrink."""
     if count > mean:
         return _sum_shrinking_terms(map(log_probability, range(count, support.stop)))
-    return 1 - _sum_shrinking_terms(map(log_probability, reversed(range(support.start, count))))
+    lower_counts = reversed(range(support.start, count))
+    lower_tail = _sum_shrinking_terms(map(log_probability, lower_counts))
+    return 1 - lower_tail
 
 
 def _sum_shrinking_terms(log_terms: Iterable[float]) -> float:
+    """Sum decreasing probabilities, passed as logarithms, until a term is too small to change the float total."""
     total = 0.0
     for log_term in log_terms:
         term = math.exp(log_term)

@@ -63,11 +63,14 @@ class Window(Interval):
         return min(max(self.length // MINUTE // TARGET_READINGS, 1), MAX_READING_MINUTES)
 
     def get_next_reading_at(self, now: datetime) -> datetime | None:
-        """Return when a connection is read next, or None after the last reading. A long window skips the first."""
+        """Return when metrics are read next, or None after the last reading."""
         step = self.reading_minutes * MINUTE
-        first_number = 2 if self.length >= MIN_READINGS_FOR_WARM_UP * step else 1
-        number = max((now - self.start) // step + 1, first_number)
-        reading_at = self.start + number * step
+        elapsed_steps = (now - self.start) // step
+        # A long window skips its first reading, which would cover the release's warm-up.
+        skips_warm_up = self.length >= MIN_READINGS_FOR_WARM_UP * step
+        first_number = 2 if skips_warm_up else 1
+        next_number = max(elapsed_steps + 1, first_number)
+        reading_at = self.start + next_number * step
         return reading_at if reading_at <= self.end else None
 
     def get_progress(self, now: datetime) -> float:
