@@ -47,14 +47,16 @@ def list_follow_ups(organisation_id: UUID) -> list[DueItem]:
 
 
 def _remind_organisation(organisation: Organisation) -> int:
+    """Queue reminders for drills that are due soon or recently overdue, and return the number of new messages."""
     today = timezone.localdate(timezone=get_organisation_time_zone(organisation))
-    due = [
-        upcoming
-        for upcoming in list_upcoming(organisation)
-        if today - MAX_OVERDUE_AGE <= upcoming.day <= today + REMINDER_LEAD_TIME
-    ]
-    not_started = [upcoming for upcoming in due if upcoming.drill is None or upcoming.drill.state == DrillState.PLANNED]
-    return sum(_queue_reminder(organisation, upcoming, today) for upcoming in not_started)
+    earliest_day = today - MAX_OVERDUE_AGE
+    latest_day = today + REMINDER_LEAD_TIME
+    queued_count = 0
+    for upcoming in list_upcoming(organisation):
+        is_waiting = upcoming.drill is None or upcoming.drill.state == DrillState.PLANNED
+        if is_waiting and earliest_day <= upcoming.day <= latest_day:
+            queued_count += _queue_reminder(organisation, upcoming, today)
+    return queued_count
 
 
 def _queue_reminder(organisation: Organisation, upcoming: UpcomingDrill, today: date) -> int:
@@ -67,11 +69,15 @@ def _queue_reminder(organisation: Organisation, upcoming: UpcomingDrill, today: 
     leader = upcoming.leader
     leader_note = f"Leader: {leader.name}." if leader else "No leader assigned."
     text = f"The drill of “{upcoming.playbook.name}” {timing_text}. {leader_note}\n{settings.BASE_URL}{_get_list_url()}"
-    reason = f"drill-{'late' if is_overdue else 'soon'}:{upcoming.playbook.pk}:{upcoming.day}"
+    reminder_kind = "drill-late" if is_overdue else "drill-soon"
+    reason = f"{reminder_kind}:{upcoming.playbook.pk}:{upcoming.day}"  # the outbox's deduplication key
+
     queued_count = 0
     if chat_connection := find_connection("chat", None, organisation.pk):
         queued_count += enqueue(chat_connection, text, reason=reason)
-    if leader and leader.email and (email_connection := find_connection("mail", None, organisation.pk)):
+    if not leader or not leader.email:
+        return queued_count
+    if email_connection := find_connection("mail", None, organisation.pk):
         subject = f"Drill: {upcoming.playbook.name}"[:200]
         queued_count += enqueue(email_connection, text, subject=subject, recipients=[leader.email], reason=reason)
     return queued_count

@@ -23,9 +23,10 @@ class StepTiming:
     @property
     def is_slow(self) -> bool:
         """True if the step took significantly longer than expected."""
-        return self.actual is not None and self.actual > max(
-            self.expected * SLOW_FACTOR, self.expected + MIN_SLOW_MARGIN
-        )
+        if self.actual is None:
+            return False
+        threshold = max(self.expected * SLOW_FACTOR, self.expected + MIN_SLOW_MARGIN)
+        return self.actual > threshold
 
 
 @dataclass(frozen=True)
@@ -56,9 +57,11 @@ def list_run_timings(incident: Incident | None) -> list[RunTiming]:
     if incident is None:
         return []
     runs = incident.rollbacks.select_related("target", "revision__playbook").prefetch_related("steps")
-    return [
-        RunTiming(run, [_build_step_timing(step) for step in run.steps.all()]) for run in runs.order_by("proposed_at")
-    ]
+    timings = []
+    for run in runs.order_by("proposed_at"):
+        step_timings = [_build_step_timing(step) for step in run.steps.all()]
+        timings.append(RunTiming(run, step_timings))
+    return timings
 
 
 def _build_step_timing(step: Step) -> StepTiming:

@@ -40,7 +40,8 @@ class UpcomingDrill:
 
     def iter_dates(self) -> Iterable[date]:
         """Yield its date and, if the playbook has a drill interval, the recurrences within a year."""
-        day, interval_days = self.day, self.playbook.definition.drill_every_days
+        day = self.day
+        interval_days = self.playbook.definition.drill_every_days
         while day <= self.day + SCHEDULE_HORIZON:
             yield day
             if not interval_days:

@@ -62,10 +62,9 @@ def drill_list(request: Request) -> HttpResponse:
     )
     past_drills = filter_visible_to(Drill.objects.exclude(state__in=sorted(OPEN_STATES)), request.person)
     calendars = Calendar.objects.filter(author=request.person, revoked_at=None)
+    upcoming_rows = [(upcoming, upcoming.is_overdue(today)) for upcoming in upcoming_page]
     context = {
-        "upcoming_drills": upcoming_page.with_rows(
-            [(upcoming, upcoming.is_overdue(today)) for upcoming in upcoming_page]
-        ),
+        "upcoming_drills": upcoming_page.with_rows(upcoming_rows),
         "schedules": _list_schedule_rows(request.person),
         "past_drills": past_drills.select_related("playbook", "leader").order_by("-day", "-ended_at")[:MAX_PAST_DRILLS],
         "calendars": [(calendar, calendar_feed.build_url(calendar)) for calendar in calendars],
@@ -84,7 +83,8 @@ def plan_drill(request: Request, slug: str) -> HttpResponse:
         try:
             lifecycle.plan(playbook, by=request.person, **form.cleaned_data)
         except InvalidInputError as error:
-            form.add_error(str(error.extra.get("field", "")) or None, error.message)
+            field_name = str(error.extra.get("field", ""))
+            form.add_error(field_name or None, error.message)
         else:
             messages.success(request, "Drill scheduled. The leader is reminded one week in advance.")
             return redirect("drills:drills")
@@ -138,18 +138,18 @@ def _list_schedule_rows(person: Person, **filters: object) -> list[ScheduleRow]:
     visible = filter_visible_to(schedules.get_schedules().active().filter(**filters), person)
     return [
         ScheduleRow(
-            schedule,
-            preconditions.get_pre_approval_blocker(schedule),
-            bool(pre_approvals.may_end(person, schedule.environment)),
+            schedule=schedule,
+            blocker=preconditions.get_pre_approval_blocker(schedule),
+            may_revoke=bool(pre_approvals.may_end(person, schedule.environment)),
         )
         for schedule in visible.order_by("next_run_at")[:MAX_SCHEDULES]
     ]
 
 
 def _build_plan_form(request: Request, playbook: Playbook, form_data: QueryDict | None = None) -> PlanForm:
-    next_drill = next(
-        (upcoming for upcoming in list_upcoming(request.organisation) if upcoming.pk == playbook.pk), None
-    )
+    """Return the form, prefilled with the date and leader of the playbook's next drill if it has one."""
+    upcoming_drills = list_upcoming(request.organisation)
+    next_drill = next((upcoming for upcoming in upcoming_drills if upcoming.playbook.pk == playbook.pk), None)
     initial = {"day": next_drill.day, "leader": next_drill.leader} if next_drill else None
     return PlanForm(form_data, initial=initial, person=request.person)
 
@@ -176,9 +176,8 @@ def _render_plan_page(
 @require_GET
 def drill_detail(request: Request, pk: UUID) -> HttpResponse:
     """Show a drill with its expected and actual step durations and the lessons learned."""
-    return render(
-        request, "drills/drill.html", _build_detail_context(request, _get_drill_or_404(request, pk), OutcomeForm())
-    )
+    drill = _get_drill_or_404(request, pk)
+    return render(request, "drills/drill.html", _build_detail_context(request, drill, OutcomeForm()))
 
 
 @require_POST
@@ -222,7 +221,7 @@ def revoke_calendar(request: Request, pk: UUID) -> HttpResponse:
 @login_not_required
 @require_GET
 def ics_feed(request: HttpRequest, word: str) -> HttpResponse:
-    """Serve the feed to anyone with the signed URL. Needs no account or cookie, and is marked noindex."""
+    """Serve the iCalendar feed without sign-in. `word` is the signed token from the feed's URL."""
     calendar = calendar_feed.get_by_token(word)
     ics = calendar_feed.render_ics(
         f"{calendar.organisation.name} drills", list_upcoming(calendar.organisation), timezone.now()

@@ -21,8 +21,8 @@ class AccountForm(CredentialsForm):
         self.external_id = get_external_id(organisation_id) if provider.uses_external_id else ""
         self.setting_specs = [spec for spec in provider.settings if spec.name in provider.discovery_settings]
         setting_fields = {f"settings_{spec.name}": build_connection_field(spec) for spec in self.setting_specs}
-        self.fields.pop(f"credentials_{WEBHOOK_SECRET.name}", None)
-        self.fields = setting_fields | self.fields
+        self.fields.pop(f"credentials_{WEBHOOK_SECRET.name}", None)  # discovery does not use it
+        self.fields = setting_fields | self.fields  # settings are shown before credentials
 
     def get_settings(self) -> dict[str, object]:
         """Return the settings that were entered."""

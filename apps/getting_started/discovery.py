@@ -45,13 +45,13 @@ def get_token_field(provider: Provider) -> Field:
 
 
 def build_credentials(provider: Provider, token: str, **optional: str) -> dict[str, str]:
-    """Map the entered token, and the optional credentials that the provider declares, to their names."""
+    """Return the token and the provider's optional credentials by credential name, omitting blank values."""
     if not provider.credentials:
         return {}
     credentials = {get_token_field(provider).name: token.strip()}
-    credentials |= {
-        field.name: optional[field.name].strip() for field in provider.credentials if field.name in optional
-    }
+    for field in provider.credentials:
+        if field.name in optional:
+            credentials[field.name] = optional[field.name].strip()
     return {name: value for name, value in credentials.items() if value}
 
 
@@ -71,27 +71,28 @@ def discover_resources(
     Raises `InvalidInputError` if there are none, or with the provider's message if it rejects the request.
     """
     assert isinstance(provider, SupportsDiscovery)
+    has_runner = runner is not None
     setting_specs = [field for field in provider.settings if field.name in provider.discovery_settings]
-    settings = clean_fields(setting_specs, settings or {}, "settings", has_runner=runner is not None)
-    entered = import_config_file(provider, ConnectionConfig(base_url, settings, credentials))
-    url = clean_base_url(entered.base_url, provider.address_schemes, has_runner=runner is not None)
-    clean_fields(
-        [field for field in provider.credentials if field.name in entered.credentials],
-        entered.credentials,
-        "credentials",
-        has_runner=runner is not None,
-    )
-    access = replace(entered, base_url=url, runner=build_discovery_channel(runner) if runner else None)
-    reject_shared_account(provider, access)
-    access = add_identity(access, organisation_id)
-    if exposes_portal_identity(provider, access, organisation_id, runner.pk if runner else None):
+    settings = clean_fields(setting_specs, settings or {}, "settings", has_runner=has_runner)
+    config = import_config_file(provider, ConnectionConfig(base_url, settings, credentials))
+    url = clean_base_url(config.base_url, provider.address_schemes, has_runner=has_runner)
+    credential_specs = [field for field in provider.credentials if field.name in config.credentials]
+    clean_fields(credential_specs, config.credentials, "credentials", has_runner=has_runner)  # only to validate
+
+    runner_channel = build_discovery_channel(runner) if runner else None
+    config = replace(config, base_url=url, runner=runner_channel)
+    reject_shared_account(provider, config)
+    config = add_identity(config, organisation_id)
+    runner_id = runner.pk if runner else None
+    if exposes_portal_identity(provider, config, organisation_id, runner_id):
         raise InvalidInputError(
             "Sending the portal's cloud identity to a new server may need a second user's approval. Add the connection "
             "under Settings → Connections first. Nothing was sent.",
             field="token",
         )
+
     try:
-        resources = provider.discover_resources(access)
+        resources = provider.discover_resources(config)
     except ProviderError as error:
         raise InvalidInputError(f"{error} Nothing was saved.", field="token") from None
     if not resources and provider.requires_runner:

@@ -13,7 +13,9 @@ def plan_first_rollback(person: Person) -> DryRun | None:
 
     Returns None if no rollback is possible yet. Reads from providers, so call it outside a transaction.
     """
-    if (candidate := OnboardingProgress(person).first_with_playbook) is None:
+    candidate = OnboardingProgress(person).first_with_playbook
+    if candidate is None:
         return None
     environment, playbook = candidate
-    return simulate_in(Revision.objects.get(playbook=playbook.pk, number=playbook.number), environment, by=person)
+    revision = Revision.objects.get(playbook=playbook.pk, number=playbook.number)
+    return simulate_in(revision, environment, by=person)

@@ -112,36 +112,48 @@ class ConnectResourceForm(forms.Form):
         self.role = role
         self.organisation_id = organisation_id
         self.resources: Sequence[DiscoveredResource] = ()
-        provider_field = cast(forms.ChoiceField, self.fields["provider"])
+
         providers = list_discovery_providers(role)
-        provider_field.choices = [(provider.slug, provider.name) for provider in providers]
-        selected = next((provider for provider in providers if provider.slug == self.data.get("provider")), None)
-        account_forms = {
-            provider.slug: AccountForm(provider, organisation_id, data if provider is selected else None)
-            for provider in providers
-            if provider.discovery_settings
-        }
+        selected_slug = self.data.get("provider")
+        selected = next((provider for provider in providers if provider.slug == selected_slug), None)
+        self._configure_provider_field(providers)
+
+        # A provider that needs more than a token has its own subform. Only the selected one is bound.
+        account_forms = {}
+        for provider in providers:
+            if provider.discovery_settings:
+                account_data = data if provider is selected else None
+                account_forms[provider.slug] = AccountForm(provider, organisation_id, account_data)
         self.account_form = account_forms.get(selected.slug) if selected else None
         self.provider_options = [
             (ProviderTile(provider), _render_provider_help(provider), account_forms.get(provider.slug))
             for provider in providers
         ]
         self.setup_guides = {provider.slug: guide for provider in providers if (guide := get_setup_guide(provider))}
-        if len(providers) == 1:  # otherwise none is preselected, so that a token is never sent to the wrong service
-            provider_field.initial = providers[0].slug
-        if role != "hosting":
-            provider_field.label = "Provider"
+
         if role == "chat":
             self.fields["token"].label = "Access token or Teams workflow URL"
-        # The portal needs no token inside its own cluster.
+        # Some providers require no credential: for example, the portal needs no token inside its own cluster.
         needs_token = selected is None or any(credential.required for credential in selected.credentials)
         self.fields["token"].required = needs_token and self.account_form is None
+
         self.runners = runners
         self.needs_runner = selected is not None and selected.requires_runner
         self._add_runner_fields(runners)
 
+    def _configure_provider_field(self, providers: Sequence[Provider]) -> None:
+        provider_field = cast(forms.ChoiceField, self.fields["provider"])
+        provider_field.choices = [(provider.slug, provider.name) for provider in providers]
+        if len(providers) == 1:  # otherwise none is preselected, so that a token is never sent to the wrong service
+            provider_field.initial = providers[0].slug
+        if self.role != "hosting":
+            provider_field.label = "Provider"
+
     def _add_runner_fields(self, runners: Sequence[Runner]) -> None:
-        """Add two fields, so that the runner preselected for a server never routes another provider's token."""
+        """Add a field for the runner on the user's server, and one for a runner that reaches a private network.
+
+        They are separate so that the runner preselected for a server never routes another provider's token.
+        """
         self.fields["runner"] = build_runner_field(runners, required=True, help_text="The runner on your server.")
         self.fields["runner"].required = self.needs_runner or not self.is_bound
         self.fields["network_runner"] = build_runner_field(
@@ -159,7 +171,8 @@ class ConnectResourceForm(forms.Form):
         """The API URL that a kubeconfig supplied, shown so that users can confirm the cluster."""
         if not self.resources or self._get_base_url():
             return ""
-        return import_config_file(self.selected_provider, ConnectionConfig("", {}, self._get_credentials())).base_url
+        config = ConnectionConfig(base_url="", settings={}, credentials=self._get_credentials())
+        return import_config_file(self.selected_provider, config).base_url
 
     def clean(self) -> None:
         """Add the errors of the selected provider's own fields, each with its label."""
@@ -185,13 +198,15 @@ class ConnectResourceForm(forms.Form):
     def get_choice(self) -> ResourceChoice | None:
         """Rerun discovery and return the selected resource, or add the errors to the form and return None."""
         selected_key = self.cleaned_data["resource"]
-        resource = next((resource for resource in self.discover() if resource.key == selected_key), None)
+        resources = self.discover()
+        resource = next((candidate for candidate in resources if candidate.key == selected_key), None)
         if resource is None:
             if not self.errors:
                 self.add_error(None, "Select a resource from the list.")
             return None
-        provider, credentials = self.selected_provider, self._get_credentials()
-        return ResourceChoice(provider, credentials, self._get_base_url(), resource, self._get_runner())
+        return ResourceChoice(
+            self.selected_provider, self._get_credentials(), self._get_base_url(), resource, self._get_runner()
+        )
 
     def _get_base_url(self) -> str:
         return "" if self.needs_runner else str(self.cleaned_data["base_url"])
@@ -203,10 +218,8 @@ class ConnectResourceForm(forms.Form):
     def _get_credentials(self) -> dict[str, str]:
         if self.account_form is not None:
             return self.account_form.get_credentials()
-        values = self.cleaned_data
-        return build_credentials(
-            self.selected_provider, values["token"], **{name: values[name] for name in OPTIONAL_CREDENTIALS}
-        )
+        optional_credentials = {name: self.cleaned_data[name] for name in OPTIONAL_CREDENTIALS}
+        return build_credentials(self.selected_provider, self.cleaned_data["token"], **optional_credentials)
 
 
 def _render_provider_help(provider: Provider) -> str:

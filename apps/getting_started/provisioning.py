@@ -52,10 +52,11 @@ def connect_for_role(organisation: Organisation, choice: ResourceChoice, *, by: 
 
 
 def _create_connection(organisation: Organisation, choice: ResourceChoice, by: Person) -> Connection:
+    base_name = f"{choice.provider.name} {choice.resource.name}"[:110]  # leaves room for a numeric suffix
     return connections.connect(
         organisation,
         by=by,
-        name=_get_unique_name(organisation, f"{choice.provider.name} {choice.resource.name}"[:110]),
+        name=_get_unique_name(organisation, base_name),
         provider=choice.provider.slug,
         base_url=choice.base_url,
         settings=choice.resource.settings,
@@ -75,8 +76,12 @@ def _get_unique_slug(organisation: Organisation, name: str) -> str:
 
 
 def _make_unique(base_name: str, separator: str, used_names: set[str]) -> str:
-    numbered = (f"{base_name}{separator}{number}" for number in range(2, len(used_names) + 3))
-    return base_name if base_name not in used_names else next(name for name in numbered if name not in used_names)
+    name = base_name
+    number = 1
+    while name in used_names:
+        number += 1
+        name = f"{base_name}{separator}{number}"
+    return name
 
 
 def _public_url_or_blank(url: str) -> str:

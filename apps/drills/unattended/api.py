@@ -51,11 +51,12 @@ def create_drill_schedule(request: Request, body: NewDrillSchedule) -> Status[Dr
 
 @router.get("/drill-schedules/{id}", response=DrillScheduleDetailResponse, summary="Get a drill schedule")
 def get_drill_schedule(request: Request, id: str) -> DrillScheduleDetailResponse:
-    """`blocker` explains why its pre-approval can cover no further drill, or is null."""
+    """Returns the schedule. `blocker` explains why its pre-approval allows no further drill, or is null."""
     may_read(request.actor).raise_if_denied()
     schedule = rest_api.get_or_404(schedules.get_schedules(), request, pk=id)
     blocker = "" if schedule.pre_approval.ended_at else preconditions.get_pre_approval_blocker(schedule)
-    return DrillScheduleDetailResponse(**dict(DrillScheduleResponse.from_model(schedule)), blocker=blocker or None)
+    schedule_fields = dict(DrillScheduleResponse.from_model(schedule))
+    return DrillScheduleDetailResponse(**schedule_fields, blocker=blocker or None)
 
 
 @router.delete("/drill-schedules/{id}", response={204: None}, summary="Revoke a drill schedule")

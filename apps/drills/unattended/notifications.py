@@ -30,7 +30,9 @@ def notify_of_end(schedule: DrillSchedule, reason: str) -> None:
 
 
 def _notify(schedule: DrillSchedule, subject: str, explanation: str, *, link: str, key: str) -> None:
-    recipients, text = _list_recipients(schedule), f"{subject}\n{explanation}"
+    """Post to the environment's chat and notify the recipients directly. `key` deduplicates the messages."""
+    recipients = _list_recipients(schedule)
+    text = f"{subject}\n{explanation}"
     chat_links = EnvironmentConnection.objects.filter(environment=schedule.environment, role="chat")
     for chat_link in chat_links.select_related("connection"):
         post_and_mention(chat_link.connection, recipients, f"{text}\n{settings.BASE_URL}{link}", reason=key)

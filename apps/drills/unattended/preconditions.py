@@ -40,47 +40,53 @@ def fetch_configuration_hash(environment: Environment) -> str:
 
 
 def get_production_blocker(definition: Definition, environment: Environment) -> str:
-    """Explain that a drill could change production, judging by the environment's kind and by its connections."""
+    """Return why a drill could change production, judging by the environment's kind and connections, or ""."""
     if environment.is_production:
         return f"{environment} is a production environment."
-    definition, _ = DrillSteps(environment).select(definition)
-    action_roles = {step.role for step in definition.steps if isinstance(step, ActionStep)}
+    drill_definition, _omitted_steps = DrillSteps(environment).select(definition)
+    action_roles = {step.role for step in drill_definition.steps if isinstance(step, ActionStep)}
     shared_roles = sorted(action_roles & get_roles_reaching_production(environment).keys())
     if not shared_roles:
         return ""
+    role_names = join_names([ROLES[role] for role in shared_roles], "and")
     return (
-        f"{environment} shares resources or credentials with production "
-        f"({join_names([ROLES[role] for role in shared_roles], 'and')}), so a drill could change production. Connect a "
-        "separate account or project."
+        f"{environment} shares resources or credentials with production ({role_names}), "
+        "so a drill could change production. Connect a separate account or project."
     )
 
 
 def get_playbook_blocker(definition: Definition, environment: Environment) -> str:
-    """Explain why the playbook cannot run in the environment without a person, or cannot be undone there."""
+    """Return why the playbook cannot run unattended in the environment or cannot be undone there, or ""."""
     if reason := pre_approvals.get_ineligible_reason(definition):
         return reason
     for playbook_input in definition.inputs:
         if playbook_input.required and playbook_input.default is None:
             return f"The input “{playbook_input.title}” needs a person. Give it a default value."
     if missing_roles := sorted(definition.required_roles - environment.connected_roles):
-        return f"Connect {join_names([ROLES[role] for role in missing_roles], 'and')} in {environment} first."
+        role_names = join_names([ROLES[role] for role in missing_roles], "and")
+        return f"Connect {role_names} in {environment} first."
+
     drill_steps = DrillSteps(environment)
-    definition, _ = drill_steps.select(definition)
-    for step in definition.steps:
+    drill_definition, _omitted_steps = drill_steps.select(definition)
+    for step in drill_definition.steps:
         if isinstance(step, HumanStep | GateStep) or step.approvals:
             return f"The step “{step.name}” needs a person. Start an ad hoc drill instead."
         if drill_steps.has_lasting_effect(step):
             return f"The step “{step.name}” cannot be undone. Make it optional, or start an ad hoc drill instead."
-    actions = filter(None, map(drill_steps.find_action, definition.steps))
-    switches_release = any(action.serves_traffic for action in actions)
-    if definition.kind != "rollback" or definition.keeps_release or not switches_release:
-        return f"{definition.name} does not roll back to an earlier release. Start an ad hoc drill instead."
+
+    actions = (drill_steps.find_action(step) for step in drill_definition.steps)
+    switches_release = any(action.serves_traffic for action in actions if action)
+    is_release_rollback = drill_definition.kind == "rollback" and not drill_definition.keeps_release
+    if not is_release_rollback or not switches_release:
+        return f"{drill_definition.name} does not roll back to an earlier release. Start an ad hoc drill instead."
     return ""
 
 
 def get_pre_approval_blocker(schedule: DrillSchedule) -> str:
-    """Explain why the schedule's pre-approval can cover no further drill. Postgres checks the same at the start."""
-    pre_approval, environment, playbook = schedule.pre_approval, schedule.environment, schedule.playbook
+    """Return why the pre-approval allows no further drill, or "". Postgres repeats these checks when a run starts."""
+    pre_approval = schedule.pre_approval
+    environment = schedule.environment
+    playbook = schedule.playbook
     if pre_approval.ended_at or pre_approval.approval_request.state not in (ApprovalState.OPEN, ApprovalState.GRANTED):
         return "The pre-approval was revoked or withdrawn."
     if pre_approval.until <= database_now():
@@ -96,18 +102,20 @@ def get_pre_approval_blocker(schedule: DrillSchedule) -> str:
     if not all(may(schedule.owner, permission, environment) for permission in (DECLARE, PROPOSE)):
         return f"{schedule.owner.name} may no longer start drills in this environment."
     current_rule = pre_approvals.evaluate_start_policy(pre_approval.revision, environment, SEVERITY).as_plan()
-    if any(current_rule.get(key) != pre_approval.approval_request.rule.get(key) for key in APPROVER_KEYS):
+    requested_rule = pre_approval.approval_request.rule
+    if any(current_rule.get(key) != requested_rule.get(key) for key in APPROVER_KEYS):
         return "The approval rules changed after the pre-approval was requested."
     return ""
 
 
 def get_activity_blocker(drill: Drill, environment: Environment) -> str:
-    """Explain what else is going on, with which the drill could interfere."""
+    """Describe an ongoing activity with which the drill could interfere, or return "" if there is none."""
     service_environments = Environment.objects.filter(service=environment.service_id).values("pk")
     incidents = Incident.objects.active().exclude(drill=drill)
     if incidents.affecting(environment).exists():
         return "An incident is open in this environment."
-    if incidents.filter(drill=None).affecting_any(service_environments).exists():
+    real_incidents = incidents.filter(drill=None)
+    if real_incidents.affecting_any(service_environments).exists():
         return "Drills do not start while the service has an open incident."
     if Rollback.objects.filter(environment=environment).exclude(state__in=sorted(FINAL_STATES)).exists():
         return "Another run is in progress or awaiting approval."
@@ -122,22 +130,24 @@ def get_activity_blocker(drill: Drill, environment: Environment) -> str:
 
 
 def get_release_blocker(environment: Environment) -> str:
-    """Explain why the live release could not be restored as it is now."""
+    """Return why a drill could not restore the live release to its current state afterwards, or ""."""
     if environment.live is None:
         return "The live release is unknown."
     if environment.live.verification_state == VerificationState.PENDING:
         return f"{environment.live.version} is still being verified."
     if get_active_pin(environment) or environment.host_report.get("pinned"):
         return "The environment is pinned by an earlier rollback. Roll forward first."
-    if environment.host_report.get("by_hand"):
+    is_promoted_manually = environment.host_report.get("by_hand")
+    if is_promoted_manually:
         return "Auto-promotion is off, and restoring the live release would turn it on."
     return ""
 
 
 def get_plan_blocker(draft: PlanDraft) -> str:
-    """Explain why this particular plan needs a person, or would not return to the live release."""
-    if statements := [*draft.losses, *draft.risks]:
-        return f"The plan has a loss or a risk that a person must accept: {statements[0]}"
+    """Return why the plan needs a person or would not restore the live release, or "" if it can run unattended."""
+    warnings = [*draft.losses, *draft.risks]
+    if warnings:
+        return f"The plan has a loss or a risk that a person must accept: {warnings[0]}"
     if any("approvals" in step for step in draft.steps):
         return "A step of the plan needs its own approval."
     if not any(step.get("serves_traffic") and step["compensation"] for step in draft.steps):

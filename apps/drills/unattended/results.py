@@ -61,6 +61,7 @@ def complete(drill: Drill, outcome: Outcome, summary: str) -> None:
 
 @transaction.atomic
 def _follow(drill: Drill) -> bool:
+    """Close the drill if its run has ended or is stuck, otherwise supervise the run. Return True if it was closed."""
     drill = lifecycle.lock_drill(drill)
     if drill.state != DrillState.UNDER_WAY:
         return False
@@ -68,25 +69,30 @@ def _follow(drill: Drill) -> bool:
     run = Rollback.objects.filter(incident=drill.incident_id, is_unattended_drill=True).first()
     elapsed = database_now() - drill.started_at
     if run is None:
-        if elapsed > MAX_PLANNING_TIME:
-            skip(drill, "The rollback was not planned in time. Its worker may have stopped.")
-        return elapsed > MAX_PLANNING_TIME
+        if elapsed <= MAX_PLANNING_TIME:
+            return False
+        skip(drill, "The rollback was not planned in time. Its worker may have stopped.")
+        return True
+
     if run.state in FINAL_STATES:
         if _is_recovering(run):
             return False
         _record_result(drill, run)
         return True
-    is_overdue = elapsed > MAX_OVERRUN + timedelta(seconds=sum(run.steps.values_list("timeout_seconds", flat=True)))
-    if run.cancel_requested and (is_overdue or run.state == RollbackState.NEEDS_OPERATOR):
-        _close(drill, Outcome.FAILED, f"{run.reference} could not be stopped. {run.reason}", is_restored=False)
-        return True
+
+    total_timeout_seconds = sum(run.steps.values_list("timeout_seconds", flat=True))
+    is_overdue = elapsed > MAX_OVERRUN + timedelta(seconds=total_timeout_seconds)
     if not run.cancel_requested:
         _supervise(run, is_overdue=is_overdue)
+        return False
+    if is_overdue or run.state == RollbackState.NEEDS_OPERATOR:
+        _close(drill, Outcome.FAILED, f"{run.reference} could not be stopped. {run.reason}", is_restored=False)
+        return True
     return False
 
 
 def _supervise(run: Rollback, *, is_overdue: bool) -> None:
-    """Make the decisions that an operator would make about a run that has not ended."""
+    """Cancel an unfinished run that is unsafe or overdue, or abandon one that is waiting for an operator."""
     reason = preconditions.get_production_blocker(get_definition(run.revision), run.environment)
     if not reason and _has_other_release(run):
         reason = "Another release went live during the drill, and the undo would replace it."
@@ -120,21 +126,25 @@ def _is_recovering(run: Rollback) -> bool:
 
 
 def _record_result(drill: Drill, run: Rollback) -> None:
+    """Close the drill with an outcome and a summary derived from its finished run."""
     leftovers = _describe_leftovers(run)
+    is_restored = not leftovers
     failed_steps = list(run.steps.filter(state__in=[StepState.FAILED, StepState.UNKNOWN]))
     failures = " ".join(f"“{step.name}” failed: {as_sentence(step.message)}" for step in failed_steps)
-    restoration = leftovers or f"{run.previous} is live, as before the drill."
-    if run.state == RollbackState.SUCCEEDED and not leftovers:
+    restoration = f"{run.previous} is live, as before the drill." if is_restored else leftovers
+
+    if run.state == RollbackState.SUCCEEDED and is_restored:
         summary = f"Rolled back to {run.target} and restored {run.previous}. {failures}"
         complete(drill, Outcome.TROUBLE if failures else Outcome.WORKED, summary)
     elif run.state == RollbackState.FAILED:
-        _close(drill, Outcome.FAILED, f"{failures or run.reason} {restoration}", is_restored=not leftovers)
+        cause = failures or run.reason
+        _close(drill, Outcome.FAILED, f"{cause} {restoration}", is_restored=is_restored)
     elif run.state == RollbackState.SUPERSEDED:
         skip(drill, f"{run.reason} The changes were not undone. {_summarize_changes(run)}")
     else:
-        outcome = Outcome.FAILED if leftovers or failures else ""
+        outcome = Outcome.FAILED if leftovers or failures else ""  # no outcome marks the drill as skipped
         summary = f"{run.reference}: {run.get_state_display()}. {run.reason} {restoration}"
-        _close(drill, outcome, summary, is_restored=not leftovers)
+        _close(drill, outcome, summary, is_restored=is_restored)
 
 
 def _describe_leftovers(run: Rollback) -> str:
@@ -142,7 +152,8 @@ def _describe_leftovers(run: Rollback) -> str:
     changes = _summarize_changes(run)
     environment = Environment.objects.select_related("live").get(pk=run.environment_id)
     pin = get_active_pin(environment)
-    if not changes and not (pin and pin.rollback_id == run.pk):
+    is_pinned_by_run = pin is not None and pin.rollback_id == run.pk
+    if not changes and not is_pinned_by_run:
         return ""
     return (
         f"The environment was not restored. {changes} {run.previous} was live before the drill, and "
@@ -164,17 +175,24 @@ def _close(drill: Drill, outcome: str, summary: str, *, is_restored: bool = True
         return
     schedule = locked_drill.schedule
     assert schedule is not None
-    incident_note = _resolve_incident(locked_drill) if is_restored else ""
+
+    incident_note = ""  # says why the incident could not be resolved
+    if is_restored:
+        incident_note = _resolve_incident(locked_drill)
+    single_line_summary = " ".join(f"{summary} {incident_note}".split())
     transition(locked_drill, DrillState.HELD if outcome else DrillState.CALLED_OFF)
-    locked_drill.outcome, locked_drill.ended_at = outcome, database_now()
-    locked_drill.lessons = " ".join(f"{summary} {incident_note}".split())[: lifecycle.MAX_TEXT_LENGTH]
+    locked_drill.outcome = outcome
+    locked_drill.ended_at = database_now()
+    locked_drill.lessons = single_line_summary[: lifecycle.MAX_TEXT_LENGTH]
     locked_drill.save()
+
     details: dict[str, Any] = {"playbook": schedule.playbook.name, "incident": locked_drill.incident_id}
     if outcome:
         label = Outcome(outcome).label.lower()
         record_event(events.COMPLETED, locked_drill, by=SYSTEM, outcome=label, lessons=locked_drill.lessons, **details)
     else:
         record_event(events.SKIPPED, locked_drill, by=SYSTEM, reason=locked_drill.lessons, **details)
+
     if schedule.every_days is None:
         pre_approvals.end(schedule.pre_approval, by=SYSTEM, reason="its only drill has ended")
     if outcome != Outcome.WORKED or incident_note:

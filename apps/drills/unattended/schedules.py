@@ -57,12 +57,14 @@ class ScheduleTerms:
         return now + timedelta(days=self.days) if self.every_days else self.starts_at + MAX_START_DELAY
 
     def validate(self, now: datetime) -> None:
-        """Raise `InvalidInputError`, naming the field."""
+        """Raise `InvalidInputError` if the duration, the interval or the start time is out of range."""
         if not 1 <= self.days <= MAX_DAYS:
             raise InvalidInputError(f"Duration must be between 1 and {MAX_DAYS} days.", field="days")
         if self.every_days is not None and not 1 <= self.every_days <= self.days:
             raise InvalidInputError(f"Interval must be between 1 and {self.days} days.", field="every_days")
-        if not now - MAX_BACKDATING <= self.starts_at < now + timedelta(days=self.days):
+        earliest_start = now - MAX_BACKDATING
+        expires_at = now + timedelta(days=self.days)
+        if not earliest_start <= self.starts_at < expires_at:
             raise InvalidInputError(f"Select a time within the next {self.days} days.", field="starts_at")
 
 
@@ -82,7 +84,8 @@ def create(playbook: Playbook, environment: Environment, terms: ScheduleTerms, *
     may_declare(by, environment).raise_if_denied()
     may(by, PROPOSE, environment).raise_if_denied()
     require_active(environment)
-    playbook, now = lock_playbook(playbook), database_now()
+    playbook = lock_playbook(playbook)
+    now = database_now()
     terms.validate(now)
     revision = _require_schedulable(playbook, environment)
     lock_rules_shared(playbook.organisation_id)
@@ -170,7 +173,10 @@ def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
 
 
 def _require_schedulable(playbook: Playbook, environment: Environment) -> Revision:
-    """Return the published revision, or raise `ApplicationError`."""
+    """Return the published revision if it can be scheduled here, or raise `ApplicationError`.
+
+    Ends any existing schedule of the playbook in this environment whose pre-approval is no longer usable.
+    """
     if playbook.published is None or playbook.retired_at:
         raise ApplicationError(f"“{playbook.name}” is unpublished or retired. No drill was scheduled.")
     definition = get_definition(playbook.published)
@@ -179,7 +185,8 @@ def _require_schedulable(playbook: Playbook, environment: Environment) -> Revisi
     if reason := preconditions.get_playbook_blocker(definition, environment):
         raise ApplicationError(f"{reason} No drill was scheduled.", code="cannot_run_unattended")
     for existing in get_schedules().active().filter(playbook=playbook, environment=environment):
-        if not preconditions.get_pre_approval_blocker(existing):
+        is_usable = not preconditions.get_pre_approval_blocker(existing)
+        if is_usable:
             raise ApplicationError(
                 f"This playbook already has a drill schedule in {environment}. Revoke it first.",
                 code="already_scheduled",
@@ -189,8 +196,10 @@ def _require_schedulable(playbook: Playbook, environment: Environment) -> Revisi
 
 
 def _require_approvable(revision: Revision, environment: Environment, requester: Person) -> PolicyDecision:
+    """Return the approval policy for starting the drill, or raise `ApplicationError` if no one could approve it."""
     policy_decision = pre_approvals.evaluate_start_policy(revision, environment, preconditions.SEVERITY)
-    reason = get_approval_blockers(environment, requester, policy_decision, ()).start
+    blockers = get_approval_blockers(environment, requester, policy_decision, ())
+    reason = blockers.start
     if reason:
         raise ApplicationError(
             f"No drill was scheduled because no one could approve it. {reason} You can start an ad hoc drill instead.",

@@ -40,7 +40,7 @@ PLAN_NOTE = "This is an unattended drill. After the last step, the run undoes it
 
 
 def get_due_schedules() -> QuerySet[DrillSchedule]:
-    """Return the schedules with a due drill. One waits a while for its approval, or for a release's verification."""
+    """Return the schedules with a due drill. A pending approval or verification delays a drill by up to `MAX_WAIT`."""
     is_verifying = Q(environment__live__verification_state=VerificationState.PENDING)
     is_unapproved = Q(pre_approval__approval_request__state=ApprovalState.OPEN)
     due = DrillSchedule.objects.active().filter(next_run_at__lte=Now())
@@ -53,6 +53,7 @@ def start_due_drills() -> int:
 
 
 def _start(schedule: DrillSchedule) -> bool:
+    """Start or skip the schedule's due drill. Return False if another worker has claimed it."""
     target = _find_target(schedule)
     drill = _claim(schedule, target)
     if drill is None:
@@ -76,10 +77,13 @@ def _claim(schedule: DrillSchedule, target: Deployment | None) -> Drill | None:
     """Create the due drill, either started or skipped. Return None if another worker has claimed it."""
     due_at = schedule.next_run_at
     assert due_at is not None
-    detections.lock_environment(schedule.environment)  # the drill of another schedule must see this one's incident
+    # The lock makes a drill of another schedule in this environment wait until it can see this drill's incident.
+    detections.lock_environment(schedule.environment)
     unclaimed = DrillSchedule.objects.active().filter(pk=schedule.pk, next_run_at=due_at)
-    if not unclaimed.update(next_run_at=_get_next_run_time(schedule)):
+    claimed_count = unclaimed.update(next_run_at=_get_next_run_time(schedule))
+    if not claimed_count:
         return None
+
     schedule = get_schedules().get(pk=schedule.pk)
     drill = Drill.objects.create(
         organisation_id=schedule.organisation_id,
@@ -90,7 +94,8 @@ def _claim(schedule: DrillSchedule, target: Deployment | None) -> Drill | None:
         day=due_at.astimezone(get_organisation_time_zone(schedule.organisation)).date(),
         leader=schedule.owner,
     )
-    if _skip_if_blocked(drill, schedule):
+    was_skipped = _skip_if_blocked(drill, schedule)
+    if was_skipped:
         return drill
     if target is None:
         results.skip(drill, "There is no default rollback target. Mark an earlier deployment as known good.")
@@ -119,7 +124,8 @@ def _skip_if_blocked(drill: Drill, schedule: DrillSchedule) -> bool:
         return True
     if reason := _get_temporary_blocker(drill, schedule):
         results.skip(drill, reason)
-    return bool(reason)
+        return True
+    return False
 
 
 def _get_temporary_blocker(drill: Drill, schedule: DrillSchedule) -> str:
@@ -133,7 +139,10 @@ def _get_temporary_blocker(drill: Drill, schedule: DrillSchedule) -> str:
 
 
 def _plan_and_run(drill: Drill, target: Deployment) -> None:
-    """Plan outside a transaction. A refusal fails the drill, because a real proposal would be refused too."""
+    """Plan the drill's rollback and start it. Call this outside a transaction.
+
+    A planning error fails the drill, because a real proposal would be refused too.
+    """
     schedule = drill.schedule
     assert schedule is not None
     assert drill.incident is not None
@@ -155,30 +164,40 @@ def _plan_and_run(drill: Drill, target: Deployment) -> None:
     elif reason := preconditions.get_plan_blocker(draft):
         results.skip(drill, reason)
     else:
-        _run(drill, proposal_input, replace(draft, findings=[{"level": "ok", "text": PLAN_NOTE}, *draft.findings]))
+        findings = [{"level": "ok", "text": PLAN_NOTE}, *draft.findings]
+        _run(drill, proposal_input, replace(draft, findings=findings))
 
 
 def _describe_unreadable_step(draft: PlanDraft) -> str:
-    """Describe a step whose present state could not be read, so that the plan has no call to restore it."""
+    """Describe the first step that cannot be undone because its current state could not be read, or return ""."""
     for step in draft.steps:
-        if step["kind"] != "action" or step.get("turns_off") or step["role"] == CACHE_ROLE:
+        needs_baseline = step["kind"] == "action" and not step.get("turns_off") and step["role"] != CACHE_ROLE
+        if not needs_baseline:
             continue
-        if set(step["parts"]) - step["baseline"].keys():
-            observations = (observation for _, observation in draft.observations.get(step["position"], ()))
-            details = next((item.summary for item in observations if item.state is ObservedState.UNREADABLE), "")
-            return f"The state that “{step['name']}” would change could not be read. {details}".strip()
+        # "baseline" has the current state of each part of the step that could be read.
+        if all(part in step["baseline"] for part in step["parts"]):
+            continue
+        message = f"The state that “{step['name']}” would change could not be read."
+        for _part, observation in draft.observations.get(step["position"], ()):
+            if observation.state is ObservedState.UNREADABLE:
+                return f"{message} {observation.summary}".strip()
+        return message
     return ""
 
 
 @transaction.atomic
 def _run(drill: Drill, proposal_input: ProposalInput, draft: PlanDraft) -> None:
-    """Check again, because planning takes time, and start the run under the pre-approval."""
+    """Start the run under the pre-approval, unless the drill was closed or became blocked during planning."""
     drill = lifecycle.lock_drill(drill)
     schedule = get_schedules().get(drills=drill)
-    if drill.state != DrillState.UNDER_WAY or _skip_if_blocked(drill, schedule):
+    if drill.state != DrillState.UNDER_WAY:
+        return
+    was_skipped = _skip_if_blocked(drill, schedule)
+    if was_skipped:
         return
     try:
         with transaction.atomic():
-            pre_approvals.grant_start(proposals.propose(proposal_input, draft), schedule.pre_approval)
+            run = proposals.propose(proposal_input, draft)
+            pre_approvals.grant_start(run, schedule.pre_approval)
     except ApplicationError as error:
         results.skip(drill, error.message)
