@@ -49,13 +49,17 @@ _MARKUP_RE = re.compile(r"<((?:https?:|mailto:|[@#!])[^<>|\s]+)(?:\|([^<>]*))?>"
 def build_content(parameters: Mapping[str, Any]) -> dict[str, Any]:
     """Return the message's `text` and, for a rich message, its `blocks`."""
     message_blocks = build_blocks(parameters)
-    text = "\n".join(filter(None, (format_mentions(parameters.get("mentions") or ()), escape_text(parameters["text"]))))
+    mentions = format_mentions(parameters.get("mentions") or ())
+    lines = (mentions, escape_text(parameters["text"]))
+    text = "\n".join(line for line in lines if line)
     return {"text": text, "blocks": message_blocks} if message_blocks else {"text": text}
 
 
 def format_mentions(mentions: Sequence[str]) -> str:
     """Format user and group ids as Slack mentions, dropping duplicates and invalid ids."""
-    return " ".join([mention for mention in dict.fromkeys(map(_format_mention, mentions)) if mention][:MAX_MENTIONS])
+    unique_mentions = dict.fromkeys(map(_format_mention, mentions))
+    valid_mentions = [mention for mention in unique_mentions if mention]
+    return " ".join(valid_mentions[:MAX_MENTIONS])
 
 
 def escape_text(text: str) -> str:
@@ -76,7 +80,9 @@ def format_fact(text: str) -> str:
 
 def build_blocks(parameters: Mapping[str, Any]) -> list[dict[str, object]]:
     """Return the message's blocks, or an empty list for plain text. Raises SlackObjectFormationError."""
-    title, facts, link = parameters.get("title"), parameters.get("facts"), parameters.get("link")
+    title = parameters.get("title")
+    facts = parameters.get("facts")
+    link = parameters.get("link")
     if not (title or facts or link):
         return []
     message_blocks: list[Block] = [HeaderBlock(text=title)] if title else []
@@ -96,7 +102,7 @@ def validate_message(parameters: Mapping[str, Any]) -> Sequence[str]:
     """Return the reasons why Slack would reject the message."""
     if len(parameters["text"]) > MAX_TEXT_LENGTH:
         return (f"The text must be at most {MAX_TEXT_LENGTH} characters.",)
-    errors = [*_check_limits(parameters)]
+    errors = _check_limits(parameters)
     if errors:
         return errors
     try:
@@ -123,29 +129,40 @@ def extract_texts(node: object) -> list[str]:
         return [text for child in node for text in extract_texts(child)]
     if not isinstance(node, dict):
         return []
-    own_texts = [normalise_text(node["text"])] if isinstance(node.get("text"), str) else extract_texts(node.get("text"))
-    return own_texts + [text for key in ("fields", "elements") for text in extract_texts(node.get(key))]
+    text = node.get("text")  # either a string or a nested text object
+    own_texts = [normalise_text(text)] if isinstance(text, str) else extract_texts(text)
+    return own_texts + extract_texts(node.get("fields")) + extract_texts(node.get("elements"))
 
 
 def _format_markup(match: re.Match[str]) -> str:
+    """Convert a `<target|label>` to plain text. The target is an @user, a #channel, a !broadcast or a URL."""
     target, label = match.groups()
     if target.startswith(("@", "#", "!")):
-        sigil = "#" if target.startswith("#") else "@"
-        return sigil + (label or target[1:]).lstrip("@")
+        prefix = "#" if target.startswith("#") else "@"
+        name = label or target[1:]
+        return prefix + name.lstrip("@")
     return f"{label} ({target})" if label and label != target else target
 
 
 def _format_mention(mention_id: str) -> str:
+    """Return the markup that mentions a group, the channel or a user, or "" for an invalid id."""
     broadcasts = {MENTION_CHANNEL: "<!channel>", MENTION_HERE: "<!here>"}
     if GROUP_ID_RE.match(mention_id):
         return f"<!subteam^{mention_id}>"
-    return broadcasts.get(mention_id) or (f"<@{mention_id}>" if USER_ID_RE.match(mention_id) else "")
+    if mention_id in broadcasts:
+        return broadcasts[mention_id]
+    return f"<@{mention_id}>" if USER_ID_RE.match(mention_id) else ""
 
 
 def _check_limits(parameters: Mapping[str, Any]) -> list[str]:
-    title, facts, link = (parameters.get(name) or "" for name in ("title", "facts", "link"))
+    """Return an error for each Slack block limit that the message breaks."""
+    title = parameters.get("title") or ""
+    facts = parameters.get("facts") or ()
+    link = parameters.get("link") or ""
+    has_blocks = bool(title or facts or link)
+
     errors = []
-    if (title or facts or link) and len(escape_text(parameters["text"])) > MAX_SECTION_LENGTH:
+    if has_blocks and len(escape_text(parameters["text"])) > MAX_SECTION_LENGTH:
         errors.append(
             f"The text must be at most {MAX_SECTION_LENGTH} characters if the message has a title, fields or a link."
         )
@@ -153,6 +170,10 @@ def _check_limits(parameters: Mapping[str, Any]) -> list[str]:
         errors.append(f"The title must be at most {MAX_TITLE_LENGTH} characters.")
     if len(facts) > MAX_FACTS or any(len(format_fact(fact)) > MAX_FACT_LENGTH for fact in facts):
         errors.append(f"“facts” is limited to {MAX_FACTS} fields of up to {MAX_FACT_LENGTH} characters each.")
-    if link and (not link.startswith(("https://", "http://")) or len(link) > MAX_LINK_LENGTH or not link.isprintable()):
+    if link and not _is_valid_link(link):
         errors.append("The link must be a single URL that starts with https:// or http://.")
     return errors
+
+
+def _is_valid_link(link: str) -> bool:
+    return link.startswith(("https://", "http://")) and len(link) <= MAX_LINK_LENGTH and link.isprintable()

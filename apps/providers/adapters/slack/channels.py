@@ -49,9 +49,13 @@ class SlackChannelMixin:
         """Observe whether the app's bot created the active channel with this name."""
 
         def observe_channel() -> Observation:
-            channel = find_channel(access, name, "private_channel" if _is_private(access) else "public_channel")
-            if channel and channel.get("creator") == call_read_method(access, "auth.test").get("user_id"):
-                return Observation(ObservedState.DESIRED, f"The app created #{name}.", {}, {"channel": channel["id"]})
+            channel_type = "private_channel" if _is_private(access) else "public_channel"
+            channel = find_channel(access, name, channel_type)
+            if channel:
+                bot_user_id = call_read_method(access, "auth.test").get("user_id")
+                if channel.get("creator") == bot_user_id:
+                    readings = {"channel": channel["id"]}
+                    return Observation(ObservedState.DESIRED, f"The app created #{name}.", {}, readings)
             return Observation(ObservedState.OTHER, f"The app did not create #{name}.")
 
         return capture_observation(self, "a channel", observe_channel)
@@ -71,7 +75,8 @@ class SlackChannelMixin:
 
     def get_channel_url(self, access: ConnectionConfig, channel: str) -> str:
         """Return the URL that opens the channel in Slack."""
-        return f"{(access.base_url or API.default_base_url).rstrip('/')}/app_redirect?channel={quote(channel)}"
+        base_url = (access.base_url or API.default_base_url).rstrip("/")
+        return f"{base_url}/app_redirect?channel={quote(channel)}"
 
     def fetch_permalink(self, access: ConnectionConfig, channel: str, message_id: str) -> str:
         """Return a message's permalink. Raises ProviderError."""
@@ -80,21 +85,20 @@ class SlackChannelMixin:
 
 
 def list_channels(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
-    """Return the public channels, those that the app has joined first. Raises ProviderError."""
+    """Return the public channels, joined channels first and then by name. Raises ProviderError."""
     query: Query = {"limit": MAX_DISCOVERED_RESOURCES, "exclude_archived": "true", "types": "public_channel"}
-    channels = dig(call_read_method(access, "conversations.list", query), "channels") or []
+    body = call_read_method(access, "conversations.list", query)
+    channels = dig(body, "channels") or []
     valid_channels = [channel for channel in channels if isinstance(dig(channel, "id"), str)]
     valid_channels.sort(key=lambda channel: (not dig(channel, "is_member"), str(dig(channel, "name"))))
-    return [
-        DiscoveredResource(
-            f"#{dig(channel, 'name')}", {"channel": str(dig(channel, "id"))}, qualifier=_get_membership_hint(channel)
-        )
-        for channel in valid_channels
-    ]
+    return [_to_resource(channel) for channel in valid_channels]
 
 
-def _get_membership_hint(channel: object) -> str:
-    return "" if dig(channel, "is_member") else "invite the app first"
+def _to_resource(channel: object) -> DiscoveredResource:
+    name = dig(channel, "name")
+    settings = {"channel": str(dig(channel, "id"))}
+    hint = "" if dig(channel, "is_member") else "invite the app first"
+    return DiscoveredResource(f"#{name}", settings, qualifier=hint)
 
 
 def _is_private(access: ConnectionConfig) -> bool:

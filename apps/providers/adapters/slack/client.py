@@ -68,9 +68,8 @@ def call_read_method(access: ConnectionConfig, method: str, query: Query | None 
     if body is None:
         raise API.build_read_error(access, response, f"The response to {method}")
     if not body.get("ok"):
-        raise (MissingScopeError if body.get("error") == "missing_scope" else AccessDeniedError)(
-            format_error(method, body)
-        )
+        error_class = MissingScopeError if body.get("error") == "missing_scope" else AccessDeniedError
+        raise error_class(format_error(method, body))
     return body
 
 

@@ -26,13 +26,15 @@ class SlackChatMixin:
         """Observe whether the message with the attempt's marker exists."""
 
         def observe_message() -> Observation:
-            text = str(conversation_blocks.build_payload("", message, "")["text"])
-            return find_by_marker(access, _get_channel(access, message), attempt, text, message.thread).as_observation()
+            payload = conversation_blocks.build_payload(channel="", message=message, marker="")
+            channel = _get_channel(access, message)
+            result = find_by_marker(access, channel, attempt, str(payload["text"]), message.thread)
+            return result.as_observation()
 
         return capture_observation(self, "a message", observe_message)
 
     def update_message(self, access: ConnectionConfig, name: str, message: Message, attempt: AttemptContext) -> Outcome:
-        """Replace a message's content, keeping its marker."""
+        """Replace a message's content, keeping its marker. `name` is the message's Slack timestamp ID."""
 
         def send_update() -> Outcome:
             # chat.update needs a channel ID, not a name.
@@ -62,7 +64,7 @@ class SlackChatMixin:
 
     def render_command_response(self, message: Message) -> str:
         """Return the JSON body of an ephemeral response to a slash command."""
-        content = conversation_blocks.build_payload("", message, "")
+        content = conversation_blocks.build_payload(channel="", message=message, marker="")
         return json.dumps({"response_type": "ephemeral", "text": content["text"], "blocks": content["blocks"]})
 
     def get_signing_secret(self, access: ConnectionConfig) -> str:
@@ -78,6 +80,8 @@ class SlackChatMixin:
         channel: str,
         verb: str,
     ) -> Outcome:
+        """Send a `chat.*` request once. `channel` and `verb` are only used in the outcome."""
+
         def send_request() -> Outcome:
             response = API.mutate(access, attempt, "POST", f"/api/{method}", body=content)
             return outcomes.classify_response(response, API.extract_error_text(access, response), channel, verb)

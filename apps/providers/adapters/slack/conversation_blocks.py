@@ -30,11 +30,11 @@ def build_payload(channel: str, message: Message, marker: str) -> dict[str, obje
     """Return the payload shared by chat.postMessage and chat.update. `blocks` is included even if empty."""
     # Leave room for the title, which escaping can make five times longer ("&" becomes "&amp;").
     text = _format_text_with_mentions(message, MAX_TEXT_LENGTH - MAX_TITLE_LENGTH * 5)
+    title = escape_text(message.title[:MAX_TITLE_LENGTH])
+    notification_text = "\n".join(line for line in (title, text) if line)
     return {
         "channel": channel,
-        "text": "\n".join(
-            filter(None, (escape_text(message.title[:MAX_TITLE_LENGTH]), text))
-        ),  # shown in notifications
+        "text": notification_text,
         "blocks": [block.to_dict() for block in iter_blocks(message)],
         "metadata": {"event_type": EVENT_TYPE, "event_payload": {"marker": marker}},
     }
@@ -42,27 +42,28 @@ def build_payload(channel: str, message: Message, marker: str) -> dict[str, obje
 
 def build_post_payload(channel: str, message: Message, marker: str) -> dict[str, object]:
     """Return the chat.postMessage payload, including the thread options."""
-    thread_fields: dict[str, object] = {"thread_ts": message.thread} if message.thread else {}
-    broadcast_fields = {"reply_broadcast": True} if message.thread and message.broadcast else {}
-    return {
-        **build_payload(channel, message, marker),
-        "unfurl_links": False,
-        "unfurl_media": False,
-        **thread_fields,
-        **broadcast_fields,
-    }
+    payload = build_payload(channel, message, marker)
+    payload.update(unfurl_links=False, unfurl_media=False)
+    if message.thread:
+        payload["thread_ts"] = message.thread
+        if message.broadcast:
+            payload["reply_broadcast"] = True
+    return payload
 
 
 def _format_text_with_mentions(message: Message, limit: int) -> str:
     mentions = format_mentions(message.mentions)
-    return "\n".join(filter(None, (mentions, escape_and_truncate(message.text, limit - len(mentions) - 1))))
+    text = escape_and_truncate(message.text, limit - len(mentions) - len("\n"))
+    return "\n".join(line for line in (mentions, text) if line)
 
 
 def escape_and_truncate(text: str, limit: int) -> str:
     """Escape the text, truncating it so that the escaped form has at most `limit` characters."""
-    if len(escaped := escape_text(text)) <= limit:
+    escaped = escape_text(text)
+    if len(escaped) <= limit:
         return escaped
-    characters, remaining = [], limit - 1
+    characters = []
+    remaining = limit - len("…")
     for character in text:
         remaining -= len(escape_text(character))
         if remaining < 0:
@@ -80,8 +81,9 @@ def iter_blocks(message: Message) -> Iterator[Block]:
     if section_text := _format_text_with_mentions(message, MAX_SECTION_LENGTH):
         yield SectionBlock(text=MarkdownTextObject(text=section_text))
     if message.facts:
-        # Truncate first, leaving room for escaping and the bold markup.
-        fact_texts = [format_fact(raw_fact[: MAX_FACT_LENGTH // 6]) for raw_fact in message.facts[:MAX_FACTS]]
+        # Escaping can make a fact five times longer, and the bold markup needs room too.
+        max_raw_length = MAX_FACT_LENGTH // 6
+        fact_texts = [format_fact(fact[:max_raw_length]) for fact in message.facts[:MAX_FACTS]]
         yield SectionBlock(fields=[MarkdownTextObject(text=fact_text) for fact_text in fact_texts])
     if message.buttons:
         yield ActionsBlock(elements=[_build_button(button) for button in message.buttons])

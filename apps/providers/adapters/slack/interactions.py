@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -17,7 +17,8 @@ from rollback_portal.sdk.timestamps import parse_timestamp
 ADD_TO_TIMELINE_SHORTCUT = "add_to_timeline"  # its callback_id in the manifest
 MAX_VALUE_LENGTH = 2000  # of a button value
 PERMALINK_PART_RE = re.compile(r"[A-Za-z0-9-]{1,80}")
-Paths = tuple[tuple[str, ...], ...]
+MAX_EPOCH_SECONDS = 2**32
+Paths = Sequence[tuple[str, ...]]
 
 
 def parse_interaction(payload: Mapping[str, Any]) -> ChatInteraction | None:
@@ -25,7 +26,8 @@ def parse_interaction(payload: Mapping[str, Any]) -> ChatInteraction | None:
     payload_type = payload.get("type")
     if payload_type == SLASH_COMMAND:
         return _parse_command(payload)
-    if payload_type == "block_actions" and isinstance(button := dig(payload, "actions", 0), dict):
+    button = dig(payload, "actions", 0)
+    if payload_type == "block_actions" and isinstance(button, dict):
         action = _clean_line(button.get("action_id"))
         value = _as_text(button.get("value"))[:MAX_VALUE_LENGTH]
         return replace(_parse_sender(payload), action=action, value=value)
@@ -37,8 +39,12 @@ def parse_interaction(payload: Mapping[str, Any]) -> ChatInteraction | None:
 
 
 def _parse_command(payload: Mapping[str, object]) -> ChatInteraction:
-    user_id, user_name, channel_id = (_clean_line(payload.get(key)) for key in ("user_id", "user_name", "channel_id"))
-    tenant_id, workspace_ids = _resolve_tenant(payload, (("enterprise_id",),), (("team_id",),))
+    user_id = _clean_line(payload.get("user_id"))
+    user_name = _clean_line(payload.get("user_name"))
+    channel_id = _clean_line(payload.get("channel_id"))
+    tenant_id, workspace_ids = _resolve_tenant(
+        payload, enterprise_paths=[("enterprise_id",)], workspace_paths=[("team_id",)]
+    )
     return ChatInteraction(
         tenant_id,
         user_id,
@@ -53,18 +59,24 @@ def _parse_command(payload: Mapping[str, object]) -> ChatInteraction:
 
 def _parse_sender(payload: Mapping[str, object]) -> ChatInteraction:
     """Return the fields that all interactive payloads share."""
-    paths = (("user", "id"), ("user", "username"), ("channel", "id"), ("trigger_id",))
-    user_id, user_name, channel_id, trigger = (_clean_line(dig(payload, *path)) for path in paths)
+    user_id = _clean_line(dig(payload, "user", "id"))
+    user_name = _clean_line(dig(payload, "user", "username"))
+    channel_id = _clean_line(dig(payload, "channel", "id"))
+    trigger = _clean_line(dig(payload, "trigger_id"))
     tenant_id, workspace_ids = _resolve_tenant(
-        payload, (("enterprise", "id"), ("team", "enterprise_id")), (("user", "team_id"), ("team", "id"))
+        payload,
+        enterprise_paths=[("enterprise", "id"), ("team", "enterprise_id")],
+        workspace_paths=[("user", "team_id"), ("team", "id")],
     )
     return ChatInteraction(tenant_id, user_id, user_name, channel_id, teams=workspace_ids, trigger=trigger)
 
 
 def _parse_submission(view: Mapping[str, object]) -> FormSubmission:
+    """Parse a submitted modal. Each input is keyed by its field name twice: as block ID and as action ID."""
     inputs = _as_dict(dig(view, "state", "values"))
+    context_json = _clean_line(view.get("private_metadata"))
     try:
-        context = _as_dict(json.loads(_clean_line(view.get("private_metadata"))))
+        context = _as_dict(json.loads(context_json))
     except (ValueError, RecursionError):
         context = {}
     return FormSubmission(
@@ -83,22 +95,30 @@ def _get_input_value(state: object) -> str:
 
 
 def _parse_shared_message(payload: Mapping[str, object]) -> SharedMessage:
+    """Parse the message that a user ran a message shortcut on."""
     message = payload.get("message")
     ts = _clean_line(dig(message, "ts"))
-    has_timestamp = bool(MESSAGE_TS_RE.fullmatch(ts)) and float(ts) < 2**32
-    domain = _clean_line(dig(payload, "team", "domain"))
-    channel_id = _clean_line(dig(payload, "channel", "id"))
-    has_permalink = has_timestamp and all(map(PERMALINK_PART_RE.fullmatch, (domain, channel_id)))
-    name_paths = (("user_profile", "real_name"), ("username",), ("bot_profile", "name"))
+    has_timestamp = bool(MESSAGE_TS_RE.fullmatch(ts)) and float(ts) < MAX_EPOCH_SECONDS
+    author_names = _collect_values(message, [("user_profile", "real_name"), ("username",), ("bot_profile", "name")])
     # Alerting apps often leave `text` empty and put their content in an attachment.
     text = dig(message, "text") or dig(message, "attachments", 0, "fallback") or dig(message, "attachments", 0, "text")
     return SharedMessage(
         text=to_plain_text(_as_text(text)),
         author=_clean_line(dig(message, "user")),
-        author_name=next(filter(None, (_clean_line(dig(message, *path)) for path in name_paths)), ""),
+        author_name=author_names[0] if author_names else "",
         posted_at=parse_timestamp(ts, allow_epoch=True) if has_timestamp else None,
-        url=f"https://{domain}.slack.com/archives/{channel_id}/p{ts.replace('.', '')}" if has_permalink else "",
+        url=_build_permalink(payload, ts) if has_timestamp else "",
     )
+
+
+def _build_permalink(payload: Mapping[str, object], ts: str) -> str:
+    """Return the URL of the message with this timestamp, or "" if the domain or channel is malformed."""
+    domain = _clean_line(dig(payload, "team", "domain"))
+    channel_id = _clean_line(dig(payload, "channel", "id"))
+    if not PERMALINK_PART_RE.fullmatch(domain) or not PERMALINK_PART_RE.fullmatch(channel_id):
+        return ""
+    message_id = ts.replace(".", "")
+    return f"https://{domain}.slack.com/archives/{channel_id}/p{message_id}"
 
 
 def _resolve_tenant(
@@ -109,13 +129,19 @@ def _resolve_tenant(
     In a multi-workspace enterprise, a command reports the workspace where it was typed and a button a different one, so
     the enterprise id is used. Otherwise it is the workspace of the user, who may be a guest from another company.
     """
-    enterprise_ids, candidate_ids = (
-        [_clean_line(dig(payload, *path)) for path in paths] for paths in (enterprise_paths, workspace_paths)
-    )
-    workspace_ids = [workspace_id for workspace_id in candidate_ids if workspace_id]
-    if enterprise_id := next(filter(None, enterprise_ids), ""):
-        return enterprise_id, tuple(dict.fromkeys(workspace_ids))
-    return (workspace_ids[0] if workspace_ids else ""), ()
+    enterprise_ids = _collect_values(payload, enterprise_paths)
+    workspace_ids = _collect_values(payload, workspace_paths)
+    if enterprise_ids:
+        unique_workspace_ids = tuple(dict.fromkeys(workspace_ids))
+        return enterprise_ids[0], unique_workspace_ids
+    tenant_id = workspace_ids[0] if workspace_ids else ""
+    return tenant_id, ()
+
+
+def _collect_values(payload: object, paths: Paths) -> list[str]:
+    """Return the non-empty strings at these key paths, in order."""
+    values = [_clean_line(dig(payload, *path)) for path in paths]
+    return [value for value in values if value]
 
 
 def _clean_line(value: object) -> str:

@@ -28,8 +28,9 @@ def build_manifest(webhook_url: str) -> AppManifest:
         manifest["settings"]["interactivity"]["request_url"] = webhook_url
         for command in manifest["features"]["slash_commands"]:
             command["url"] = webhook_url
+    compact_json = json.dumps(manifest, separators=(",", ":"))
     return AppManifest(
         content=json.dumps(manifest, indent=2),
         instructions=HTTP_INSTRUCTIONS if webhook_url else SOCKET_MODE_INSTRUCTIONS,
-        create_url=CREATE_APP_URL + quote(json.dumps(manifest, separators=(",", ":")), safe=""),
+        create_url=CREATE_APP_URL + quote(compact_json, safe=""),
     )

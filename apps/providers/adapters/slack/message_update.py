@@ -15,7 +15,9 @@ def observe_update(access: ConnectionConfig, channel: str, call: ActionCall) -> 
     message = fetch_message(access, channel, call.parameters["message"])
     text = str(dig(message, "text") or "")
     # Use a hash: the text may be long, and drift detection only needs to see that it changed.
-    identity = {"message": hashlib.sha256(repr((text, dig(message, "blocks"))).encode()).hexdigest()[:32]}
+    content = repr((text, dig(message, "blocks")))
+    content_hash = hashlib.sha256(content.encode()).hexdigest()[:32]
+    identity = {"message": content_hash}
     readings = {"text": sanitise_text(text)}
     if _has_target_content(message, call):
         return Observation(ObservedState.DESIRED, "The message is up to date.", identity, readings)
@@ -39,25 +41,21 @@ def _build_metadata_payload(access: ConnectionConfig, channel: str, call: Action
         current_message = fetch_message(access, channel, call.parameters["message"])
     except ProviderError:
         current_message = None  # in an unreadable channel the marker could not be found anyway
-    current_payload = (
-        dig(current_message, "metadata", "event_payload")
-        if dig(current_message, "metadata", "event_type") == EVENT_TYPE
-        else None
-    )
-    marker_field = (
-        {"marker": current_payload["marker"]}
-        if isinstance(current_payload, dict) and isinstance(current_payload.get("marker"), str)
-        else {}
-    )
-    return {**marker_field, "content": blocks.compute_digest(call.parameters)}
+    payload: dict[str, object] = {}
+    if dig(current_message, "metadata", "event_type") == EVENT_TYPE:
+        marker = dig(current_message, "metadata", "event_payload", "marker")
+        if isinstance(marker, str):
+            payload["marker"] = marker
+    payload["content"] = blocks.compute_digest(call.parameters)
+    return payload
 
 
 def _has_target_content(message: object, call: ActionCall) -> bool:
+    """Compare the message with the call's content: by the digest in its metadata if it has one, else by text."""
     stored_digest = dig(message, "metadata", "event_payload", "content")
     if stored_digest and dig(message, "metadata", "event_type") == EVENT_TYPE:
         return bool(stored_digest == blocks.compute_digest(call.parameters))
     target_content = blocks.build_content(call.parameters)
-    text_matches = blocks.normalise_text(dig(message, "text")) == blocks.normalise_text(target_content["text"])
-    return text_matches and blocks.extract_texts(dig(message, "blocks")) == blocks.extract_texts(
-        target_content.get("blocks")
-    )
+    if blocks.normalise_text(dig(message, "text")) != blocks.normalise_text(target_content["text"]):
+        return False
+    return blocks.extract_texts(dig(message, "blocks")) == blocks.extract_texts(target_content.get("blocks"))

@@ -36,7 +36,8 @@ def classify_response(response: Response, error_text: str, channel: str, verb: s
     body = parse_body(response)
     if body is None or not body["ok"]:
         return _classify_failure(response, body, "the message", f"Nothing was {past_tense}.")
-    channel_id, ts = sanitise_text(body.get("channel") or channel), sanitise_text(body.get("ts"))
+    channel_id = sanitise_text(body.get("channel") or channel)
+    ts = sanitise_text(body.get("ts"))
     message = f"Message {past_tense} in Slack channel {sanitise_text(channel)}."
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"channel": channel_id, "ts": ts})
 
@@ -60,7 +61,7 @@ def call_write_method(
             return classify_error_response(response, operation, API.extract_error_text(access, response))
         body = parse_body(response)
         if body is None or not body["ok"]:
-            outcome = _classify_failure(response, body, f"the request to {operation}", "")
+            outcome = _classify_failure(response, body, f"the request to {operation}", unchanged="")
             return replace(outcome, evidence={"error": sanitise_text(dig(body, "error"))})
         evidence = {"channel": sanitise_text(dig(body, "channel", "id"))}
         return Outcome(OutcomeKind.SUCCEEDED, f"Slack accepted the request to {operation}.", evidence=evidence)
@@ -69,12 +70,13 @@ def call_write_method(
 
 
 def _classify_failure(response: Response, body: dict[str, object] | None, subject: str, unchanged: str) -> Outcome:
-    """Classify a 2xx response that is not a success. `unchanged` states what a rejection left untouched."""
+    """Classify a 2xx response that is not a success. `unchanged` is a sentence such as "Nothing was posted."."""
     if body is None:
         return ambiguous_outcome(
             f"Slack returned {response.status} with an invalid response body. {UNKNOWN_EFFECT_MESSAGE}", response
         )
-    error_code, message = body.get("error"), format_error(subject, body)
+    error_code = body.get("error")
+    message = format_error(subject, body)
     if not isinstance(error_code, str) or error_code in AMBIGUOUS_ERRORS:
         return ambiguous_outcome(f"{message} {UNKNOWN_EFFECT_MESSAGE}", response)
     message = f"{message} {unchanged}".strip()

@@ -28,34 +28,31 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
             raise AccessDeniedError(format_error("the authentication request", body), cause=get_error_cause(body))
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in")]
-    sign_in_message = (
-        f"Authenticated with {sanitise_text(body.get('team') or 'Slack')} as "
-        f"{sanitise_text(body.get('user') or 'the bot')}."
-    )
-    findings = [
-        Finding("ok", sign_in_message, "sign-in"),
+
+    workspace_name = sanitise_text(body.get("team") or "Slack")
+    bot_name = sanitise_text(body.get("user") or "the bot")
+    return [
+        Finding("ok", f"Authenticated with {workspace_name} as {bot_name}.", "sign-in"),
         *_check_token_type(access),
         *_check_scopes(access, response.headers.get("x-oauth-scopes", "")),
+        *_check_channel(access, access.settings.get("channel", "")),
+        *_check_signing_secret(access),
     ]
-    return [*findings, *_check_channel(access, access.settings.get("channel", "")), *_check_signing_secret(access)]
 
 
 def _check_scopes(access: ConnectionConfig, scopes_header: str) -> list[Finding]:
+    """Check that the app's OAuth scopes allow posting and, if enabled, creating incident channels."""
     scopes = {scope.strip() for scope in scopes_header.split(",") if scope.strip()}
     if not scopes:
         message = "Slack did not return the app's scopes. Posting requires chat:write."
         return [Finding("ok", message, "rights")]
     if "chat:write" not in scopes:
-        return [
-            Finding(
-                "error",
-                "The bot cannot post because the app is missing the chat:write scope.",
-                "rights",
-                may_write=False,
-            )
-        ]
+        message = "The bot cannot post because the app is missing the chat:write scope."
+        return [Finding("error", message, "rights", may_write=False)]
+
     findings = [Finding("ok", "The bot can post, reply and edit its messages (chat:write).", "rights", may_write=True)]
-    create_scope = CREATE_SCOPE_BY_VISIBILITY.get(access.settings.get(INCIDENT_CHANNELS.name, ""))
+    visibility = access.settings.get(INCIDENT_CHANNELS.name, "")
+    create_scope = CREATE_SCOPE_BY_VISIBILITY.get(visibility)
     if create_scope and create_scope not in scopes:
         message = f"A channel per incident requires the {create_scope} scope. Until it is added, incidents use threads."
         findings.append(Finding("warning", message, "incident-channels"))
@@ -82,6 +79,7 @@ def _check_signing_secret(access: ConnectionConfig) -> list[Finding]:
 
 
 def _check_channel(access: ConnectionConfig, channel: str) -> list[Finding]:
+    """Check that the channel exists and is active, and that the app is a member and can read its history."""
     try:
         resolved_id = resolve_channel_id(access, channel)
     except ProviderError as error:
@@ -90,10 +88,12 @@ def _check_channel(access: ConnectionConfig, channel: str) -> list[Finding]:
     try:
         channel_info = dig(call_read_method(access, "conversations.info", {"channel": resolved_id}), "channel")
     except AccessDeniedError as error:
+        # Any other denial, such as a missing scope, only hides the channel's details, so the check continues.
         if "channel_not_found" in str(error):
             return [Finding.from_error(error, "channel")]
     except ProviderError as error:
         return [Finding("warning", str(error), "channel")]
+
     if dig(channel_info, "is_archived"):
         return [
             Finding("error", f"Channel {sanitise_text(channel)} is archived. Choose a different channel.", "channel")
@@ -101,10 +101,8 @@ def _check_channel(access: ConnectionConfig, channel: str) -> list[Finding]:
     if dig(channel_info, "is_member") is False:
         message = f"The app is not a member of {sanitise_text(channel)}. Invite the app to the channel."
         return [Finding("error", message, "channel")]
-    return [
-        Finding("ok", f"Found channel {sanitise_text(dig(channel_info, 'name') or channel)}.", "channel"),
-        _check_history_access(access, resolved_id),
-    ]
+    name = sanitise_text(dig(channel_info, "name") or channel)
+    return [Finding("ok", f"Found channel {name}.", "channel"), _check_history_access(access, resolved_id)]
 
 
 def _check_history_access(access: ConnectionConfig, channel: str) -> Finding:

@@ -126,9 +126,10 @@ class Slack(SlackChatMixin, SlackDialogMixin, channels.SlackChannelMixin, Provid
         """Extend the base validation: check the message timestamp and Slack's content limits."""
         if errors := super().validate_action(call):
             return errors
-        ts_parameter = "message" if call.action == UPDATE.name else "thread"
-        if call.action != POST.name and not blocks.MESSAGE_TS_RE.fullmatch(call.parameters[ts_parameter]):
-            return (f"“{ts_parameter}” must be a Slack message timestamp, such as 1712345678.000100.",)
+        if call.action != POST.name:  # updates and replies refer to an existing message
+            ts_parameter = "message" if call.action == UPDATE.name else "thread"
+            if not blocks.MESSAGE_TS_RE.fullmatch(call.parameters[ts_parameter]):
+                return (f"“{ts_parameter}” must be a Slack message timestamp, such as 1712345678.000100.",)
         return blocks.validate_message(call.parameters)
 
     def discover_resources(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
@@ -199,10 +200,11 @@ class Slack(SlackChatMixin, SlackDialogMixin, channels.SlackChannelMixin, Provid
         return ("Posted messages remain in Slack.",)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
-        """Return a URL that opens the channel in Slack."""
+        """Return a URL that opens the channel in Slack, or "" if the connection has a custom base URL."""
         if access.base_url not in ("", self.default_base_url):
             return ""
-        return f"https://slack.com/app_redirect?channel={_get_channel(access, call).lstrip('#')}"
+        channel = _get_channel(access, call).lstrip("#")
+        return f"https://slack.com/app_redirect?channel={channel}"
 
 
 def _build_thread_fields(call: ActionCall) -> dict[str, object]:

@@ -101,7 +101,8 @@ def resolve_channel_id(access: ConnectionConfig, channel: str) -> str:
     if _CHANNEL_ID_RE.match(name):
         return name
     if USER_ID_RE.match(name):
-        return str(dig(call_read_method(access, "conversations.open", {"users": name}), "channel", "id"))
+        body = call_read_method(access, "conversations.open", {"users": name})
+        return str(dig(body, "channel", "id"))
     try:
         matching_channel = find_channel(access, name, "public_channel,private_channel")
     except MissingScopeError:  # private channels need groups:read, and without it the whole request fails
@@ -121,8 +122,8 @@ def find_channel(access: ConnectionConfig, name: str, channel_types: str) -> dic
     """
     cursor = ""
     for _ in range(MAX_CHANNEL_LIST_PAGES):
-        query: dict[str, str | int | None] = {"limit": 1000, "exclude_archived": "true", "cursor": cursor}
-        body = call_read_method(access, "conversations.list", {**query, "types": channel_types})
+        query: Query = {"limit": 1000, "exclude_archived": "true", "cursor": cursor, "types": channel_types}
+        body = call_read_method(access, "conversations.list", query)
         for channel in dig(body, "channels") or []:
             if dig(channel, "name") == name and isinstance(dig(channel, "id"), str):
                 return dict(channel)
@@ -136,11 +137,13 @@ def _scan_messages(messages: Iterator[object], marker: str, text: str) -> Search
     """Return the message with the marker or, failing that, an unmarked message with the same text."""
     fallback = SearchResult(SearchStatus.ABSENT, "No message from this step was found in Slack.")
     for message in messages:
+        ts = str(dig(message, "ts") or "")
         if _get_marker(message) == marker:
-            return SearchResult(SearchStatus.PRESENT, "The message was found in Slack.", str(dig(message, "ts") or ""))
-        if normalise_text(dig(message, "text")) == normalise_text(text) and not dig(message, "metadata"):
+            return SearchResult(SearchStatus.PRESENT, "The message was found in Slack.", ts)
+        has_same_text = normalise_text(dig(message, "text")) == normalise_text(text)
+        if has_same_text and not dig(message, "metadata"):
             reason = "A message with the same text exists, but it may not be from this step."
-            fallback = SearchResult(SearchStatus.TWIN, reason, str(dig(message, "ts") or ""))
+            fallback = SearchResult(SearchStatus.TWIN, reason, ts)
     return fallback
 
 
@@ -149,23 +152,25 @@ def _iter_messages(access: ConnectionConfig, channel: str, thread: str, since: d
 
     Raises ProviderError if more messages remain at the page limit, because one of them could have the marker.
     """
-    method, max_pages = (
-        ("conversations.replies", MAX_THREAD_PAGES) if thread else ("conversations.history", MAX_HISTORY_PAGES)
-    )
+    method = "conversations.replies" if thread else "conversations.history"
+    max_pages = MAX_THREAD_PAGES if thread else MAX_HISTORY_PAGES
     query: dict[str, str | int | None] = {"channel": channel, "limit": PAGE_SIZE, "include_all_metadata": "true"}
     cursor = ""
     for _ in range(max_pages):
         body = call_read_method(access, method, {**query, "ts": thread, "cursor": cursor})
         messages = _require_messages(body)
         yield from messages
-        if since and not thread and _is_older(dig(messages, -1, "ts"), since - MAX_CLOCK_SKEW):
-            return
+        if since and not thread:
+            oldest_ts = dig(messages, -1, "ts")
+            if _is_older(oldest_ts, since - MAX_CLOCK_SKEW):
+                return
         cursor = str(dig(body, "response_metadata", "next_cursor") or "")
         if not cursor:
-            if not dig(body, "has_more"):
-                return
-            break
-    raise ProviderError(f"The {'thread' if thread else 'channel'} has too many recent messages to search them all.")
+            if dig(body, "has_more"):
+                break  # the remaining messages cannot be fetched without a cursor
+            return
+    source = "thread" if thread else "channel"
+    raise ProviderError(f"The {source} has too many recent messages to search them all.")
 
 
 def _is_older(ts: object, cutoff: datetime) -> bool:

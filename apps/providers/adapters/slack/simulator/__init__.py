@@ -61,11 +61,13 @@ def dispatch_method(world: World, request: Request, method: str) -> Response:
     if token not in state["tokens"]:
         raise api_error("invalid_auth")
     granted_scopes = set(state["simulation"]["scopes"])
-    if accepted_scopes and not accepted_scopes & granted_scopes:
+    if accepted_scopes and granted_scopes.isdisjoint(accepted_scopes):
         raise api_error(
             "missing_scope", needed=",".join(sorted(accepted_scopes)), provided=",".join(sorted(granted_scopes))
         )
-    payload = handler(world, request, state["workspaces"][state["tokens"][token]], fields)
+
+    organisation = state["tokens"][token]
+    payload = handler(world, request, state["workspaces"][organisation], fields)
     return json_response(200, {"ok": True, **payload})
 
 

@@ -26,20 +26,22 @@ def post_as_user(world: World, params: dict[str, object]) -> dict[str, object]:
     """Simulate a user posting a message, in a thread if `thread` is given."""
     channel = _get_channel(world, params)
     user_id = params.get("user") or channel["members"][0]
-    message = {
+    message: dict[str, object] = {
         "type": "message",
         "user": user_id,
         "text": str(params["text"]),
         "blocks": [],
         "ts": next_ts(world),
-        **({"thread_ts": params["thread"]} if params.get("thread") else {}),
     }
+    if params.get("thread"):
+        message["thread_ts"] = params["thread"]
     channel["messages"].append(message)
     return message
 
 
 def _get_channel(world: World, params: dict[str, object]) -> Channel:
-    for channel in world.state("slack")["workspaces"][params["organisation"]]["channels"].values():
+    workspace = world.state("slack")["workspaces"][params["organisation"]]
+    for channel in workspace["channels"].values():
         if params["channel"] in (channel["id"], channel["name"]):
             return channel
     raise LookupError(f"Channel {params['channel']!r} not found.")
@@ -48,9 +50,11 @@ def _get_channel(world: World, params: dict[str, object]) -> Channel:
 def expire_messages(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Delete all but the latest `keep` messages of each channel, simulating the plan's retention limit."""
     removed_count = 0
-    for channel in world.state("slack")["workspaces"][params["organisation"]]["channels"].values():
-        removed_count += max(0, len(channel["messages"]) - int(params["keep"]))
-        del channel["messages"][: -int(params["keep"])]
+    workspace = world.state("slack")["workspaces"][params["organisation"]]
+    for channel in workspace["channels"].values():
+        keep_count = int(params["keep"])
+        removed_count += max(0, len(channel["messages"]) - keep_count)
+        del channel["messages"][:-keep_count]
     return {"removed": removed_count}
 
 

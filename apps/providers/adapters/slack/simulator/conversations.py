@@ -29,19 +29,25 @@ SCOPE_PREFIX_BY_TYPE = {"public_channel": "channels", "private_channel": "groups
 def list_channels(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Return a page of channels of the given `types`, each of which needs a scope. The cursor is an offset."""
     channel_types = str(fields.get("types") or "public_channel").split(",")
-    if not set(channel_types) <= SCOPE_PREFIX_BY_TYPE.keys():
+    if any(channel_type not in SCOPE_PREFIX_BY_TYPE for channel_type in channel_types):
         raise api_error("invalid_types")
     require_scopes(world, {f"{SCOPE_PREFIX_BY_TYPE[channel_type]}:read" for channel_type in channel_types})
-    channels = [
-        candidate
-        for candidate in workspace["channels"].values()
-        if not (get_bool_argument(fields, "exclude_archived") and candidate["is_archived"])
-        and not candidate.get("is_im")
-        and ("private_channel" if candidate["is_private"] else "public_channel") in channel_types
-    ]
-    limit, offset = get_int_argument(fields, "limit", 100), get_int_argument(fields, "cursor", 0)
-    page = [serialize_channel(channel) for channel in channels[offset : offset + limit]]
-    next_cursor = str(offset + limit) if offset + limit < len(channels) else ""
+
+    channels = []
+    for channel in workspace["channels"].values():
+        if get_bool_argument(fields, "exclude_archived") and channel["is_archived"]:
+            continue
+        if channel.get("is_im"):
+            continue
+        channel_type = "private_channel" if channel["is_private"] else "public_channel"
+        if channel_type in channel_types:
+            channels.append(channel)
+
+    limit = get_int_argument(fields, "limit", 100)
+    offset = get_int_argument(fields, "cursor", 0)
+    end = offset + limit
+    page = [serialize_channel(channel) for channel in channels[offset:end]]
+    next_cursor = str(end) if end < len(channels) else ""
     return {"channels": page, "response_metadata": {"next_cursor": next_cursor}}
 
 
@@ -59,11 +65,11 @@ def get_history(world: World, request: Request, workspace: Workspace, fields: Fi
     require_channel_scope(world, channel, "history")
     if not channel["is_member"]:
         raise api_error("not_in_channel")
-    top_level_messages = [
-        message
-        for message in channel["messages"]
-        if message.get("thread_ts", message["ts"]) == message["ts"] or message.get("broadcast")
-    ]
+    top_level_messages = []
+    for message in channel["messages"]:
+        is_reply = "thread_ts" in message and message["thread_ts"] != message["ts"]
+        if not is_reply or message.get("broadcast"):
+            top_level_messages.append(message)
     return _paginate_history(channel, top_level_messages, fields)
 
 
@@ -76,16 +82,18 @@ def get_replies(world: World, request: Request, workspace: Workspace, fields: Fi
     thread = [message for message in channel["messages"] if ts in (message["ts"], message.get("thread_ts"))]
     if not thread:
         raise api_error("thread_not_found")
+
     limit = min(get_int_argument(fields, "limit", 1000), 1000)
     offset = get_int_argument(fields, "cursor", 0)
-    include_metadata = get_bool_argument(fields, "include_all_metadata")
-    has_more = offset + limit < len(thread)
-    page = [
-        _add_thread_summary(channel, message, serialize_message(message, include_metadata=include_metadata))
-        for message in thread[offset : offset + limit]
-    ]
-    pagination = {"response_metadata": {"next_cursor": str(offset + limit)}} if has_more else {}
-    return {"messages": page, "has_more": has_more, **pagination}
+    end = offset + limit
+    has_more = end < len(thread)
+    payload: dict[str, object] = {
+        "messages": _serialize_page(channel, thread[offset:end], fields),
+        "has_more": has_more,
+    }
+    if has_more:
+        payload["response_metadata"] = {"next_cursor": str(end)}
+    return payload
 
 
 @register_method("conversations.open", "im:write")
@@ -119,19 +127,23 @@ def join_channel(world: World, request: Request, workspace: Workspace, fields: F
 def create_channel(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Create a channel. The name must be unique, including among archived channels."""
     name = str(fields.get("name", ""))
-    require_scopes(world, {"groups:write" if get_bool_argument(fields, "is_private") else "channels:manage"})
+    is_private = get_bool_argument(fields, "is_private")
+    require_scopes(world, {"groups:write" if is_private else "channels:manage"})
     if world.settings("slack").get("restrict_channel_creation"):
         raise api_error("restricted_action")
     if not CHANNEL_NAME_RE.fullmatch(name):
         raise api_error("invalid_name_specials" if name else "invalid_name_required")
     if any(existing["name"] == name for existing in workspace["channels"].values()):
         raise api_error("name_taken")
-    channel_id = f"C{workspace['team']['id'][1:]}{len(workspace['channels']) + 1}"
+
+    team_suffix = workspace["team"]["id"][1:]  # without the leading "T"
+    channel_number = len(workspace["channels"]) + 1
+    channel_id = f"C{team_suffix}{channel_number}"
     workspace["channels"][channel_id] = {
         "id": channel_id,
         "name": name,
         "is_channel": True,
-        "is_private": get_bool_argument(fields, "is_private"),
+        "is_private": is_private,
         "is_archived": False,
         "is_general": False,
         "is_member": True,
@@ -194,6 +206,14 @@ def serialize_channel(channel: Channel) -> dict[str, object]:
     }
 
 
+def _serialize_page(channel: Channel, messages: list[dict[str, Any]], fields: Fields) -> list[dict[str, object]]:
+    include_metadata = get_bool_argument(fields, "include_all_metadata")
+    return [
+        _add_thread_summary(channel, message, serialize_message(message, include_metadata=include_metadata))
+        for message in messages
+    ]
+
+
 def _add_thread_summary(channel: Channel, message: dict[str, Any], payload: dict[str, object]) -> dict[str, object]:
     """Add the reply count and participants to a serialized message that has replies."""
     ts = message["ts"]
@@ -213,7 +233,8 @@ def _add_thread_summary(channel: Channel, message: dict[str, Any], payload: dict
 def _paginate_history(channel: Channel, messages: list[dict[str, Any]], fields: Fields) -> dict[str, object]:
     """Return messages between `oldest` and `latest`, newest first. The cursor is an exclusive upper `ts`."""
     inclusive = get_bool_argument(fields, "inclusive")
-    oldest, latest = str(fields.get("oldest") or "0"), str(fields.get("latest") or "9" * 10)
+    oldest = str(fields.get("oldest") or "0")
+    latest = str(fields.get("latest") or "9999999999")  # the default is far in the future
     cursor = str(fields.get("cursor") or "")
 
     def is_in_range(ts: str) -> bool:
@@ -226,12 +247,8 @@ def _paginate_history(channel: Channel, messages: list[dict[str, Any]], fields: 
     limit = min(get_int_argument(fields, "limit", 100), MAX_HISTORY_PAGE_SIZE)
     page = matches[:limit]
     has_more = len(matches) > limit
-    include_metadata = get_bool_argument(fields, "include_all_metadata")
     payload: dict[str, object] = {
-        "messages": [
-            _add_thread_summary(channel, message, serialize_message(message, include_metadata=include_metadata))
-            for message in page
-        ],
+        "messages": _serialize_page(channel, page, fields),
         "has_more": has_more,
         "pin_count": 0,
     }
