@@ -81,16 +81,21 @@ class _GuardedConnection(Connection):
 
     def connect(self) -> None:
         """Open the socket and perform the WebSocket handshake. Raises ProviderError."""
-        parts, key = urlsplit(self.url), base64.b64encode(secrets.token_bytes(16)).decode()
+        parts = urlsplit(self.url)
+        key = base64.b64encode(secrets.token_bytes(16)).decode()
         sock = open_websocket_socket(self.url, "Slack")
         sock.settimeout(PING_SECONDS)
         request_lines = (
             f"GET {parts.path}?{parts.query} HTTP/1.1",
             f"Host: {parts.netloc}",
-            *("Upgrade: websocket", "Connection: Upgrade", f"Sec-WebSocket-Key: {key}", "Sec-WebSocket-Version: 13"),
+            "Upgrade: websocket",
+            "Connection: Upgrade",
+            f"Sec-WebSocket-Key: {key}",
+            "Sec-WebSocket-Version: 13",
         )
+        request = "\r\n".join(request_lines) + "\r\n\r\n"
         try:
-            sock.sendall("\r\n".join((*request_lines, "", "")).encode("ascii"))
+            sock.sendall(request.encode("ascii"))
             status, accept_header = _read_handshake(sock)
         except (OSError, ValueError, HTTPException) as error:
             sock.close()
@@ -116,11 +121,11 @@ class _GuardedConnection(Connection):
         envelope = SocketModeRequest.from_dict(message)
         if envelope is None or envelope.type not in ENVELOPE_TYPES:
             return
-        reply = self._handle_delivery(
-            json.dumps(_to_webhook_payload(envelope), ensure_ascii=False, separators=(",", ":")).encode()
-        )
+        body = json.dumps(_to_webhook_payload(envelope), ensure_ascii=False, separators=(",", ":"))
+        reply = self._handle_delivery(body.encode())
         response_payload = json.loads(reply) if reply and envelope.accepts_response_payload else None
-        self.send(json.dumps(SocketModeResponse(envelope.envelope_id, response_payload).to_dict()))
+        acknowledgement = SocketModeResponse(envelope.envelope_id, response_payload)
+        self.send(json.dumps(acknowledgement.to_dict()))
 
     def _on_error(self, error: Exception) -> None:
         if not self.stopped.is_set():
@@ -133,11 +138,13 @@ class _RaiseOnEofSocket:
 
     def __init__(self, sock: socket.socket) -> None:
         self._sock = sock
-        self.send, self.close = sock.sendall, sock.close
+        self.send = sock.sendall
+        self.close = sock.close
 
     def recv(self, size: int) -> bytes:
         """Return the next bytes. Raises ConnectionResetError on EOF."""
-        if not (chunk := self._sock.recv(size)):
+        chunk = self._sock.recv(size)
+        if not chunk:
             raise ConnectionResetError("connection closed by peer")
         return chunk
 
@@ -153,8 +160,10 @@ def _read_handshake(sock: socket.socket) -> tuple[int, str]:
     """Return the status code and the Sec-WebSocket-Accept header of the handshake response."""
     # Unbuffered: Slack sends its first frame right after the headers, and those bytes must stay in the socket.
     with sock.makefile("rb", buffering=0) as stream:
-        _, status, *_ = stream.readline(BUFFER_BYTES).split()
-        return int(status), parse_headers(stream).get("Sec-WebSocket-Accept", "").strip()
+        _http_version, status, *_reason = stream.readline(BUFFER_BYTES).split()
+        status_code = int(status)
+        headers = parse_headers(stream)
+    return status_code, headers.get("Sec-WebSocket-Accept", "").strip()
 
 
 def _compute_accept_header(key: str) -> str:
@@ -181,6 +190,7 @@ def _to_webhook_payload(envelope: SocketModeRequest) -> dict[str, object]:
 
 
 def _request_socket_url(access: ConnectionConfig) -> str:
+    """Ask Slack for a WebSocket URL. It must be encrypted unless the API's base URL is plain HTTP."""
     response = API.read(access, "/api/apps.connections.open", method="POST")
     body = parse_body(response) if response.ok else None
     if body is None:
@@ -188,6 +198,7 @@ def _request_socket_url(access: ConnectionConfig) -> str:
     if not body["ok"]:
         raise AccessDeniedError(format_error("the Socket Mode request (apps.connections.open)", body))
     url = str(body.get("url") or "")
-    if not url.startswith("wss://") and not access.base_url.startswith("http://"):
+    requires_tls = not access.base_url.startswith("http://")
+    if requires_tls and not url.startswith("wss://"):
         raise ProviderError("Slack returned an unencrypted Socket Mode URL. The connection was not opened.")
     return url

@@ -38,16 +38,20 @@ class SlackHook(TimestampHeaderScheme):
 
     def is_courtesy(self, body: bytes) -> bool:
         """Return True for Slack's unsigned certificate check (`ssl_check=1`)."""
-        if len(body) > MAX_SSL_CHECK_BYTES or b"ssl_check=1" not in body.split(b"&"):
+        if len(body) > MAX_SSL_CHECK_BYTES:
             return False
-        return not {b"payload", b"command"} & {field.partition(b"=")[0] for field in body.split(b"&")}
+        fields = body.split(b"&")
+        field_names = {field.partition(b"=")[0] for field in fields}
+        is_interaction = b"payload" in field_names or b"command" in field_names
+        return b"ssl_check=1" in fields and not is_interaction
 
     def read(self, headers: Mapping[str, str], body: bytes) -> dict[str, object]:
         """Parse the body into a payload that has a `type` and no legacy verification token.
 
         Raises ValueError if the body is ambiguous or unrecognised.
         """
-        payload = parse_strict_json(body) if body.lstrip()[:1] == b"{" else _parse_form(body)
+        is_json = body.lstrip().startswith(b"{")
+        payload = parse_strict_json(body) if is_json else _parse_form(body)
         return sanitize_payload(payload)
 
     def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
@@ -63,23 +67,24 @@ class SlackHook(TimestampHeaderScheme):
             get_at_path(payload, ("user", "id")),
             action_ts,
         ]
-        string_parts = [key_part for key_part in key_parts if isinstance(key_part, str)]
-        return ":".join(string_parts) if len(string_parts) == len(key_parts) else None
+        if not all(isinstance(key_part, str) for key_part in key_parts):
+            return None
+        return ":".join(map(str, key_parts))
 
     def event_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         """Return the slash command, the event type or the interaction type."""
         if payload.get("type") == SLASH_COMMAND:
             return payload.get("command")
-        return get_at_path(payload, ("event", "type")) if payload.get("type") == EVENT_CALLBACK else payload.get("type")
+        if payload.get("type") == EVENT_CALLBACK:
+            return get_at_path(payload, ("event", "type"))
+        return payload.get("type")
 
     def reply(self, payload: Mapping[str, object]) -> str | None:
         """Echo the challenge of a URL verification. Everything else gets an empty response."""
+        if payload.get("type") != URL_VERIFICATION:
+            return ""
         challenge = payload.get("challenge")
-        if (
-            payload.get("type") != URL_VERIFICATION
-            or not isinstance(challenge, str)
-            or len(challenge) > MAX_CHALLENGE_LENGTH
-        ):
+        if not isinstance(challenge, str) or len(challenge) > MAX_CHALLENGE_LENGTH:
             return ""
         return json.dumps({"challenge": challenge})
 
@@ -92,7 +97,7 @@ def sanitize_payload(payload: object) -> dict[str, object]:
     if not isinstance(payload, dict) or not isinstance(payload.get("type"), str):
         raise ValueError("A Slack payload must be an object with a type.")
     sanitized = {name: value for name, value in payload.items() if name != "token"}
-    if not str(sanitized.get("response_url", RESPONSE_URL_PREFIX)).startswith(RESPONSE_URL_PREFIX):
+    if "response_url" in sanitized and not str(sanitized["response_url"]).startswith(RESPONSE_URL_PREFIX):
         del sanitized["response_url"]
     return sanitized
 

@@ -26,13 +26,12 @@ SELECT proname FROM pg_catalog.pg_proc
 def reject_volatile_functions(connection: Connection, query: str) -> None:
     """Raise ProviderError if the query calls a volatile function that is not on the allowlist."""
     function_names = list_called_functions(query)
-    row = (
-        connection.execute(VOLATILE_FUNCTION_QUERY, [function_names, ALLOWED_VOLATILE_FUNCTIONS]).fetchone()
-        if function_names
-        else None
-    )
+    if not function_names:
+        return
+    row = connection.execute(VOLATILE_FUNCTION_QUERY, [function_names, ALLOWED_VOLATILE_FUNCTIONS]).fetchone()
     if row:
+        function_name = row[0]
         raise ProviderError(
-            f"The query was not run because {row[0]} may have side effects. If the function is read-only, "
+            f"The query was not run because {function_name} may have side effects. If the function is read-only, "
             "declare it STABLE in the database."
         )

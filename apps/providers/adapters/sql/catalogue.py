@@ -12,7 +12,7 @@ from rollback_portal.sdk.shared.catalogue import reader
 
 
 def read_catalogue(access: ConnectionConfig) -> CatalogueSnapshot:
-    """Return the present snapshot. Raises ProviderError."""
+    """Return a snapshot of the database's current schema. Raises ProviderError."""
     timeout_seconds = reader.READ_TIMEOUT_SECONDS
     with read_only_connection(access, timeout_seconds=timeout_seconds, requires_scripts=False) as connection:
         connection.execute(reader.SETTINGS_STATEMENTS.encode())

@@ -33,6 +33,7 @@ from rollback_portal.sdk.redaction import extract_secrets, redact
 DISPLAY_NAME = "The database"
 CONNECT_TIMEOUT_SECONDS = 5
 POLL_INTERVAL_SECONDS, CANCEL_TIMEOUT_SECONDS = 0.2, 3.0
+IDLE_GRACE_MS = 5000
 SCHEMES = ("postgresql",)
 TLS_MODES = ("verify-full", "require", "disable")
 DISABLED_MESSAGE = "SQL scripts are disabled on this installation. An operator can enable them with SQL_SCRIPTS=on."
@@ -80,7 +81,12 @@ class Watchdog:
         self._stop_event.set()
 
     def _poll(self) -> None:
-        while not self._stop_event.wait(min(POLL_INTERVAL_SECONDS, max(self.deadline - time.monotonic(), 0))):
+        """Until stopped, cancel the running statement on request and shut the socket down at the deadline."""
+        while True:
+            seconds_left = max(self.deadline - time.monotonic(), 0)
+            is_stopped = self._stop_event.wait(min(POLL_INTERVAL_SECONDS, seconds_left))
+            if is_stopped:
+                return
             if time.monotonic() >= self.deadline:
                 self._shut_down_socket()
                 return
@@ -140,9 +146,12 @@ def describe_database(access: ConnectionConfig) -> str:
 def format_error(access: ConnectionConfig, error: psycopg.Error) -> str:
     """Return Postgres's primary message and SQLSTATE, redacted. Details are omitted as they quote row data."""
     lines = str(error).strip().splitlines()
-    message = (error.diag.message_primary or lines[0]) if lines else ""
+    message = ""
+    if lines:
+        message = error.diag.message_primary or lines[0]
+    redacted_message = redact(message or type(error).__name__, extract_secrets(access.credentials))
     code = f" ({error.sqlstate})" if error.sqlstate else ""
-    return sanitise_text(redact(message or type(error).__name__, extract_secrets(access.credentials))) + code
+    return sanitise_text(redacted_message) + code
 
 
 def log(access: ConnectionConfig, line: str) -> None:
@@ -172,16 +181,17 @@ def _connect(access: ConnectionConfig, deadline: float) -> Connection:
         addresses = egress_policy.resolve(host, port)
     except (egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError) as resolve_error:
         raise NotSentError(f"Could not connect to the database: {resolve_error} Nothing was changed.")
-    error_text, target = "timed out", {"host": host, "port": port, "dbname": database}
+
+    error_text = "timed out"
     error_class = NotSentError
     for address in addresses:
         if time.monotonic() >= deadline:
             break
+        seconds_available = min(CONNECT_TIMEOUT_SECONDS, deadline - time.monotonic())
+        timeout = max(int(seconds_available), 1)  # psycopg rounds 1 up to 2
+        target = {"host": host, "port": port, "dbname": database, "hostaddr": str(address), "connect_timeout": timeout}
         try:
-            timeout = max(int(min(CONNECT_TIMEOUT_SECONDS, deadline - time.monotonic())), 1)  # psycopg rounds 1 up to 2
-            return _connect_to_target(
-                access, {**target, "hostaddr": str(address), "connect_timeout": timeout}, password
-            )
+            return _connect_to_target(access, target, password)
         except psycopg.Error as error:
             error_text = format_error(access, error)
             # libpq gives no SQLSTATE for a failed login, but it knows whether the server asked for the password.
@@ -189,6 +199,7 @@ def _connect(access: ConnectionConfig, deadline: float) -> Connection:
                 error_class = MisconfiguredError
         except (OSError, ValueError) as error:
             error_text = sanitise_text(redact(str(error), extract_secrets(access.credentials)))
+
     log(access, f"✕ {error_text}")
     if access.settings.get(AS_OF_SETTING) and "startup parameter" in error_text:
         error_text += "; the history host must be a direct connection, not a connection pooler"
@@ -197,7 +208,7 @@ def _connect(access: ConnectionConfig, deadline: float) -> Connection:
 
 def _connect_to_target(access: ConnectionConfig, target: dict[str, Any], password: str) -> Connection:
     """Connect to one resolved IP address, ignoring this host's own client certificate and password file."""
-    tls_mode = access.settings.get("tls") or TLS_MODES[0]
+    tls_mode = access.settings.get("tls") or "verify-full"
     if tls_mode not in TLS_MODES:
         raise MisconfiguredError(
             f"Invalid TLS mode “{sanitise_text(tls_mode)}”: expected one of {', '.join(TLS_MODES)}. Nothing was sent."
@@ -253,11 +264,14 @@ def begin_read_only(connection: Connection, timeout_seconds: float) -> None:
 
 def set_timeouts(connection: Connection, *, statement: float, lock: float) -> None:
     """Set the statement and lock timeouts, in seconds, for the current transaction only."""
+    statement_ms = int(statement * 1000)
+    lock_ms = int(lock * 1000)
+    idle_ms = statement_ms + IDLE_GRACE_MS
     connection.execute(
         "SELECT set_config('statement_timeout', %s, true), set_config('lock_timeout', %s, true),"
         " set_config('idle_in_transaction_session_timeout', %s, true),"
         " set_config('standard_conforming_strings', 'on', true)",
-        [f"{max(int(statement * 1000), 1)}ms", f"{max(int(lock * 1000), 1)}ms", f"{int(statement * 1000) + 5000}ms"],
+        [f"{max(statement_ms, 1)}ms", f"{max(lock_ms, 1)}ms", f"{idle_ms}ms"],  # 0 would disable a timeout
     )
 
 
@@ -277,7 +291,7 @@ def fetch_scalar(connection: Connection, query: str) -> str | None:
     Raises ProviderError unless the result has exactly one row and one column.
     """
     result = execute_statement(connection, query)
-    if (result.ntuples, result.nfields) != (1, 1):
+    if result.ntuples != 1 or result.nfields != 1:
         shape = f"{result.ntuples} rows and {result.nfields} columns"
         raise ProviderError(f"The query returned {shape}; expected one row and one column.")
     value = result.get_value(0, 0)

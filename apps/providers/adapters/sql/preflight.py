@@ -41,6 +41,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 
 
 def _check_write_access(role_info: dict[str, object]) -> list[Finding]:
+    """Report whether the role can write to the database and create the schemas that hold safety copies."""
     if not is_enabled():
         return [Finding("ok", f"The connection only reads the schema. {DISABLED_MESSAGE}", "scripts-disabled")]
     if role_info["standby"]:

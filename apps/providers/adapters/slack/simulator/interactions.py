@@ -38,7 +38,8 @@ def click_button(world: World, params: dict[str, Any]) -> dict[str, object]:
 def run_slash_command(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: `user` runs `command` with `text` in `channel`."""
     workspace = _get_workspace(world, params)
-    channel, user = _get_channel(workspace, params["channel"]), workspace["users"][params["user"]]
+    channel = _get_channel(workspace, params["channel"])
+    user = workspace["users"][params["user"]]
     payload = {
         "team_id": workspace["team"]["id"],
         "team_domain": workspace["team"]["domain"],
@@ -75,10 +76,12 @@ def submit_modal(world: World, params: dict[str, Any]) -> dict[str, object]:
     workspace = _get_workspace(world, params)
     modal = _get_open_modal(workspace, params["view"])
     modal["values"].update(params.get("values", {}))
-    state = {
-        block["block_id"]: {block["element"]["action_id"]: _build_input_state(block, modals.get_value(modal, block))}
-        for block in modals.list_inputs(modal)
-    }
+    state = {}
+    for block in modals.list_inputs(modal):
+        action_id = block["element"]["action_id"]
+        value = modals.get_value(modal, block)
+        state[block["block_id"]] = {action_id: _build_input_state(block, value)}
+
     payload = {
         **_build_payload(world, workspace, "view_submission", modal["user"]),
         "view": {**modal["view"], "id": modal["id"], "state": {"values": state}},
@@ -107,11 +110,8 @@ def receive_acknowledgement(world: World, connection: WebSocketConnection, ackno
 
 def list_command_responses(world: World, slug: str) -> list[dict[str, object]]:
     """Return the app's Socket Mode responses to slash commands, oldest first."""
-    payloads = [
-        entry["said"].get("payload") or {}
-        for entry in world.websocket_messages
-        if entry["slug"] == "slack" and entry["name"] == slug
-    ]
+    messages = socket_mode.list_received_messages(world, slug)
+    payloads = [message.get("payload") or {} for message in messages]
     return [{"blocks": [], **payload} for payload in payloads if "text" in payload]
 
 
@@ -152,6 +152,7 @@ def _require_button(message: dict[str, Any], action_id: str) -> dict[str, Any]:
 
 
 def _build_input_state(block: dict[str, Any], value: str) -> dict[str, object]:
+    """Return the state that Slack submits for an input block in which the user entered `value`."""
     element = block["element"]
     if element["type"] == "plain_text_input":
         return {"type": element["type"], "value": value or None}
@@ -160,12 +161,13 @@ def _build_input_state(block: dict[str, Any], value: str) -> dict[str, object]:
         raise LookupError(f"{value!r} is not an option of {block['block_id']!r}.")
     if element["type"] == "checkboxes":
         return {"type": element["type"], "selected_options": selected}
-    return {"type": element["type"], "selected_option": next(iter(selected), None)}
+    return {"type": element["type"], "selected_option": selected[0] if selected else None}
 
 
 def _build_payload(world: World, workspace: Workspace, payload_type: str, user_id: str) -> dict[str, object]:
     """Return the fields that all interactive payloads share."""
-    name, team = workspace["users"][user_id]["name"], workspace["team"]
+    name = workspace["users"][user_id]["name"]
+    team = workspace["team"]
     return {
         "type": payload_type,
         "user": {"id": user_id, "username": name, "name": name, "team_id": team["id"]},

@@ -10,6 +10,10 @@ from .workspace import Fields, api_error, get_bool_argument, get_channel, open_d
 
 MAX_TEXT_LENGTH = 40_000
 MAX_BLOCKS = 50
+MAX_HEADER_LENGTH = 150
+MAX_SECTION_LENGTH = 3000
+MAX_BLOCK_ELEMENTS = 25
+MAX_BLOCK_FIELDS = 10
 MAX_EPHEMERAL_MESSAGES = 100
 BLOCK_TYPES = frozenset(
     {
@@ -31,9 +35,9 @@ BLOCK_TYPES = frozenset(
 @register_method("chat.postMessage", "chat:write", writes=True)
 def post_message(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Post to a direct message channel, or to a channel that the bot has joined."""
-    channel = open_direct_channel(workspace, str(fields.get("channel")), int(world.now())) or _get_writable_channel(
-        workspace, fields
-    )
+    channel = open_direct_channel(workspace, str(fields.get("channel")), int(world.now()))
+    if channel is None:  # the recipient is not a user
+        channel = _get_writable_channel(workspace, fields)
     message = {**_parse_content(fields), **_build_author_fields(workspace), "ts": next_ts(world), "type": "message"}
     if fields.get("thread_ts"):
         message["thread_ts"] = str(fields["thread_ts"])
@@ -106,15 +110,14 @@ def next_ts(world: World) -> str:
     state = world.state("slack")
     micros = max(int(world.now() * 1_000_000), int(state["last_ts"]) + 1)
     state["last_ts"] = micros
-    return f"{micros // 1_000_000}.{micros % 1_000_000:06d}"
+    seconds, fraction = divmod(micros, 1_000_000)
+    return f"{seconds}.{fraction:06d}"
 
 
 def serialize_message(message: dict[str, Any], *, include_metadata: bool) -> dict[str, object]:
-    return {
-        name: value
-        for name, value in message.items()
-        if name != "broadcast" and (include_metadata or name != "metadata")
-    }
+    """Return the message as the API shows it, without the simulator's internal `broadcast` flag."""
+    hidden_fields = {"broadcast"} if include_metadata else {"broadcast", "metadata"}
+    return {name: value for name, value in message.items() if name not in hidden_fields}
 
 
 def _get_writable_channel(workspace: Workspace, fields: Fields) -> Channel:
@@ -127,20 +130,22 @@ def _get_writable_channel(workspace: Workspace, fields: Fields) -> Channel:
 
 
 def _parse_content(fields: Fields) -> dict[str, object]:
-    text, blocks = str(fields.get("text") or ""), fields.get("blocks") or []
-    if not text and not blocks and not fields.get("attachments") and not fields.get("markdown_text"):
+    """Validate and return a message's text, blocks and optional metadata."""
+    text = str(fields.get("text") or "")
+    markdown_text = str(fields.get("markdown_text") or "")
+    blocks = fields.get("blocks") or []
+    if not any((text, markdown_text, blocks, fields.get("attachments"))):
         raise api_error("no_text")
     if len(text) > MAX_TEXT_LENGTH:
         raise api_error("msg_too_long")
     _validate_blocks(blocks)
-    content: dict[str, object] = {"text": text or str(fields.get("markdown_text") or ""), "blocks": blocks}
+
+    content: dict[str, object] = {"text": text or markdown_text, "blocks": blocks}
     if metadata := fields.get("metadata"):
-        if not isinstance(metadata, dict) or not {"event_type", "event_payload"} <= set(metadata):
+        required_keys = ("event_type", "event_payload")
+        if not isinstance(metadata, dict) or any(key not in metadata for key in required_keys):
             raise api_error("invalid_metadata_format")
-        content["metadata"] = {
-            "event_type": metadata["event_type"],
-            "event_payload": metadata["event_payload"],
-        }
+        content["metadata"] = {key: metadata[key] for key in required_keys}
     return content
 
 
@@ -152,10 +157,12 @@ def _validate_blocks(blocks: object) -> None:
         if not isinstance(block, dict) or block.get("type") not in BLOCK_TYPES:
             raise api_error("invalid_blocks", response_metadata={"messages": ["[ERROR] unsupported type"]})
         text = block.get("text") or {}
-        limit = 150 if block["type"] == "header" else 3000
+        limit = MAX_HEADER_LENGTH if block["type"] == "header" else MAX_SECTION_LENGTH
         if isinstance(text, dict) and len(str(text.get("text", ""))) > limit:
             raise api_error("invalid_blocks", response_metadata={"messages": [f"[ERROR] must be at most {limit}"]})
-        if len(block.get("elements") or []) > 25 or len(block.get("fields") or []) > 10:
+        elements = block.get("elements") or []
+        block_fields = block.get("fields") or []
+        if len(elements) > MAX_BLOCK_ELEMENTS or len(block_fields) > MAX_BLOCK_FIELDS:
             raise api_error("invalid_blocks", response_metadata={"messages": ["[ERROR] too many items"]})
 
 

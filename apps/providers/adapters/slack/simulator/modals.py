@@ -67,15 +67,19 @@ def list_inputs(modal: Modal) -> list[dict[str, Any]]:
 def get_value(modal: Modal, block: dict[str, Any]) -> str:
     """Return what the user entered in an input block, or else its initial value."""
     element = block["element"]
-    option: dict[str, Any] = element.get("initial_option") or next(iter(element.get("initial_options", [])), {})
-    return str(modal["values"].get(block["block_id"], element.get("initial_value") or option.get("value", "")))
+    initial_option = element.get("initial_option") or {}
+    if not initial_option and element.get("initial_options"):
+        initial_option = element["initial_options"][0]
+    initial_value = element.get("initial_value") or initial_option.get("value", "")
+    return str(modal["values"].get(block["block_id"], initial_value))
 
 
 def apply_response(workspace: Workspace, modal: Modal, response: dict[str, Any]) -> None:
     """Apply the app's response to a submission. An empty response closes the modal."""
     action = response.get("response_action")
     if action == "errors":
-        if not response["errors"].keys() <= {block["block_id"] for block in list_inputs(modal)}:
+        input_ids = {block["block_id"] for block in list_inputs(modal)}
+        if not input_ids.issuperset(response["errors"].keys()):
             raise ValueError("An error names a block that is not an input of the view.")
         modal["errors"] = response["errors"]
     elif action == "update":
@@ -107,14 +111,23 @@ def _validate_view(view: object) -> dict[str, object]:
     blocks = view.get("blocks") or []
     inputs = [block for block in blocks if block.get("type") == "input"]
     option_lists = [block["element"].get("options") for block in inputs if block["element"]["type"] == "static_select"]
-    rules = {
-        "invalid title length": 0 < len(view["title"].get("text", "")) <= MAX_TITLE_LENGTH,
-        "invalid number of blocks": 0 < len(blocks) <= MAX_BLOCKS,
-        "private_metadata is too long": len(view.get("private_metadata", "")) <= MAX_METADATA_LENGTH,
-        "a view with inputs needs a submit button": not inputs or "submit" in view,
-        "duplicate block_id": len({block.get("block_id") for block in inputs}) == len(inputs),
-        "invalid number of options": all(0 < len(options or []) <= MAX_OPTIONS for options in option_lists),
-    }
-    if messages := [f"[ERROR] {message}" for message, is_met in rules.items() if not is_met]:
+    input_ids = {block.get("block_id") for block in inputs}
+    title = view["title"].get("text", "")
+
+    errors = []
+    if not 0 < len(title) <= MAX_TITLE_LENGTH:
+        errors.append("invalid title length")
+    if not 0 < len(blocks) <= MAX_BLOCKS:
+        errors.append("invalid number of blocks")
+    if len(view.get("private_metadata", "")) > MAX_METADATA_LENGTH:
+        errors.append("private_metadata is too long")
+    if inputs and "submit" not in view:
+        errors.append("a view with inputs needs a submit button")
+    if len(input_ids) != len(inputs):
+        errors.append("duplicate block_id")
+    if any(not options or len(options) > MAX_OPTIONS for options in option_lists):
+        errors.append("invalid number of options")
+    if errors:
+        messages = [f"[ERROR] {error}" for error in errors]
         raise api_error("invalid_arguments", response_metadata={"messages": messages})
     return view

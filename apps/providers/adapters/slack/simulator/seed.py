@@ -11,6 +11,7 @@ SCOPES = ["chat:write", "channels:read", "channels:history", "channels:join", "c
           "users:read.email", "im:write", "im:history"]  # fmt: skip
 
 GREETING_TS = "1700000000.000100"
+CHANNEL_AGE_SECONDS = 30_000_000
 
 
 def get_bot_token(organisation: Organisation) -> str:
@@ -54,14 +55,17 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
 
 
 def _build_workspace(organisation: Organisation, epoch: float) -> Workspace:
+    """Build a workspace with the organisation's people and channels. The bot has joined all but #random."""
     id_prefix = organisation.id_fragment[:6]
+    release_authors = sorted({release.author for release in organisation.releases})
+    users: dict[str, User] = {}
+    for number, name in enumerate([*release_authors, *organisation.members], start=1):
+        user_id = f"U{id_prefix}{number}"
+        users[user_id] = _build_user(user_id, name, organisation)
+    bot_user_id = f"U{id_prefix}BOT"
+    users[bot_user_id] = {**_build_user(bot_user_id, "Rollback Portal", organisation), "is_bot": True}
+
     channel_names = [*organisation.channels, "general", "random"]
-    member_names = [*sorted({release.author for release in organisation.releases}), *organisation.members]
-    users = {
-        f"U{id_prefix}{user_number}": _build_user(f"U{id_prefix}{user_number}", name, organisation)
-        for user_number, name in enumerate(member_names, start=1)
-    }
-    users[f"U{id_prefix}BOT"] = {**_build_user(f"U{id_prefix}BOT", "Rollback Portal", organisation), "is_bot": True}
     channels: dict[str, Channel] = {}
     for number, name in enumerate(channel_names, start=1):
         channel_id = f"C{id_prefix}{number}"
@@ -73,7 +77,7 @@ def _build_workspace(organisation: Organisation, epoch: float) -> Workspace:
             "is_archived": False,
             "is_general": name == "general",
             "is_member": name != "random",
-            "created": int(epoch) - 30_000_000,
+            "created": int(epoch) - CHANNEL_AGE_SECONDS,
             "creator": f"U{id_prefix}1",
             "topic": "",
             "members": [*users],
@@ -82,7 +86,7 @@ def _build_workspace(organisation: Organisation, epoch: float) -> Workspace:
     return {
         "organisation": organisation.slug,
         "team": {"id": f"T{id_prefix}", "name": organisation.name, "domain": organisation.slug},
-        "bot": {"user_id": f"U{id_prefix}BOT", "bot_id": f"B{id_prefix}", "app_id": f"A{id_prefix}"},
+        "bot": {"user_id": bot_user_id, "bot_id": f"B{id_prefix}", "app_id": f"A{id_prefix}"},
         "users": users,
         "channels": channels,
         "ephemeral": [],

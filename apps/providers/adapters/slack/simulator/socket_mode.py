@@ -9,7 +9,7 @@ from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.websocket import WebSocketConnection
 from apps.providers.simulation.world import World
 
-from .workspace import api_error, get_token, parse_arguments
+from .workspace import Fields, api_error, get_token, parse_arguments
 
 OPEN_CONNECTION_METHOD = "apps.connections.open"
 SOCKET_PATH = "/link/"
@@ -22,28 +22,23 @@ def get_app_token(slug: str) -> str:
 
 def open_connection(world: World, request: Request) -> Response:
     """Handle `apps.connections.open`: return the WebSocket URL. Requires an app-level token."""
-    token, workspaces = get_token(request, parse_arguments(request)), world.state("slack")["workspaces"]
+    token = get_token(request, parse_arguments(request))
+    workspaces = world.state("slack")["workspaces"]
     slug = next((candidate_slug for candidate_slug in workspaces if get_app_token(candidate_slug) == token), None)
     if slug is None:
-        raise api_error("not_allowed_token_type" if token.startswith("xoxb-") else "invalid_auth")
+        is_bot_token = token.startswith("xoxb-")
+        raise api_error("not_allowed_token_type" if is_bot_token else "invalid_auth")
     socket_base_url = request.base_url.replace("http", "ws", 1)
     app_id = workspaces[slug]["bot"]["app_id"]
-    return json_response(
-        200, {"ok": True, "url": f"{socket_base_url}{SOCKET_PATH}?ticket={_compute_ticket(slug)}&app_id={app_id}"}
-    )
+    url = f"{socket_base_url}{SOCKET_PATH}?ticket={_compute_ticket(slug)}&app_id={app_id}"
+    return json_response(200, {"ok": True, "url": url})
 
 
 def accept_websocket(world: World, request: Request) -> dict[str, object] | None:
     """Return the ticket's organisation and Slack's hello message, or None for an invalid ticket."""
     workspaces = world.state("slack")["workspaces"]
-    slug = next(
-        (
-            candidate_slug
-            for candidate_slug in workspaces
-            if _compute_ticket(candidate_slug) == request.query_param("ticket")
-        ),
-        None,
-    )
+    ticket = request.query_param("ticket")
+    slug = next((candidate for candidate in workspaces if _compute_ticket(candidate) == ticket), None)
     if request.path != SOCKET_PATH or slug is None:
         return None
     connection_info = {"app_id": workspaces[slug]["bot"]["app_id"]}
@@ -73,11 +68,13 @@ def request_reconnect(world: World, params: dict[str, object]) -> dict[str, obje
 
 def inspect_connections(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action: return the number of open connections and the messages received on them."""
-    slug = params["organisation"]
-    received_messages = [
-        entry["said"] for entry in world.websocket_messages if entry["slug"] == "slack" and entry["name"] == slug
-    ]
+    received_messages = list_received_messages(world, params["organisation"])
     return {"open": len(_list_connections(world, params)), "heard": received_messages}
+
+
+def list_received_messages(world: World, slug: object) -> list[Fields]:
+    """Return the messages that the organisation's app sent over Socket Mode, oldest first."""
+    return [entry["said"] for entry in world.websocket_messages if entry["slug"] == "slack" and entry["name"] == slug]
 
 
 def _list_connections(world: World, params: dict[str, object]) -> list[WebSocketConnection]:

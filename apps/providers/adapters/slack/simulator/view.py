@@ -10,6 +10,7 @@ from html import escape
 from typing import Any
 from urllib.parse import quote
 
+from apps.providers.adapters.slack.simulator.workspace import Fields
 from apps.providers.simulation.index import render_document
 from apps.providers.simulation.messages import Request, Response, html_response
 from apps.providers.simulation.organisations import ORGANISATIONS
@@ -43,11 +44,10 @@ def channel_page(world: World, request: Request, organisation: str, channel: str
 def first_matching_channel_page(world: World, request: Request, channel: str) -> Response:
     """Render the channel with this name or ID from the first organisation that has one."""
     for organisation in ORGANISATIONS:
-        for conversation in world.state("slack")["workspaces"][organisation.slug]["channels"].values():
+        workspace = world.state("slack")["workspaces"][organisation.slug]
+        for conversation in workspace["channels"].values():
             if channel in (conversation["id"], conversation["name"]):
-                return html_response(
-                    _render_channel(world, world.state("slack")["workspaces"][organisation.slug], conversation, "")
-                )
+                return html_response(_render_channel(world, workspace, conversation, selected_user=""))
     return html_response(render_document("Channel not found", "<h1>Channel not found</h1>"), 404)
 
 
@@ -59,14 +59,14 @@ def redirect_to_channel(world: World, request: Request) -> Response:
 
 @ROUTES.add("POST", "/view/{organisation}/{channel}", mutates=False)
 def submit_interaction(world: World, request: Request, organisation: str, channel: str) -> Response:
-    """Handle an interaction submitted from the page."""
+    """Deliver an interaction submitted from the page to the app over Socket Mode (`over_line`)."""
     form = request.form()
+    params = {**form, "organisation": organisation, "channel": channel, "over_line": True}
     try:
-        _run_interaction(world, form, {**form, "organisation": organisation, "channel": channel, "over_line": True})
+        _run_interaction(world, form, params)
     except LookupError as error:
-        return html_response(
-            render_document("Delivery failed", f"<h1>Delivery failed</h1><p>{escape(str(error))}</p>"), 409
-        )
+        body = f"<h1>Delivery failed</h1><p>{escape(str(error))}</p>"
+        return html_response(render_document("Delivery failed", body), 409)
     world.save("slack")
     # The app responds asynchronously, so the page is reloaded after a short delay.
     redirect_url = f"{quote(channel)}?as={quote(form.get('user', ''))}"
@@ -74,6 +74,7 @@ def submit_interaction(world: World, request: Request, organisation: str, channe
 
 
 def _run_interaction(world: World, form: dict[str, str], params: dict[str, Any]) -> None:
+    """Run the interaction that the submitted form's fields identify. The default is a slash command."""
     if form.get("close"):
         interactions.respond_to_submission(world, params)
     elif form.get("view"):
@@ -81,9 +82,9 @@ def _run_interaction(world: World, form: dict[str, str], params: dict[str, Any])
         interactions.submit_modal(world, {**params, "values": values})
     elif form.get("callback_id"):
         interactions.run_message_shortcut(world, params)
-    elif form.get("ts"):
+    elif form.get("ts"):  # a button on a channel message
         interactions.click_button(world, params)
-    elif form.get("action"):
+    elif form.get("action"):  # a button on the latest slash command response
         response = interactions.list_command_responses(world, params["organisation"])[-1]
         interactions.click_button(world, {**params, "message": response})
     else:
@@ -104,17 +105,26 @@ def _render_modal(modal: Modal) -> str:
         f'<input type="hidden" name="user" value="{escape(modal["user"])}">{blocks}<p>{submit_button}'
         f'<button name="close" value="1" formnovalidate>{_render_text_object(view.get("close"))}</button></p></form>'
     )
-    return render_document(view["title"]["text"], body, refresh_seconds=0 if submit_button else REFRESH_SECONDS)
+    refresh_seconds = 0 if submit_button else REFRESH_SECONDS
+    return render_document(view["title"]["text"], body, refresh_seconds=refresh_seconds)
+
+
+def _render_option(value: str, label_html: str, selected_value: str) -> str:
+    selected = " selected" if value == selected_value else ""
+    return f'<option value="{escape(value)}"{selected}>{label_html}</option>'
 
 
 def _render_input(modal: Modal, block: dict[str, Any]) -> str:
-    element, value = block["element"], modals.get_value(modal, block)
+    """Render an input block as a labelled form control, followed by its error or hint."""
+    element = block["element"]
+    value = modals.get_value(modal, block)
     attributes = f'name="{VALUE_PREFIX}{escape(block["block_id"])}" style="width:100%;box-sizing:border-box"'
-    attributes += "" if block.get("optional") else " required"
+    if not block.get("optional"):
+        attributes += " required"
+
     if "options" in element:
         options = "".join(
-            f'<option value="{escape(option["value"])}"{" selected" if option["value"] == value else ""}>'
-            f"{_render_text_object(option['text'])}</option>"
+            _render_option(option["value"], _render_text_object(option["text"]), selected_value=value)
             for option in element["options"]
         )
         blank_label = "No" if element["type"] == "checkboxes" else "Select an option"
@@ -123,12 +133,14 @@ def _render_input(modal: Modal, block: dict[str, Any]) -> str:
         control = f'<textarea {attributes} rows="4">{escape(value)}</textarea>'
     else:
         control = f'<input {attributes} value="{escape(value)}">'
+
     error = modal["errors"].get(block["block_id"])
     note = f'<strong role="alert">{escape(error)}</strong>' if error else _render_text_object(block.get("hint"))
     return f"<p><label><b>{_render_text_object(block['label'])}</b>{control}</label><small>{note}</small></p>"
 
 
 def _render_channel(world: World, workspace: Workspace, conversation: Channel, selected_user: str) -> str:
+    """Render the channel's page or, if the selected user has open modals, the top modal."""
     if open_modals := modals.list_open_modals(workspace, selected_user):
         return _render_modal(open_modals[-1])
     user_select = _render_user_select(workspace, selected_user)
@@ -149,11 +161,7 @@ def _render_channel(world: World, workspace: Workspace, conversation: Channel, s
 
 def _render_user_select(workspace: Workspace, selected_user: str) -> str:
     options = "".join(
-        (
-            "<option "
-            f'value="{escape(user_id)}"{" selected" if user_id == selected_user else ""}>'
-            f"{escape(user['real_name'])}</option>"
-        )
+        _render_option(user_id, escape(user["real_name"]), selected_user)
         for user_id, user in workspace["users"].items()
         if not user["is_bot"]
     )
@@ -170,21 +178,18 @@ def _render_command_form(workspace: Workspace, selected_user: str) -> str:
 
 def _render_ephemeral_messages(world: World, workspace: Workspace, conversation: Channel) -> str:
     """Render the channel's latest ephemeral messages and the latest slash command response."""
-    recent_messages = [message for message in workspace["ephemeral"] if message["channel"] == conversation["id"]][
-        -MAX_EPHEMERAL_MESSAGES:
-    ]
-    labelled_messages = [
-        (f"Only visible to {workspace['users'][message['user']]['real_name']}", message)
-        for message in reversed(recent_messages)
-    ]
-    labelled_messages += [
-        ("Only visible to the user who ran the command", message)
-        for message in interactions.list_command_responses(world, workspace["organisation"])[-1:]
-    ]
-    return "".join(
-        f"<div data-whisper><small>{escape(label)}</small>{_render_message_body(message)}</div><hr>"
-        for label, message in labelled_messages
-    )
+    channel_messages = [message for message in workspace["ephemeral"] if message["channel"] == conversation["id"]]
+    html = ""
+    for message in reversed(channel_messages[-MAX_EPHEMERAL_MESSAGES:]):
+        recipient = workspace["users"][message["user"]]
+        html += _render_ephemeral_message(f"Only visible to {recipient['real_name']}", message)
+    if responses := interactions.list_command_responses(world, workspace["organisation"]):
+        html += _render_ephemeral_message("Only visible to the user who ran the command", responses[-1])
+    return html
+
+
+def _render_ephemeral_message(label: str, message: Fields) -> str:
+    return f"<div data-whisper><small>{escape(label)}</small>{_render_message_body(message)}</div><hr>"
 
 
 def _render_message_body(message: dict[str, Any]) -> str:
@@ -198,12 +203,13 @@ def _render_direct_message_links(workspace: Workspace) -> str:
 
 
 def _render_message(workspace: Workspace, message: dict[str, Any], user_select: str) -> str:
+    """Render a message with its author, time and shortcut button. Mentions show names instead of user IDs."""
     known_author = workspace["users"].get(message["user"])
     author = known_author["real_name"] if known_author else message["user"]
     time_label = datetime.fromtimestamp(float(message["ts"]), UTC).strftime("%H:%M:%S UTC")
-    body = _render_message_body(message)
+    ts = escape(message["ts"])
     body = (
-        f'<form method="post"><input type="hidden" name="ts" value="{escape(message["ts"])}">{body}'
+        f'<form method="post"><input type="hidden" name="ts" value="{ts}">{_render_message_body(message)}'
         f'<button name="callback_id" value="{SHORTCUT_CALLBACK_ID}">Add to incident timeline</button> '
         f"{user_select}</form>"
     )
@@ -211,7 +217,6 @@ def _render_message(workspace: Workspace, message: dict[str, Any], user_select: 
         body = body.replace(f"<mark>@{user_id}</mark>", f"<mark>@{escape(user['real_name'])}</mark>")
     thread_label = " in a thread" if message.get("thread_ts") else ""
     edited_label = " (edited)" if message.get("edited") else ""
-    ts = escape(message["ts"])
     return (
         f'<article id="{ts}" data-ts="{ts}"><p><b>{escape(author)}</b> '
         f"<small>{time_label}{thread_label}{edited_label}</small></p>"
@@ -226,15 +231,14 @@ def _render_block(block: dict[str, Any]) -> str:
     if block_type == "header":
         return f"<h3>{_render_text_object(block.get('text'))}</h3>"
     if block_type == "actions":
-        return "<p>" + " ".join(_render_button(element) for element in block.get("elements", [])) + "</p>"
+        buttons = " ".join(_render_button(element) for element in block.get("elements", []))
+        return f"<p>{buttons}</p>"
     if block_type == "context":
-        return (
-            "<p><small>"
-            + " · ".join(_render_text_object(element) for element in block.get("elements", []))
-            + "</small></p>"
-        )
+        context = " · ".join(_render_text_object(element) for element in block.get("elements", []))
+        return f"<p><small>{context}</small></p>"
     fields = "".join(f"<li>{_render_text_object(field)}</li>" for field in block.get("fields") or [])
-    return f"<p>{_render_text_object(block.get('text'))}</p>" + (f"<ul>{fields}</ul>" if fields else "")
+    field_list = f"<ul>{fields}</ul>" if fields else ""
+    return f"<p>{_render_text_object(block.get('text'))}</p>{field_list}"
 
 
 def _render_button(element: dict[str, Any]) -> str:
@@ -242,7 +246,8 @@ def _render_button(element: dict[str, Any]) -> str:
     url = str(element.get("url", ""))
     if url.startswith(("http://", "https://")):
         return f'<a href="{escape(url)}">[{label}]</a>'
-    return f'<button name="action" value="{escape(str(element.get("action_id", "")))}">{label}</button>'
+    action_id = str(element.get("action_id", ""))
+    return f'<button name="action" value="{escape(action_id)}">{label}</button>'
 
 
 def _render_text_object(text: object) -> str:
@@ -254,21 +259,29 @@ def _render_text_object(text: object) -> str:
 
 def _render_mrkdwn(text: str) -> str:
     """Render Slack mrkdwn as HTML. Only tokens in unescaped angle brackets become mentions."""
-    fragments, end = [], 0
+    html = ""
+    position = 0
     for match in LINK_OR_MENTION_RE.finditer(text):
-        fragments += [_render_plain_text(text[end : match.start()]), _render_link_or_mention(match[1] or match[2])]
-        end = match.end()
-    html = BOLD_RE.sub(r"<b>\1</b>", "".join([*fragments, _render_plain_text(text[end:])]))
-    return CODE_RE.sub(r"<code>\1</code>", html).replace("\n", "<br>")
+        bracketed_token, bare_url = match.groups()
+        html += _render_plain_text(text[position : match.start()])
+        html += _render_link_or_mention(bracketed_token or bare_url)
+        position = match.end()
+    html += _render_plain_text(text[position:])
+
+    html = BOLD_RE.sub(r"<b>\1</b>", html)
+    html = CODE_RE.sub(r"<code>\1</code>", html)
+    return html.replace("\n", "<br>")
 
 
 def _render_link_or_mention(token: str) -> str:
+    """Render the content of a Slack `<…>` token as a link, a mention or, if it is neither, literal text."""
     url, _, label = token.partition("|")
     if url.startswith(("http://", "https://")):
         return f'<a href="{_render_plain_text(url)}">{_render_plain_text(label or url)}</a>'
     if not token.startswith(("@", "!", "#")):
         return escape(f"<{token}>")
-    return f"<mark>{escape('@' + token.lstrip('@!'))}</mark>"
+    name = token.lstrip("@!")
+    return f"<mark>@{escape(name)}</mark>"
 
 
 def _render_plain_text(text: str) -> str:

@@ -30,7 +30,7 @@ def register_method(name: str, *scopes: str, writes: bool = False) -> Callable[[
 def require_scopes(world: World, scopes: set[str]) -> None:
     """Reject the call with `missing_scope` unless the bot has all of `scopes`."""
     granted_scopes = set(world.settings("slack")["scopes"])
-    if scopes - granted_scopes:
+    if not scopes.issubset(granted_scopes):
         raise api_error("missing_scope", needed=",".join(sorted(scopes)), provided=",".join(sorted(granted_scopes)))
 
 
@@ -79,7 +79,8 @@ def get_channel(workspace: Workspace, fields: Fields, *, by_name: bool = False) 
     """Look up the channel by ID, or also by name if `by_name` is set. Raises `channel_not_found`."""
     channel_ref = str(fields.get("channel", ""))
     for channel in workspace["channels"].values():
-        if channel_ref == channel["id"] or (by_name and channel_ref.lstrip("#") == channel["name"]):
+        matches_name = by_name and channel_ref.lstrip("#") == channel["name"]
+        if channel_ref == channel["id"] or matches_name:
             return channel
     raise api_error("channel_not_found")
 
@@ -88,7 +89,7 @@ def open_direct_channel(workspace: Workspace, user: str, now: int) -> Channel | 
     """Get or create the bot's direct message channel with a user. Return None if the user is unknown."""
     if user not in workspace["users"]:
         return None
-    channel_id = f"D{user[1:]}"
+    channel_id = f"D{user[1:]}"  # the user ID with its "U" prefix replaced
     return workspace["channels"].setdefault(
         channel_id,
         {
