@@ -40,7 +40,8 @@ class OnboardingProgress:
     """
 
     def __init__(self, person: Person) -> None:
-        self._person, self._organisation_id = person, person.organisation_id
+        self._person = person
+        self._organisation_id = person.organisation_id
 
     @cached_property
     def hosted_environments(self) -> QuerySet[Environment]:
@@ -60,9 +61,8 @@ class OnboardingProgress:
         for level in ACTIONABLE_LEVELS:
             has_findings |= Q(connection__findings__contains=[{"level": level}])
         faulty_hosts = EnvironmentConnection.objects.filter(has_findings, environment=OuterRef("pk"), role="hosting")
-        problems_first = self.hosted_environments.order_by(
-            Exists(faulty_hosts).desc(), *self.hosted_environments.query.order_by
-        )
+        default_ordering = self.hosted_environments.query.order_by
+        problems_first = self.hosted_environments.order_by(Exists(faulty_hosts).desc(), *default_ordering)
         return list(problems_first.prefetch_related("service", "live")[:MAX_LISTED_ENVIRONMENTS])
 
     @cached_property
@@ -85,9 +85,8 @@ class OnboardingProgress:
     def invited_approvers(self) -> list[Person]:
         """The people who will be able to approve once they accept their invitation."""
         invitees = Person.objects.filter(organisation_id=self._organisation_id, membership=Membership.INVITED)
-        return list(
-            invitees.filter(roles__slug__in=list_approver_roles(self._organisation_id)).distinct().order_by("name")
-        )
+        approver_roles = list_approver_roles(self._organisation_id)
+        return list(invitees.filter(roles__slug__in=approver_roles).distinct().order_by("name"))
 
     @cached_property
     def is_single_operator(self) -> bool:
@@ -111,14 +110,11 @@ class OnboardingProgress:
         The first environment is queried separately because it usually matches.
         """
         candidates = chain(self.hosted_environments[:1], self.hosted_environments[1:])
-        return next(
-            (
-                RollbackCandidate(environment, playbook)
-                for environment in candidates
-                for playbook in list_applicable(environment)
-            ),
-            None,
-        )
+        for environment in candidates:
+            playbooks = list_applicable(environment)
+            if playbooks:
+                return RollbackCandidate(environment, playbooks[0])
+        return None
 
     @cached_property
     def stage(self) -> str:
@@ -162,11 +158,13 @@ def get_setup_hint(person: Person) -> SetupHint | None:
     problem, action_label = STAGE_MESSAGES[progress.stage]
     if progress.stage == "people" and progress.invited_approvers:
         problem = f"No one can approve a rollback until {progress.invited_approvers[0].name} accepts the invitation."
-    resolves_itself = progress.stage == "releases"
+    resolves_itself = progress.stage == "releases"  # the next deployment leaves an earlier release to roll back to
     text = NEXT_TARGET_TEXT if resolves_itself else "Rollbacks are unavailable until this is resolved."
     if may(person, ADMINISTER):
         return SetupHint(problem, text, reverse("getting_started:start"), action_label)
-    return SetupHint(problem, text if resolves_itself else f"{text} Contact an administrator.")
+    if not resolves_itself:
+        text += " Contact an administrator."
+    return SetupHint(problem, text)
 
 
 def get_rollback_blocker(organisation_id: UUID, environments: Sequence[Environment]) -> str:
@@ -175,9 +173,10 @@ def get_rollback_blocker(organisation_id: UUID, environments: Sequence[Environme
     status = organisations.values("has_prerequisites", "approvable").get(pk=organisation_id)
     if not status["approvable"]:
         return NO_APPROVER_LABEL
-    if status["has_prerequisites"]:
+    if status["has_prerequisites"]:  # a cheap organisation-wide check that avoids the queries below
         return ""
-    return "" if any(list_applicable(environment) for environment in environments) else NO_PLAYBOOK_LABEL
+    has_playbook = any(list_applicable(environment) for environment in environments)
+    return "" if has_playbook else NO_PLAYBOOK_LABEL
 
 
 def _single_operator_rules(organisation_id: UUID | OuterRef) -> QuerySet[Rule]:
@@ -187,23 +186,24 @@ def _single_operator_rules(organisation_id: UUID | OuterRef) -> QuerySet[Rule]:
 def _approvable_condition() -> Q:
     """Return the condition that one person's rollback can be approved by another, or needs no approval."""
     organisation_id = OuterRef("pk")
-    # An account that was set up through a copied invite link counts as its copier's until it is confirmed.
+    # An unconfirmed account counts as belonging to the user who copied its invite link.
     owner = Case(When(unconfirmed_link_filter(), then=F("invite_link_copied_by")), default=F("pk"))
     # The slice is non-empty only if the participants' accounts have at least two owners.
-    second_member = get_participants(organisation_id).values(owner=owner).distinct()[1:2]
-    return Q(Exists(_single_operator_rules(organisation_id))) | Q(
-        Exists(get_approvers(organisation_id)) & Exists(second_member)
-    )
+    second_owner = get_participants(organisation_id).values(owner=owner).distinct()[1:2]
+    needs_no_approval = Q(Exists(_single_operator_rules(organisation_id)))
+    has_independent_approver = Q(Exists(get_approvers(organisation_id)) & Exists(second_owner))
+    return needs_no_approval | has_independent_approver
 
 
 def _prerequisites_condition() -> Q:
     """Return a cheap condition: hosting, a good release and a playbook exist, not necessarily for the same service."""
     organisation_id = OuterRef("pk")
-    production = Environment.objects.active().filter(organisation_id=organisation_id, connections__role="hosting")
+    hosted = Environment.objects.active().filter(organisation_id=organisation_id, connections__role="hosting")
+    production = hosted.exclude(non_production_filter())
     good_deployments = Deployment.objects.filter(MAY_BE_KNOWN_GOOD, organisation_id=organisation_id, rolled_back_by="")
     targets = good_deployments.exclude(environment__live=F("pk"))
     playbooks = get_available(organisation_id)
-    return Q(Exists(production.exclude(non_production_filter())) & Exists(targets) & Exists(playbooks))
+    return Q(Exists(production) & Exists(targets) & Exists(playbooks))
 
 
 IS_APPROVABLE = Precompiled(Organisation, _approvable_condition, BooleanField())

@@ -48,9 +48,11 @@ def start(request: Request) -> HttpResponse:
     After adding a runner, the user returns with `?provider=` and `?runner=`, and its targets are listed at once.
     """
     may(request.person, ADMINISTER).raise_if_denied()
-    provider, runner = request.GET.get("provider", ""), request.GET.get("runner", "")
+    provider = request.GET.get("provider", "")
+    runner = request.GET.get("runner", "")
     form = _build_form(request, "hosting", {"provider": provider, "runner": runner})
     if not form.needs_runner:
+        # Discovery needs a token, so show an unbound form with only the runner preselected.
         form = _build_form(request, "hosting")
         form.initial = {"network_runner": runner}
     elif form.is_valid():
@@ -82,16 +84,19 @@ def discover_resources(request: Request) -> HttpResponse:
 def create_connection(request: Request) -> HttpResponse:
     """Connect the selected resource, either as production hosting or for an optional role."""
     may(request.person, ADMINISTER).raise_if_denied()
+    # Keep the provider and runner across a new sign-in, but not the rest of the form, which contains secrets.
     selection_form = RunnerSelectionForm(request.POST)
     selection = selection_form.cleaned_data if selection_form.is_valid() else {}
     require_recent_sign_in(request, next_url=reverse("getting_started:start", query=selection), save_form=False)
+
     role = _parse_role(request)
     form = _build_form(request, role, request.POST)
-    if form.is_valid() and (choice := form.get_choice()):
-        connect = (
-            provisioning.connect_production if role == "hosting" else partial(provisioning.connect_for_role, role=role)
-        )
-        if call_with_form_errors(form, lambda: connect(request.organisation, choice, by=request.person)):
+    choice = form.get_choice() if form.is_valid() else None
+    if choice:
+        connect_for_role = partial(provisioning.connect_for_role, role=role)
+        connect = provisioning.connect_production if role == "hosting" else connect_for_role
+        created = call_with_form_errors(form, lambda: connect(request.organisation, choice, by=request.person))
+        if created:
             return redirect("getting_started:start")
     return _render_start_page(request, **{_get_form_key(role): form})
 
@@ -144,31 +149,31 @@ def _build_form(request: Request, role: str, data: Mapping[str, object] | None =
 
 
 def _render_start_page(request: Request, **forms: BaseForm) -> HttpResponse:
+    """Render the onboarding page. `forms` replace the blank forms that have the same context names."""
     has_errors = request.method == "POST" and any(form.errors for form in forms.values())
     progress = OnboardingProgress(request.person)
     environment = progress.hosted_environments.first()
     query = tiles.get_query(request)
+    import_candidates = None
+    if environment and progress.stage == "releases":
+        import_candidates = hosted_releases.list_importable(environment)
+
+    optional_roles = []
+    for role, title in OPTIONAL_ROLES.items():
+        role_form = forms.get(_get_form_key(role)) or ConnectResourceForm(role)
+        optional_roles.append((role, title, role_form, _get_connection_name(environment, role)))
+
     context = {
         "query": query,
         "tiles": tiles.search_tiles(query) if query else [],
         "progress": progress,
         "production_environments": _with_hosting_findings(progress.listed_environments),
         "environment": environment,
-        "import_candidates": hosted_releases.list_importable(environment)
-        if environment and progress.stage == "releases"
-        else None,
+        "import_candidates": import_candidates,
         "host_form": forms.get("host_form") or _build_form(request, "hosting"),
         "approver_form": ApproverForm(request.organisation),
         "may_work_alone": may_work_alone(request.person),
-        "optional_roles": [
-            (
-                role,
-                title,
-                forms.get(_get_form_key(role)) or ConnectResourceForm(role),
-                _get_connection_name(environment, role),
-            )
-            for role, title in OPTIONAL_ROLES.items()
-        ],
+        "optional_roles": optional_roles,
         **forms,
     }
     return render(request, "getting_started/start.html", context, status=422 if has_errors else 200)

@@ -52,23 +52,27 @@ def mark_affected(
     may_lead(by, incident).raise_if_denied()
     if components is not None:
         _mark_components(incident, components, impacts or {}, by=by)
-    if clients is not None and _replace_marks(incident, incident.affected.exclude(client=None), "client", clients):
-        names = ", ".join(client.name for client in clients) or "none specified"
-        record_event(events.CLIENTS_MARKED, incident, by=by, incident=incident, clients=names)
+    if clients is not None:
+        client_marks = incident.affected.exclude(client=None)
+        has_changed = _replace_marks(incident, client_marks, "client", clients)
+        if has_changed:
+            names = ", ".join(client.name for client in clients) or "none specified"
+            record_event(events.CLIENTS_MARKED, incident, by=by, incident=incident, clients=names)
     return incident
 
 
 def list_component_marks(incident: Incident) -> list[ComponentMark]:
     """Return the affected components that the viewer can see, in the order of the services."""
-    marked = [(mark.component, mark.impact) for mark in incident.affected.all() if mark.component]
-    marked.sort(key=lambda pair: (pair[0].position, pair[0].name))
-    services = scope.get_services(incident) if marked else []
-    return [
-        ComponentMark(service, component, impact)
-        for service in services
-        for component, impact in marked
-        if component.service_id == service.pk
-    ]
+    impacts = {mark.component: mark.impact for mark in incident.affected.all() if mark.component}
+    if not impacts:
+        return []
+    components = sorted(impacts, key=lambda component: (component.position, component.name))
+    marks = []
+    for service in scope.get_services(incident):
+        for component in components:
+            if component.service_id == service.pk:
+                marks.append(ComponentMark(service, component, impacts[component]))
+    return marks
 
 
 def get_affected_names(incident: Incident) -> AffectedNames:
@@ -80,10 +84,11 @@ def get_affected_names(incident: Incident) -> AffectedNames:
 def describe_affected(incident: Incident) -> str:
     """Return a public description of what is affected: each service's marked components, or else its name."""
     marks = list_component_marks(incident)
-    return ", ".join(
-        ", ".join(component.name for owner, component, _ in marks if owner == service) or service.name
-        for service in scope.get_services(incident)
-    )
+    descriptions = []
+    for service in scope.get_services(incident):
+        component_names = ", ".join(mark.component.name for mark in marks if mark.service == service)
+        descriptions.append(component_names or service.name)
+    return ", ".join(descriptions)
 
 
 def format_component(name: str, impact: str) -> str:
@@ -96,32 +101,38 @@ def _mark_components(
 ) -> None:
     """Mark the components with one event per service, so that each is hidden from those who cannot see the service."""
     services = scope.get_services(scope.for_viewer(incident, get_visibility(by)))
-    if not {component.service_id for component in components} <= {service.pk for service in services}:
+    service_ids = {service.pk for service in services}
+    if any(component.service_id not in service_ids for component in components):
         raise InvalidInputError(
             "The component belongs to a service that is not affected.", field="parts", code="unknown_reference"
         )
     for service in services:
         own_components = [component for component in components if component.service_id == service.pk]
         marks = incident.affected.filter(component__service=service)
-        has_changed = _replace_marks(incident, marks, "component", own_components)
-        if not (_set_impacts(marks, impacts) or has_changed):
+        components_changed = _replace_marks(incident, marks, "component", own_components)
+        impacts_changed = _set_impacts(marks, impacts)
+        if not components_changed and not impacts_changed:
             continue
+
         stored_impacts = dict(marks.values_list("component", "impact"))
-        names = ", ".join(
-            format_component(component.name, stored_impacts[component.pk]) for component in own_components
-        )
-        parts = (names or "none specified") + (f" in {service.name}" if len(services) > 1 else "")
-        subject = incident if service.pk == incident.service_id else service
-        record_event(events.COMPONENTS_MARKED, subject, by=by, incident=incident, parts=parts)
+        labels = [format_component(component.name, stored_impacts[component.pk]) for component in own_components]
+        description = ", ".join(labels) or "none specified"
+        if len(services) > 1:
+            description += f" in {service.name}"
+        is_primary_service = service.pk == incident.service_id
+        subject = incident if is_primary_service else service
+        record_event(events.COMPONENTS_MARKED, subject, by=by, incident=incident, parts=description)
 
 
 def _set_impacts(marks: QuerySet[IncidentImpact], impacts: Mapping[UUID, str]) -> bool:
     """Set the impacts of these component marks, and return True if anything changed."""
-    has_changed = False
-    for impact in {scope.clean_impact(impact) for impact in impacts.values()}:
-        component_ids = [component_id for component_id in impacts if impacts[component_id] == impact]
-        has_changed |= bool(marks.filter(component__in=component_ids).exclude(impact=impact).update(impact=impact))
-    return has_changed
+    distinct_impacts = {scope.clean_impact(value) for value in impacts.values()}
+    updated_count = 0
+    for impact in distinct_impacts:
+        component_ids = [component_id for component_id, value in impacts.items() if value == impact]
+        outdated_marks = marks.filter(component__in=component_ids).exclude(impact=impact)
+        updated_count += outdated_marks.update(impact=impact)
+    return updated_count > 0
 
 
 def _replace_marks(
@@ -130,11 +141,16 @@ def _replace_marks(
     field_name: str,
     targets: Sequence[ServiceComponent] | Sequence[Client],
 ) -> bool:
-    """Replace `marks`, which are all of one type, and return True if anything changed."""
-    old_ids, new_ids = set(marks.values_list(f"{field_name}_id", flat=True)), {target.pk for target in targets}
+    """Delete and create marks so that they refer to exactly `targets`. Return True if anything changed.
+
+    `field_name` is the marks' foreign key to the targets: "component" or "client".
+    """
+    id_field = f"{field_name}_id"
+    old_ids = set(marks.values_list(id_field, flat=True))
+    new_ids = {target.pk for target in targets}
     marks.exclude(**{f"{field_name}__in": new_ids}).delete()
     IncidentImpact.objects.bulk_create(
-        IncidentImpact(organisation_id=incident.organisation_id, incident=incident, **{f"{field_name}_id": target_id})
+        IncidentImpact(organisation_id=incident.organisation_id, incident=incident, **{id_field: target_id})
         for target_id in new_ids - old_ids
     )
     return old_ids != new_ids

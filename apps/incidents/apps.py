@@ -40,7 +40,8 @@ class IncidentsConfig(AppConfig):
         from apps.timeline.live import stream
 
         # REST API streams: one item per event of the incident.
-        internal_topic, stakeholder_topic = streams.ITEM_TOPICS[streams.INTERNAL], streams.ITEM_TOPICS[streams.EXTERNAL]
+        internal_topic = streams.ITEM_TOPICS[streams.INTERNAL]
+        stakeholder_topic = streams.ITEM_TOPICS[streams.EXTERNAL]
         shared_topic, public_topic = streams.ANONYMOUS_ITEM_TOPICS
         stream.register_topic(
             internal_topic, concerns=streams.is_incident_event, serialize_event=streams.serialize_event

@@ -38,9 +38,17 @@ def build_row_parser(context: ImportContext) -> RowParser:
         if status.skip_reason:
             return ImportEntry.for_skipped_row(row, status.skip_reason)
         name = normalise_whitespace(validation.clean_name(row.cells.get("name", ""), "name", limit=120))
-        existing_name = existing_names.get(name.casefold())
+        key = name.casefold()
+        existing_name = existing_names.get(key)
         duplicate_message = f"Already exists as {existing_name}." if existing_name else ""
-        return ImportEntry(name.casefold(), name, name, duplicate_message, {"status": status.label}, status.warnings)
+        return ImportEntry(
+            key=key,
+            summary=name,
+            value=name,
+            skip_reason=duplicate_message,
+            details={"status": status.label},
+            warnings=status.warnings,
+        )
 
     return parse_row
 

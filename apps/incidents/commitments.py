@@ -65,10 +65,10 @@ def list_open_follow_ups(incident: Incident) -> list[FollowUp]:
 
 def iter_acknowledgements(incident: Incident) -> Iterable[FollowUp]:
     """Yield a follow-up for each person who has to acknowledge an action that was taken without approval."""
-    for acknowledgement in PendingAcknowledgement.objects.filter(incident=incident, person__active=True).select_related(
-        "person", "approval_request"
-    ):
-        name, acknowledged_at = acknowledgement.person.name, acknowledgement.acknowledged_at
+    acknowledgements = PendingAcknowledgement.objects.filter(incident=incident, person__active=True)
+    for acknowledgement in acknowledgements.select_related("person", "approval_request"):
+        name = acknowledgement.person.name
+        acknowledged_at = acknowledgement.acknowledged_at
         yield FollowUp(
             title=f"Acknowledgement from {name}: {acknowledgement.approval_request.title}",
             owner=name,

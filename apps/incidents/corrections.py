@@ -45,39 +45,52 @@ def correct(incident: Incident, *, by: Actor, **fields: Any) -> Incident:
     if "resolved_at" in fields:
         _validate_end_time_change(incident, fields["resolved_at"])
     new_values = {name: FIELD_CLEANERS[name](value) for name, value in fields.items()}
-    old_values = {
-        name: getattr(incident, name) for name, value in new_values.items() if getattr(incident, name) != value
-    }
-    if not old_values:
+    changed_fields = [name for name, value in new_values.items() if getattr(incident, name) != value]
+    if not changed_fields:
         return incident
-    if not RULE_FIELDS.isdisjoint(old_values):
+    affects_approval_rules = any(name in RULE_FIELDS for name in changed_fields)
+    if affects_approval_rules:
         may_reassess(by, incident).raise_if_denied()
-    for name in old_values:
+
+    old_values = {name: getattr(incident, name) for name in changed_fields}
+    for name in changed_fields:
         setattr(incident, name, new_values[name])
-    if "started_at" in old_values and incident.started_at > incident.declared_at:
+    _validate_changed_times(incident, changed_fields)
+    incident.save(update_fields=changed_fields)
+    _record_corrections(incident, old_values, by)
+    return incident
+
+
+def _validate_changed_times(incident: Incident, changed_fields: list[str]) -> None:
+    if "started_at" in changed_fields and incident.started_at > incident.declared_at:
         raise InvalidInputError(
             "The start time must not be later than the time the incident was declared. Nothing was changed.",
             field="started_at",
         )
-    if changed_time := next((name for name in ("resolved_at", "started_at") if name in old_values), None):
-        incident_fields.validate_period(incident.started_at, incident.resolved_at, field=changed_time)
-    incident.save(update_fields=list(old_values))
-    if old_values.pop("title", None):
+    if "resolved_at" in changed_fields:
+        incident_fields.validate_period(incident.started_at, incident.resolved_at, field="resolved_at")
+    elif "started_at" in changed_fields:
+        incident_fields.validate_period(incident.started_at, incident.resolved_at, field="started_at")
+
+
+def _record_corrections(incident: Incident, old_values: Mapping[str, object], by: Actor) -> None:
+    """Record one event for a changed title, and one for all other changed fields."""
+    if old_values.get("title"):
         declared_event = Event.objects.for_incident(incident.pk).filter(kind=events.DECLARED.name).first()
         record_event(
             events.TITLE_CORRECTED, incident, by=by, incident=incident, revises=declared_event, title=incident.title
         )
-    if old_values:
-        changes = [
-            f"{FIELD_LABELS[name]} from {format_value(old_value)} to {format_value(new_values[name])}"
-            for name, old_value in old_values.items()
-        ]
+    changes = []
+    for name, old_value in old_values.items():
+        if name != "title":
+            new_value = getattr(incident, name)
+            changes.append(f"{FIELD_LABELS[name]} from {format_value(old_value)} to {format_value(new_value)}")
+    if changes:
         record_event(events.FACTS_CORRECTED, incident, by=by, incident=incident, changes="; ".join(changes))
-    return incident
 
 
 def _validate_end_time_change(incident: Incident, resolved_at: datetime | None) -> None:
-    """A correction never resolves or reopens an incident, because those actions have checks of their own."""
+    """Raise if the change would resolve or reopen the incident, because those actions have checks of their own."""
     if incident.resolved_at is None:
         raise ApplicationError(
             f"{incident.reference} is still open. Nothing was changed. Enter the end time when you resolve it.",

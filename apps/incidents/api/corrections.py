@@ -53,7 +53,7 @@ class IncidentReopening(rest_api.Body):
 @router.post("/incidents/{id}/severity", response=VisibleIncident, summary="Change incident severity")
 @rest_api.idempotent
 def create_severity(request: Request, id: str, body: IncidentSeverityChange) -> VisibleIncident:
-    """Also allowed after the incident is resolved; the metrics reflect the change."""
+    """Changes the severity, even after the incident is resolved. The metrics reflect the change."""
     incident = _get_incident_for_write(request, id)
     assessors = [
         rest_api.resolve_reference(Person, request, "assessed_with", pk=person_id) for person_id in body.assessed_with
@@ -67,25 +67,25 @@ def create_severity(request: Request, id: str, body: IncidentSeverityChange) -> 
 @router.post("/incidents/{id}/commander", response=VisibleIncident, summary="Assign the incident commander")
 @rest_api.idempotent
 def assign_commander(request: Request, id: str, body: IncidentCommanderChange | None = None) -> VisibleIncident:
-    """Also allowed after the incident is resolved."""
+    """Assigns the commander, by default the token's owner. Also allowed after the incident is resolved."""
     incident = _get_incident_for_write(request, id)
-    commander_id = body.commander if body else None
-    commander = (
-        rest_api.resolve_reference(Person, request, "commander", pk=commander_id)
-        if commander_id
-        else rest_api.require_person(request)
-    )
-    return reload_and_serialize(request, lifecycle.assign_command(incident, by=request.actor, commander=commander))
+    if body and body.commander:
+        commander = rest_api.resolve_reference(Person, request, "commander", pk=body.commander)
+    else:
+        commander = rest_api.require_person(request)
+    incident = lifecycle.assign_command(incident, by=request.actor, commander=commander)
+    return reload_and_serialize(request, incident)
 
 
 @router.post("/incidents/{id}/cause", response=VisibleIncident, summary="Identify the cause")
 @rest_api.idempotent
 def create_cause(request: Request, id: str, body: IncidentCause) -> VisibleIncident:
-    """The suspect can be changed later, even after the incident is resolved."""
+    """Records the release suspected of causing the incident. It can be changed later, even after resolution."""
     incident = _get_incident_for_write(request, id)
     deployments = Deployment.objects.filter(environment__in=scope.get_environment_ids(incident))
     suspect_id = resolve_deployment_id(body.suspect) if body.suspect else None
     suspect = rest_api.resolve_reference(deployments, request, "suspect", pk=suspect_id) if suspect_id else None
+    # An explicit null means that no release was the cause. An omitted field keeps the current suspect.
     no_release = suspect is None and "suspect" in body.model_fields_set
     incident = lifecycle.identify(
         incident, by=request.actor, suspect=suspect, reason=body.reason, no_release=no_release
@@ -97,9 +97,9 @@ def create_cause(request: Request, id: str, body: IncidentCause) -> VisibleIncid
 @rest_api.idempotent
 def create_reopening(request: Request, id: str, body: IncidentReopening) -> VisibleIncident:
     """The incident keeps its ID and is counted once in metrics. Returns 409 if the incident is already open."""
-    return reload_and_serialize(
-        request, lifecycle.reopen(_get_incident_for_write(request, id), by=request.actor, reason=body.reason)
-    )
+    incident = _get_incident_for_write(request, id)
+    incident = lifecycle.reopen(incident, by=request.actor, reason=body.reason)
+    return reload_and_serialize(request, incident)
 
 
 def _get_incident_for_write(request: Request, incident_id: str) -> Incident:

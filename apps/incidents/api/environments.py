@@ -58,7 +58,10 @@ class ComponentImpact(rest_api.Body):
 )
 @rest_api.idempotent
 def set_incident_environment(request: Request, id: str, body: EnvironmentImpact) -> VisibleIncident:
-    """Requires permission to declare incidents in the environment. The primary one decides who sees the incident."""
+    """Adds an affected environment or sets its impact. Requires permission to declare incidents there.
+
+    The incident's primary environment decides who can see the incident.
+    """
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id)
     scope_changes.set_impacts(incident, resolve_impacts(request, [body]), by=request.actor)
@@ -78,16 +81,19 @@ def remove_incident_environment(request: Request, id: str, environment_id: str) 
 
 
 def resolve_impacts(request: Request, entries: Sequence[NewAffectedEnvironment]) -> list[ImpactChange]:
-    """Look up the environments. Raises `InvalidInputError` for one that is unknown or listed twice."""
-    changes = [
-        ImpactChange(
-            lookup.resolve_environment(request, lookup.resolve_service(request, entry.service), entry.environment),
-            impact=(entry.impact or "") if "impact" in entry.model_fields_set else None,
-            recovered=getattr(entry, "recovered", None),
-        )
-        for entry in entries
-    ]
-    if len({change.environment for change in changes}) < len(changes):
+    """Convert request entries to impact changes. Raises `InvalidInputError` for an unknown or repeated environment."""
+    changes = []
+    for entry in entries:
+        service = lookup.resolve_service(request, entry.service)
+        environment = lookup.resolve_environment(request, service, entry.environment)
+        impact = None  # leaves the impact unchanged
+        if "impact" in entry.model_fields_set:
+            impact = entry.impact or ""  # a blank impact follows the incident's severity
+        recovered = entry.recovered if isinstance(entry, EnvironmentImpact) else None
+        changes.append(ImpactChange(environment, impact=impact, recovered=recovered))
+
+    distinct_environments = {change.environment for change in changes}
+    if len(distinct_environments) < len(changes):
         raise InvalidInputError("An environment is listed twice. Nothing was changed.", field="environments")
     return changes
 
@@ -102,7 +108,7 @@ class ComponentSelection(NamedTuple):
 def resolve_components(
     request: Request, primary: Service, names: Sequence[str], entries: Sequence[ComponentImpact]
 ) -> ComponentSelection:
-    """Look up `names` in the primary service and `entries` in theirs.
+    """Look up the components of a request. `names` belong to the primary service; an entry may name another service.
 
     Raises `InvalidInputError` (`unknown_reference`).
     """
@@ -110,12 +116,16 @@ def resolve_components(
     def resolve(service: Service, field: str, name: str) -> ServiceComponent:
         return rest_api.resolve_reference(ServiceComponent.objects.filter(service=service), request, field, name=name)
 
+    entry_components = []
     impacts = {}
     for entry in entries:
         service = lookup.resolve_service(request, entry.service) if entry.service else primary
-        impacts[resolve(service, "components", entry.name)] = entry.impact or ""
-    components = dict.fromkeys([*(resolve(primary, "component_names", name) for name in names), *impacts])
-    return ComponentSelection(list(components), {component.pk: impact for component, impact in impacts.items()})
+        component = resolve(service, "components", entry.name)
+        entry_components.append(component)
+        impacts[component.pk] = entry.impact or ""
+    named_components = [resolve(primary, "component_names", name) for name in names]
+    unique_components = list(dict.fromkeys(named_components + entry_components))
+    return ComponentSelection(unique_components, impacts)
 
 
 def resolve_selected_environment(
@@ -132,7 +142,9 @@ def resolve_selected_environment(
     if selected_service.pk == incident.service_id:
         return incident.environment
     visible = selected_service.environments.visible_to(request.actor).select_related("service", "live")
-    candidates = list(visible.filter(pk__in=incident.affected_environments.values("environment")) or visible.active())
+    candidates = list(visible.filter(pk__in=incident.affected_environments.values("environment")))
+    if not candidates:
+        candidates = list(visible.active())
     if len(candidates) != 1:
         raise InvalidInputError(f"Specify an environment of {selected_service.slug}.", field="environment")
     return candidates[0]

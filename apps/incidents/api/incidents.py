@@ -187,20 +187,25 @@ def _build_commander_filter(id_or_email: str) -> Q:
 @router.post("/incidents", response={201: VisibleIncident}, summary="Declare an incident")
 @rest_api.idempotent
 def create_incident(request: Request, body: NewIncident) -> Status[VisibleIncident]:
-    """The token's owner is the incident commander until another user takes command."""
+    """Declares an incident. The token's owner is its commander until another user takes command."""
     rest_api.require_scope(request, rest_api.WRITE)
     service = rest_api.resolve_reference(Service, request, "service", slug__or_former=body.service)
     environment = rest_api.resolve_reference(
         service.environments.all(), request, "environment", name__or_former=body.environment
     )
+
+    impact_changes = resolve_impacts(request, body.environments)
+    if body.impact:  # the impact on the primary environment
+        impact_changes.append(ImpactChange(environment, body.impact))
+    selection = resolve_components(request, service, body.component_names, body.components)
+
     fields = body.model_dump(exclude={"service", "environment", "component_names", "impact"})
-    fields["environments"] = resolve_impacts(request, body.environments)
-    if body.impact:
-        fields["environments"].append(ImpactChange(environment, body.impact))
-    fields["components"], fields["component_impacts"] = resolve_components(
-        request, service, body.component_names, body.components
+    fields.update(
+        environments=impact_changes,
+        components=selection.components,
+        component_impacts=selection.impacts,
+        clients=resolve_clients(request, body.clients),
     )
-    fields["clients"] = resolve_clients(request, body.clients)
     incident = lifecycle.declare(
         request.organisation, by=request.actor, service=service, environment=environment, **fields
     )
@@ -216,7 +221,7 @@ def get_incident(request: Request, id: str) -> VisibleIncident:
 
 @router.patch("/incidents/{id}", response=VisibleIncident, summary="Update an incident")
 def correct_incident(request: Request, id: str, body: IncidentUpdate) -> VisibleIncident:
-    """Also allowed after the incident is resolved. The audit log keeps the original values, and no email is sent.
+    """Corrects an incident, even a resolved one. The audit log keeps the original values, and no email is sent.
 
     `service` and `environment` move the incident. Existing runs keep their environment, plan and approvers, and an
     environment with an unfinished run stays affected.
@@ -250,7 +255,7 @@ def create_resolution(request: Request, id: str, body: IncidentResolution | None
 @router.post("/incidents/{id}/privacy", response={201: VisibleIncident}, summary="Set the privacy risk")
 @rest_api.idempotent
 def create_privacy_judgement(request: Request, id: str, body: IncidentPrivacyRisk) -> Status[VisibleIncident]:
-    """Open approval requests that now require different approvers are withdrawn; submit them again."""
+    """Sets the privacy risk. Open approval requests that now need other approvers are withdrawn; submit them again."""
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     lifecycle.set_privacy_risk(incident, by=request.actor, at_risk=body.at_risk, reason=body.reason)
@@ -297,4 +302,5 @@ def get_stream(request: Request, id: str, after: int = 0) -> StreamingHttpRespon
     Resume with `Last-Event-ID` or `?after=`.
     """
     incident = get_unmerged_or_404(request, id)
+    # `after` is declared for the OpenAPI schema; `get_resume_seq` reads it from the request.
     return streams.item_stream(incident, request.actor, stream.get_resume_seq(request))

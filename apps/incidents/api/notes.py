@@ -91,14 +91,14 @@ def create_note(request: Request, id: str, body: NewNote) -> Status[NoteResponse
     """Notes are internal. With `occurred_at`, the note appears at that time in the timeline."""
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id)
-    fields = body.model_dump()
-    return Status(201, NoteResponse.from_model(notes.add_note(incident, by=rest_api.require_person(request), **fields)))
+    note = notes.add_note(incident, by=rest_api.require_person(request), **body.model_dump())
+    return Status(201, NoteResponse.from_model(note))
 
 
 @router.post("/notes/{id}/corrections", response={201: NoteResponse}, summary="Edit your note")
 @rest_api.idempotent
 def create_correction(request: Request, id: str, body: NewNote) -> Status[NoteResponse]:
-    """The audit log keeps the previous text."""
+    """Replaces the note's text. The audit log keeps the previous text."""
     rest_api.require_scope(request, rest_api.WRITE)
     note = rest_api.get_or_404(Note, request, pk=id)
     note = notes.correct(note, by=rest_api.require_person(request), **body.model_dump())

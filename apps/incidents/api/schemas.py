@@ -147,7 +147,7 @@ class IncidentSummaryResponse(PublicIncidentResponse):
     @classmethod
     def from_model(cls, incident: Incident) -> Self:
         public = PublicIncidentResponse.from_model(incident)
-        public.html_url = settings.BASE_URL + incident.get_absolute_url()
+        public.html_url = settings.BASE_URL + incident.get_absolute_url()  # the internal page, not the status page
         suspect = incident.visible_suspect
         return cls(
             **dict(public),
@@ -172,7 +172,7 @@ class IncidentResponse(IncidentSummaryResponse):
     @classmethod
     def from_model(cls, incident: Incident) -> Self:
         summary_fields = dict(IncidentSummaryResponse.from_model(incident))
-        del summary_fields["suspect"]
+        del summary_fields["suspect"]  # replaced by the highest-ranked suspect below
         suspects = [
             IncidentSuspect(
                 id=suspect.deployment.pk,

@@ -86,9 +86,9 @@ def define_severity(request: Request, severity: str, body: SeverityDefinitionUpd
     """The definition is shown wherever a severity is selected."""
     rest_api.require_scope(request, rest_api.ADMIN)
     fields = body.model_dump()
-    return SeverityDefinitionResponse.model_validate(
-        terms.define_severity(request.organisation, by=rest_api.get_actor(request), severity=severity, **fields)
-    )
+    actor = rest_api.get_actor(request)
+    definition = terms.define_severity(request.organisation, by=actor, severity=severity, **fields)
+    return SeverityDefinitionResponse.model_validate(definition)
 
 
 @router.get("/clients", response=rest_api.Page[ClientResponse], summary="List clients")
@@ -123,7 +123,7 @@ def import_clients(request: Request, options: Query[import_api.ImportOptions]) -
     "/incidents/{id}/affected", response=VisibleIncident, summary="Set affected environments, components and clients"
 )
 def set_affected(request: Request, id: str, body: IncidentScopeUpdate) -> VisibleIncident:
-    """Components are named on the status page; clients never are."""
+    """Replaces each list in the request. Components are named on the status page; clients never are."""
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     clients = None if body.clients is None else resolve_clients(request, body.clients)
@@ -133,9 +133,12 @@ def set_affected(request: Request, id: str, body: IncidentScopeUpdate) -> Visibl
     has_components = body.component_names is not None or body.components is not None
     with transaction.atomic():
         if body.environments is not None:
-            set_impacts(incident, resolve_impacts(request, body.environments), by=request.actor, replace=True)
-        if body.components is None:  # `component_names` alone replaces only the primary service's components
-            marks = list_component_marks(get_unmerged_or_404(request, id))
+            impact_changes = resolve_impacts(request, body.environments)
+            set_impacts(incident, impact_changes, by=request.actor, replace=True)
+        if body.components is None:
+            # `component_names` alone replaces only the primary service's components, so keep the other services'.
+            reloaded_incident = get_unmerged_or_404(request, id)
+            marks = list_component_marks(reloaded_incident)
             components += [mark.component for mark in marks if mark.service != incident.service]
         mark_affected(
             incident,
@@ -152,7 +155,9 @@ def resolve_clients(request: Request, names: Sequence[str]) -> list[Client]:
     clients_by_name = {
         client.name: client for client in Client.objects.filter(organisation=request.organisation, name__in=names)
     }
+    unique_names = dict.fromkeys(names)
+    # For a name that the bulk query missed, `resolve_reference` raises the standard error.
     return [
         clients_by_name.get(name) or rest_api.resolve_reference(Client, request, "clients", name=name)
-        for name in dict.fromkeys(names)
+        for name in unique_names
     ]
