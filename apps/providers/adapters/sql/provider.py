@@ -195,7 +195,9 @@ class Sql(Provider):
             return [text for text in errors if text]
         errors = [*scripts.validate_script(params["script"]), *_validate_safeguards(call)]
         if call.action == RUN_VERIFIED_SCRIPT.name:
-            errors += [text for text in (scripts.validate_read_query(params["verification_query"]),) if text]
+            query_error = scripts.validate_read_query(params["verification_query"])
+            if query_error:
+                return [*errors, query_error]
         return errors
 
     def list_queries(self, call: ActionCall) -> Sequence[str]:
@@ -203,9 +205,8 @@ class Sql(Provider):
         params = call.parameters
         named_queries = params.get("queries") or {}
         count_queries = named_queries.values() if isinstance(named_queries, dict) else ()
-        return [
-            str(query) for query in (params.get("verification_query"), params.get("query"), *count_queries) if query
-        ]
+        candidates = (params.get("verification_query"), params.get("query"), *count_queries)
+        return [str(query) for query in candidates if query]
 
     def validate_check(self, call: ActionCall) -> Sequence[str]:
         """Return validation errors for a check: it needs a single read-only query, or something to count."""
@@ -265,7 +266,9 @@ class Sql(Provider):
     def call_seconds(self, access: ConnectionConfig, call: ActionCall) -> float:
         """Return the sum of a script's timeouts, capped at the action's limit. A copy gets the full limit."""
         max_seconds = super().call_seconds(access, call)
-        return max_seconds if call.action == COPY_TABLES.name else min(script_run.get_max_seconds(call), max_seconds)
+        if call.action == COPY_TABLES.name:
+            return max_seconds
+        return min(script_run.get_max_seconds(call), max_seconds)
 
     def preview_data_loss(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
         """Preview a script: its statement counts and the safety copy taken before it."""
@@ -280,11 +283,16 @@ class Sql(Provider):
 
 def _validate_safeguards(call: ActionCall) -> list[str]:
     """Return validation errors for a script's safety copy and timeout parameters."""
-    params, errors = call.parameters, []
-    if bool(params.get("copy")) is bool(params.get("no_copy_reason")):
+    params = call.parameters
+    has_copy = bool(params.get("copy"))
+    has_reason = bool(params.get("no_copy_reason"))
+    errors = []
+    if has_copy == has_reason:  # both or neither
         errors.append("Specify either a safety copy (“copy”) or a reason for not having one (“no_copy_reason”).")
-    elif params.get("copy") and (error := safety_copy.validate_name(params["copy"])):
-        errors.append(error)
+    elif has_copy:
+        name_error = safety_copy.validate_name(params["copy"])
+        if name_error:
+            errors.append(name_error)
     for name in ("statement_seconds", "lock_seconds"):
         if params.get(name) is not None and not 0 < params[name] <= MAX_CALL_SECONDS:
             errors.append(f"“{name}” must be greater than 0 and at most {MAX_CALL_SECONDS:g}.")

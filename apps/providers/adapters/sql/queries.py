@@ -60,15 +60,17 @@ def observe_script(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     text = f"The query returned “{_format_value(actual)}”; expected “{_format_value(expected)}”."
     if in_progress:
         text = f"The script is still running. {text}"
-    state = ObservedState.DESIRED if actual == expected else ObservedState.OTHER
+    if actual == expected:
+        return Observation(ObservedState.DESIRED, text, identity={"value": actual}, readings={"value": actual})
     return Observation(
-        state, text, {"value": actual}, {"value": actual}, in_progress=in_progress and state is ObservedState.OTHER
+        ObservedState.OTHER, text, identity={"value": actual}, readings={"value": actual}, in_progress=in_progress
     )
 
 
 def observe_copy(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe whether this step has made its copy. A copy from an earlier run is stale and does not count."""
-    name, tables = call.parameters["copy"], call.parameters["tables"]
+    name = call.parameters["copy"]
+    tables = call.parameters["tables"]
     with read_only_connection(access) as connection:
         in_progress = attempt is not None and _has_open_transaction(connection, attempt)
         copy = safety_copy.find_copy(connection, name)
@@ -85,11 +87,14 @@ def check_query(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     expected = call.parameters.get("equals")
     with read_only_connection(access) as connection:
         actual = fetch_safe_scalar(connection, call.parameters["query"])
-    text = f"The query returned “{_format_value(actual)}”" + (
-        f"; expected “{_format_value(expected)}”." if expected is not None else "."
-    )
-    passed = actual is not None if expected is None else actual == expected
-    return CheckResult(passed, text, (("done" if passed else "failed", text),))
+    if expected is None:
+        passed = actual is not None
+        text = f"The query returned “{_format_value(actual)}”."
+    else:
+        passed = actual == expected
+        text = f"The query returned “{_format_value(actual)}”; expected “{_format_value(expected)}”."
+    mark = "done" if passed else "failed"
+    return CheckResult(passed, text, readings=((mark, text),))
 
 
 def check_migration(access: ConnectionConfig, call: ActionCall) -> CheckResult:
@@ -108,15 +113,11 @@ def build_preview(access: ConnectionConfig, call: ActionCall) -> DestructivePrev
     with read_only_connection(access) as connection:
         refusals = _list_write_blockers(connection)
         copy_text = _describe_safety_copy(connection, params.get("copy"), params.get("no_copy_reason"))
+
+    loss_text = f"Any data the script changes or deletes in {client.describe_database(access)}: {statement_summary}."
     expected_rows = params.get("expected_rows")
-    rows_note = (
-        f" The script is rolled back unless it changes exactly {expected_rows:g} rows."
-        if expected_rows is not None
-        else ""
-    )
-    loss_text = (
-        f"Any data the script changes or deletes in {client.describe_database(access)}: {statement_summary}.{rows_note}"
-    )
+    if expected_rows is not None:
+        loss_text += f" The script is rolled back unless it changes exactly {expected_rows:g} rows."
     return DestructivePreview(loss_text, copy_text, refusals=refusals)
 
 
@@ -131,9 +132,14 @@ def _describe_safety_copy(connection: Connection, name: str | None, no_copy_reas
 
 def _list_write_blockers(connection: Connection) -> list[str]:
     row = connection.execute("SELECT pg_is_in_recovery(), current_setting('default_transaction_read_only')").fetchone()
-    if row and row[0]:
+    if not row:
+        return []
+    is_standby, read_only_setting = row
+    if is_standby:
         return ["This server is a read-only standby. Connect to the primary."]
-    return ["The role is read-only (default_transaction_read_only is on)."] if row and row[1] == "on" else []
+    if read_only_setting == "on":
+        return ["The role is read-only (default_transaction_read_only is on)."]
+    return []
 
 
 def _has_open_transaction(connection: Connection, attempt: AttemptContext) -> bool:
@@ -141,7 +147,8 @@ def _has_open_transaction(connection: Connection, attempt: AttemptContext) -> bo
     row = connection.execute(
         "SELECT pg_try_advisory_xact_lock_shared(hashtextextended(%s, 0))", [get_lock_key(attempt)]
     ).fetchone()
-    return not (row and row[0])
+    acquired_lock = row is not None and row[0]
+    return not acquired_lock
 
 
 def _format_value(text: str | None) -> str:

@@ -16,7 +16,8 @@ MAX_COUNTS = 50
 
 def validate_parameters(params: Mapping[str, Any]) -> Sequence[str]:
     """Return validation errors for the table names and count queries."""
-    tables, queries = params.get("tables") or [], params.get("queries") or {}
+    tables = params.get("tables") or []
+    queries = params.get("queries") or {}
     if not isinstance(queries, dict) or not all(isinstance(query, str) for query in queries.values()):
         return ("“queries” must be a mapping of names to queries: {open orders: SELECT count(*) FROM …}.",)
     if not 0 < len(tables) + len(queries) <= MAX_COUNTS:
@@ -30,7 +31,8 @@ def validate_parameters(params: Mapping[str, Any]) -> Sequence[str]:
 
 def count_rows(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     """Count each table and run each query in the same snapshot. Raises ProviderError."""
-    queries_by_name = {table: _build_count_query(table) for table in call.parameters.get("tables") or []}
+    tables = call.parameters.get("tables") or []
+    queries_by_name = {table: _build_count_query(table) for table in tables}
     queries_by_name |= call.parameters.get("queries") or {}
     with read_only_connection(access) as connection:
         counts = {

@@ -61,14 +61,17 @@ def validate_name(name: str) -> str:
 
 def validate_tables(tables: Sequence[str]) -> Sequence[str]:
     """Return validation errors for the names of the tables to copy."""
-    errors = [
-        f"Invalid table name “{name}”: expected table or schema.table, such as public.orders."
-        for name in tables
-        if len(name.split(".")) > 2 or not all(_IDENTIFIER_RE.match(part) for part in name.split("."))
-    ]
-    if len({_strip_schema(name) for name in tables}) < len(tables):
+    if not tables:
+        return ("Specify at least one table.",)
+    errors = []
+    for name in tables:
+        identifiers = name.split(".")
+        if len(identifiers) > 2 or not all(map(_IDENTIFIER_RE.match, identifiers)):
+            errors.append(f"Invalid table name “{name}”: expected table or schema.table, such as public.orders.")
+    unique_names = {_strip_schema(name) for name in tables}
+    if len(unique_names) < len(tables):
         errors.append("Tables with the same name must be in separate copies.")
-    return errors if tables else ("Specify at least one table.",)
+    return errors
 
 
 def get_schema_name(name: str) -> str:
@@ -87,7 +90,9 @@ def find_copy(connection: Connection, name: str) -> SafetyCopy | None:
     if row is None:
         return None
     schema_oid, tables, comment = row
-    created_text, marker, run = [*comment.split("\n"), "", ""][:3]  # pad, in case the comment has fewer lines
+    # `create_copy` stores three lines in the schema's comment. Missing lines read as empty.
+    padded_lines = [*comment.split("\n"), "", ""]
+    created_text, marker, run, *_ = padded_lines
     return SafetyCopy(schema_oid, tables, created_text, marker, run)
 
 
@@ -99,15 +104,17 @@ def create_copy(
     An older copy with the same name is renamed. Raises psycopg.Error, or ProviderError if the older copy lacks any of
     these tables.
     """
-    schema, started_at = get_schema_name(name), datetime.now(UTC)
+    schema = get_schema_name(name)
+    started_at = datetime.now(UTC)
     client.set_timeouts(connection, statement=timeout_seconds, lock=min(timeout_seconds, LOCK_TIMEOUT_SECONDS))
     lines = _rename_older_copy(connection, name, tables)
     connection.execute(sql.SQL("CREATE SCHEMA {}").format(sql.Identifier(schema)))
     for table in tables:
-        create_statement = sql.SQL("CREATE TABLE {} AS TABLE {}").format(
-            sql.Identifier(schema, _strip_schema(table)), sql.Identifier(*split_table_name(table))
-        )
-        lines.append(f"{table}: {connection.execute(create_statement).rowcount} rows.")
+        source = sql.Identifier(*split_table_name(table))
+        destination = sql.Identifier(schema, _strip_schema(table))
+        cursor = connection.execute(sql.SQL("CREATE TABLE {} AS TABLE {}").format(destination, source))
+        lines.append(f"{table}: {cursor.rowcount} rows.")
+
     # `find_copy` and `SafetyCopy.is_recent` parse this comment, including on existing copies. Keep its format.
     comment = (
         f"Safety copy by the Rollback Portal, made {started_at:%Y-%m-%d %H:%M} UTC\n{attempt.marker}\n{attempt.run}"
@@ -126,7 +133,8 @@ def _rename_older_copy(connection: Connection, name: str, tables: Sequence[str])
     older_copy = find_copy(connection, name)
     if older_copy is None:
         return []
-    if older_copy.tables and (missing_tables := older_copy.list_missing_tables(tables)):
+    missing_tables = older_copy.list_missing_tables(tables)
+    if older_copy.tables and missing_tables:
         raise ProviderError(
             f"Copy “{name}” already exists and does not include {', '.join(missing_tables)}. Nothing was "
             "changed. Choose another name."

@@ -94,7 +94,8 @@ def run_in_transaction(access: ConnectionConfig, attempt: AttemptContext, body: 
 
 def copy_tables(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Copy the call's tables, unless an earlier attempt of the step already did. Raises NotSentError."""
-    name, tables = call.parameters["copy"], call.parameters["tables"]
+    name = call.parameters["copy"]
+    tables = call.parameters["tables"]
 
     def execute(connection: Connection, watchdog: Watchdog, state: TransactionState) -> None:
         existing_copy = safety_copy.find_copy(connection, name)
@@ -114,7 +115,7 @@ def get_lock_key(attempt: AttemptContext) -> str:
 
 
 def _begin_with_lock(connection: Connection, attempt: AttemptContext) -> None:
-    """Recheck the permit now that the connection is open, then begin and take the advisory lock."""
+    """Check that the attempt may still proceed, then begin the transaction and take the step's advisory lock."""
     _require_permit(attempt)
     connection.execute("BEGIN")
     client.abort_on_disconnect(connection)
@@ -122,7 +123,8 @@ def _begin_with_lock(connection: Connection, attempt: AttemptContext) -> None:
     row = connection.execute(
         "SELECT pg_try_advisory_xact_lock(hashtextextended(%s, 0))", [get_lock_key(attempt)]
     ).fetchone()
-    if not row or not row[0]:
+    acquired_lock = row is not None and row[0]
+    if not acquired_lock:
         text = "An earlier attempt of this step still has an open transaction. This attempt made no changes."
         raise TransactionAbortedError(
             Outcome(OutcomeKind.RETRY_LATER, text, retry_after_seconds=RETRY_AFTER_SECONDS, retryable=True)
@@ -130,6 +132,7 @@ def _begin_with_lock(connection: Connection, attempt: AttemptContext) -> None:
 
 
 def _execute_statements(connection: Connection, watchdog: Watchdog, state: TransactionState, call: ActionCall) -> None:
+    """Execute the script's statements, record their results in `state`, then check the plan's expectations."""
     params = call.parameters
     statement_seconds = float(params.get("statement_seconds") or DEFAULT_STATEMENT_SECONDS)
     lock_seconds = float(params.get("lock_seconds") or DEFAULT_LOCK_SECONDS)
@@ -142,9 +145,10 @@ def _execute_statements(connection: Connection, watchdog: Watchdog, state: Trans
             lock=min(lock_seconds, watchdog.remaining_seconds()),
         )
         result = client.execute_statement(connection, statement.text)
-        command_tag = (result.command_status or b"").decode()
+        command_tag = (result.command_status or b"").decode()  # such as "DELETE 3"
         state.result_lines.append(f"{number}. {command_tag or statement.verb}.")
-        if command_tag.split(" ")[0].lower() in scripts.WRITE_COMMANDS:
+        command, _, _ = command_tag.partition(" ")
+        if command.lower() in scripts.WRITE_COMMANDS:
             state.rows_changed += result.command_tuples or 0
     _check_expectations(connection, state, call)
 
@@ -152,36 +156,38 @@ def _execute_statements(connection: Connection, watchdog: Watchdog, state: Trans
 def _require_safety_copy(connection: Connection, name: str, run: str) -> None:
     """Abort the transaction unless the named copy exists, is recent and was created by this run."""
     copy = safety_copy.find_copy(connection, name)
-    if copy and copy.tables and copy.is_recent and copy.belongs_to_run(run):
+    if copy is None or not copy.tables:
+        reason = "does not exist"
+    elif copy.is_recent and copy.belongs_to_run(run):
         return
-    reason = "does not exist"
-    if copy and copy.tables:
-        reason = "belongs to another run" if copy.is_recent else "is too old"
-        reason += f" ({copy.created_text or 'creation time unknown'})"
+    else:
+        problem = "belongs to another run" if copy.is_recent else "is too old"
+        created_text = copy.created_text or "creation time unknown"
+        reason = f"{problem} ({created_text})"
     text = f"The script was not run because safety copy “{name}” {reason}. Nothing was changed. Create the copy first."
     raise TransactionAbortedError(rejected_outcome(text))
 
 
 def get_max_seconds(call: ActionCall) -> float:
-    """Return the sum of the script's timeouts, or 0 if it sets none and so counts as a short script."""
+    """Return the sum of all statements' timeouts, or 0 (a short script) if the call sets no statement timeout."""
     statement_seconds = float(call.parameters.get("statement_seconds") or 0)
     lock_seconds = float(call.parameters.get("lock_seconds") or DEFAULT_LOCK_SECONDS)
-    return (
-        (statement_seconds + lock_seconds) * len(scripts.parse_statements(call.parameters["script"]))
-        if statement_seconds
-        else 0.0
-    )
+    if not statement_seconds:
+        return 0.0
+    statements = scripts.parse_statements(call.parameters["script"])
+    return (statement_seconds + lock_seconds) * len(statements)
 
 
 def _check_expectations(connection: Connection, state: TransactionState, call: ActionCall) -> None:
     """Check the row count and the verification query against the plan before committing."""
-    expected_rows, query = call.parameters.get("expected_rows"), call.parameters.get("verification_query")
+    expected_rows = call.parameters.get("expected_rows")
     if expected_rows is not None and state.rows_changed != expected_rows:
         text = f"The script affected {state.rows_changed} rows; expected {expected_rows:g}. {ROLLED_BACK_MESSAGE}"
         raise TransactionAbortedError(
             Outcome(OutcomeKind.REJECTED, text, needs_operator=True, evidence={"statements": state.result_lines})
         )
-    if query:
+
+    if query := call.parameters.get("verification_query"):
         try:
             value = client.fetch_scalar(connection, query)
         except ProviderError as error:
@@ -198,14 +204,12 @@ def _commit(access: ConnectionConfig, connection: Connection, state: Transaction
     state.commit_sent = True
     status = connection.execute("COMMIT").statusmessage
     if status != "COMMIT":
-        raise TransactionAbortedError(
-            rejected_outcome(
-                f"The database returned {status} instead of COMMIT. {ROLLED_BACK_MESSAGE}", needs_operator=True
-            )
-        )
+        text = f"The database returned {status} instead of COMMIT. {ROLLED_BACK_MESSAGE}"
+        raise TransactionAbortedError(rejected_outcome(text, needs_operator=True))
 
 
 def _require_permit(attempt: AttemptContext) -> None:
+    """Abort the transaction unless the attempt may still proceed. A failing check counts as a denial."""
     try:
         permitted = attempt.permit()
     except Exception:
@@ -230,6 +234,7 @@ def _build_failure_outcome(
         text = f"The script was stopped. {watchdog.cancel_reason} {ROLLED_BACK_MESSAGE}"
         client.log(access, f"✕ {text}")
         return Outcome(OutcomeKind.NOT_SENT, text, retryable=True)
+
     error_text = "timed out" if watchdog.timed_out else client.format_error(access, error)
     sqlstate = error.sqlstate or ""
     # SQLSTATE classes 08 (connection exception) and 57P (such as a server shutdown) mean the session was lost.
@@ -241,6 +246,7 @@ def _build_failure_outcome(
         )
         client.log(access, f"✕ {text}")
         return Outcome(OutcomeKind.AMBIGUOUS, text, retryable=True, evidence={"statements": state.result_lines})
+
     failure_point = "at COMMIT" if state.commit_sent else f"after {len(state.result_lines)} statements"
     text = (
         f"The script failed in {client.describe_database(access)} {failure_point}: {error_text}. {ROLLED_BACK_MESSAGE}"

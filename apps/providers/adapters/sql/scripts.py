@@ -102,92 +102,115 @@ def validate_read_query(query: str) -> str:
         return f"The query {error.problem}"
     if len(statements) > 1:
         return "The query must be a single statement."
-    if statements[0].tokens[0] not in ("select", "with", "values", "table", "show"):
-        return (
-            f"The query must be read-only (SELECT, WITH, VALUES, TABLE or SHOW), but starts with {statements[0].verb}."
-        )
+    statement = statements[0]
+    if statement.tokens[0] not in ("select", "with", "values", "table", "show"):
+        return f"The query must be read-only (SELECT, WITH, VALUES, TABLE or SHOW), but starts with {statement.verb}."
+
     try:
-        forbidden_name = next(
-            (name for name in list_called_functions(query) if name.startswith(FORBIDDEN_FUNCTION_PREFIXES)), ""
-        )
+        function_names = list_called_functions(query)
     except InvalidScriptError as error:
         return str(error)
-    return f"The query must not call {forbidden_name}, which is not read-only." if forbidden_name else ""
+    for name in function_names:
+        if name.startswith(FORBIDDEN_FUNCTION_PREFIXES):
+            return f"The query must not call {name}, which is not read-only."
+    return ""
 
 
 def list_called_functions(query: str) -> list[str]:
     """Return the normalised identifiers that precede an opening parenthesis. Raises InvalidScriptError."""
-    names, previous_name, previous_end = [], "", -1
+    names = []
+    previous_name = ""  # empty unless the previous token is an identifier or "&"
+    previous_end = -1
     for kind, lexeme, position in tokenize(query):
         if kind == "comment":
             continue
-        if kind == "name" and previous_name == "&" and position == previous_end:
+        is_quoted_identifier = kind == "name"
+        follows_ampersand = previous_name == "&" and position == previous_end
+        if is_quoted_identifier and follows_ampersand:
             raise InvalidScriptError("Unicode-escaped identifiers (U&) are not allowed in queries.")
         if lexeme == "(" and previous_name:
             names.append(previous_name)
-        previous_name, previous_end = _normalize_identifier(kind, lexeme), position + len(lexeme)
+        previous_name = _normalize_identifier(kind, lexeme)
+        previous_end = position + len(lexeme)
     return list(dict.fromkeys(names))
 
 
 def _validate_statement(statement: Statement) -> str:
     """Return why the statement is not allowed in the portal's transaction, or an empty string."""
     tokens = statement.tokens
-    if tokens[0] in TRANSACTION_KEYWORDS or statement.starts_with("prepare", "transaction"):
+    keyword = tokens[0]
+    if keyword in TRANSACTION_KEYWORDS or statement.starts_with("prepare", "transaction"):
         return f"{statement.verb} is not allowed because the portal manages the transaction."
-    if (
-        any(statement.starts_with(*command.split()) for command in NON_TRANSACTIONAL_COMMANDS)
-        or "concurrently" in tokens[:4]
-    ):
-        return f"{' '.join(tokens[:2]).upper()} cannot run inside a transaction."
-    if tokens[0] == "copy":
+
+    is_non_transactional = any(statement.starts_with(*command.split()) for command in NON_TRANSACTIONAL_COMMANDS)
+    is_concurrent = "concurrently" in tokens[:4]  # as in CREATE UNIQUE INDEX CONCURRENTLY
+    if is_non_transactional or is_concurrent:
+        command_name = " ".join(tokens[:2]).upper()
+        return f"{command_name} cannot run inside a transaction."
+
+    if keyword == "copy":
         return "COPY is not allowed because it can access files and run commands. Use INSERT or CREATE TABLE … AS."
-    if tokens[0] in ("set", "reset", "discard") and not statement.starts_with("set", "local"):
+    if keyword in ("set", "reset", "discard") and not statement.starts_with("set", "local"):
         return f"{statement.verb} is not allowed because it affects the whole session. Use SET LOCAL."
-    if tokens[0] == "set" and any(word.endswith("_timeout") for word in tokens):
+    if keyword == "set" and any(word.endswith("_timeout") for word in tokens):
         return "Set timeouts in the action's parameters, not in the script."
     return ""
 
 
 def _split_statements(script: str) -> Iterator[Statement]:
     """Yield each semicolon-separated statement, including empty ones."""
-    start, paren_depth, atomic_depth = 0, 0, 0
+    start = 0
+    paren_depth = 0
+    atomic_depth = 0  # nesting inside a BEGIN ATOMIC body
     tokens: list[str] = []
     for kind, lexeme, position in tokenize(script):
+        is_top_level = paren_depth <= 0 and atomic_depth == 0
         if kind == "word":
             atomic_depth = _update_atomic_depth(atomic_depth, tokens, lexeme.lower())
             tokens.append(lexeme.lower())
-        elif lexeme == ";" and paren_depth <= 0 and not atomic_depth:
+        elif lexeme == ";" and is_top_level:
             yield Statement(script[start:position].strip(), tuple(tokens))
-            start, paren_depth, tokens = position + 1, 0, []
+            start = position + 1
+            paren_depth = 0
+            tokens = []
         elif kind != "comment":
-            paren_depth += (lexeme == "(") - (lexeme == ")")
-            tokens += ["?"] if not tokens else []  # so that a later word is not taken for the first keyword
+            if lexeme == "(":
+                paren_depth += 1
+            elif lexeme == ")":
+                paren_depth -= 1
+            if not tokens:
+                tokens.append("?")  # a placeholder, so that a later word is not taken for the first keyword
     yield Statement(script[start:].strip(), tuple(tokens))
 
 
 def _update_atomic_depth(depth: int, tokens: list[str], word: str) -> int:
     """Track the nesting depth inside a BEGIN ATOMIC body. CASE counts too, as it also closes with END."""
-    if word == "atomic" and tokens[-1:] == ["begin"]:
+    previous_word = tokens[-1] if tokens else ""
+    if previous_word == "begin" and word == "atomic":
         return depth + 1
     if depth and word == "case":
         return depth + 1
-    return depth - 1 if depth and word == "end" else depth
+    if depth and word == "end":
+        return depth - 1
+    return depth
 
 
 def tokenize(script: str) -> Iterator[tuple[str, str, int]]:
     """Yield each token's kind, text and position. Raises InvalidScriptError for unclosed quotes or comments."""
     position = 0
     while match := _TOKEN_RE.search(script, position):
-        kind, lexeme, position = str(match.lastgroup), match[0], match.end()
-        if kind == "open":
+        kind = str(match.lastgroup)
+        lexeme = match.group()
+        position = match.end()
+        if kind == "open":  # the start of a block comment
             position = _find_comment_end(script, position)
             kind = "comment"
-        elif kind == "dollar":
+        elif kind == "dollar":  # a $tag$ quote, which ends at the same tag
             end = script.find(lexeme, position)
             if end < 0:
                 raise InvalidScriptError(f"has an unclosed {lexeme} quote.")
             position = end + len(lexeme)
-        elif kind == "sign" and lexeme in "'\"":
+        elif kind == "sign" and lexeme in "'\"":  # a closed quote would have matched as a whole
             raise InvalidScriptError(f"has an unclosed {lexeme} quote.")
         elif kind == "sign" and lexeme == "\\":
             raise InvalidScriptError("contains “\\” outside a string. psql meta-commands are not supported.")
@@ -208,7 +231,7 @@ def _normalize_identifier(kind: str, lexeme: str) -> str:
     """Return an identifier as Postgres stores it, `&` for a Unicode escape marker, or an empty string."""
     if kind == "word":
         name = lexeme.lower()
-    elif kind == "name":
+    elif kind == "name":  # a double-quoted identifier
         name = lexeme[1:-1].replace('""', '"')
     else:
         return lexeme if lexeme == "&" else ""

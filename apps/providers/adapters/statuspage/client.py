@@ -66,7 +66,9 @@ def paginate(access: ConnectionConfig, path: str, size_param: str, subject: str)
         body = get_json(access, path, {"page": number, size_param: PAGE_SIZE}, subject)
         if not isinstance(body, list):
             raise ProviderError(f"{subject} could not be read: expected a list in Statuspage's response.")
-        return Page([row for row in body if isinstance(row, dict)], number + 1 if len(body) >= PAGE_SIZE else None)
+        rows = [row for row in body if isinstance(row, dict)]
+        next_number = number + 1 if len(body) >= PAGE_SIZE else None
+        return Page(rows, next_number)
 
     return iter_items(fetch_page, start=1, max_pages=MAX_PAGES)
 
@@ -78,13 +80,11 @@ def list_components(access: ConnectionConfig) -> list[dict[str, object]]:
 
 def get_component(access: ConnectionConfig, id_or_name: str) -> dict[str, Any]:
     """Return the component with this ID or exact name. Raises ProviderError."""
-    matches = [
-        component for component in list_components(access) if id_or_name in (component.get("id"), component.get("name"))
-    ]
+    matches = _filter_components(list_components(access), id_or_name)
     if len(matches) == 1 and isinstance(matches[0].get("id"), str):
         return matches[0]
-    count_text = "no component" if not matches else "multiple components"
-    advice = "Check the name." if not matches else "Use the component ID instead."
+    count_text = "multiple components" if matches else "no component"
+    advice = "Use the component ID instead." if matches else "Check the name."
     raise AccessDeniedError(f"The status page has {count_text} named “{sanitise_text(id_or_name)}”. {advice}")
 
 
@@ -95,14 +95,15 @@ def resolve_component_ids(access: ConnectionConfig, statuses: Mapping[str, str])
     page_components = list_components(access)
     statuses_by_id: dict[str, str] = {}
     for name, status in statuses.items():
-        ids = [
-            str(component.get("id"))
-            for component in page_components
-            if name in (component.get("id"), component.get("name"))
-        ]
-        if len(ids) != 1:
+        matches = _filter_components(page_components, name)
+        if len(matches) != 1:
             raise AccessDeniedError(
                 f"“{sanitise_text(name)}” must match exactly one component on the status page. Check the name."
             )
-        statuses_by_id[ids[0]] = status
+        component_id = str(matches[0].get("id"))
+        statuses_by_id[component_id] = status
     return statuses_by_id
+
+
+def _filter_components(components: list[dict[str, object]], id_or_name: str) -> list[dict[str, object]]:
+    return [component for component in components if id_or_name in (component.get("id"), component.get("name"))]

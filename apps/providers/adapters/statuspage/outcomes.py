@@ -24,7 +24,8 @@ def classify_incident_response(
         return _classify_error(response, error_text, operation)
     body = response.json()
     incident_id = dig(body, "id")
-    if not isinstance(incident_id, str) or any(dig(body, name) != value for name, value in expected_fields.items()):
+    shows_change = all(dig(body, name) == value for name, value in expected_fields.items())
+    if not isinstance(incident_id, str) or not shows_change:
         return ambiguous_outcome(
             f"Statuspage returned {response.status}, but the response does not show the requested change. "
             f"{UNKNOWN_EFFECT_MESSAGE}",
@@ -43,7 +44,7 @@ def classify_component_response(
     if not response.ok:
         return _classify_error(response, error_text, f"set {name} to {status}")
     body = response.json()
-    if (dig(body, "id"), dig(body, "status")) != (component_id, status):
+    if dig(body, "id") != component_id or dig(body, "status") != status:
         return ambiguous_outcome(
             f"Statuspage returned {response.status}, but the response does not show {name} as {status}. "
             f"{UNKNOWN_EFFECT_MESSAGE}",

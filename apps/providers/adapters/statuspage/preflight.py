@@ -12,6 +12,8 @@ PERMISSIONS_MESSAGE = (
     "Statuspage does not offer restricted keys. This key has full access to every page that its owner manages."
 )
 RATE_LIMIT_MESSAGE = "Rate limit: 60 requests per minute, shared with any other integrations that use this key."
+MAX_LISTED_COMPONENTS = 10
+MAX_LISTED_INCIDENTS = 3
 
 
 def run_checks(access: ConnectionConfig) -> list[Finding]:
@@ -22,18 +24,16 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         open_incidents = list(iter_unresolved_incidents(access))
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in")]
-    results = [
-        Finding("ok", f"Authenticated. Found page {sanitise_text(dig(page, 'name') or '(unnamed)')}.", "sign-in")
-    ]
-    names = ", ".join(sanitise_text(component.get("name")) for component in page_components[:10])
+
+    page_name = sanitise_text(dig(page, "name") or "(unnamed)")
+    results = [Finding("ok", f"Authenticated. Found page {page_name}.", "sign-in")]
     if page_components:
+        names = ", ".join(sanitise_text(component.get("name")) for component in page_components[:MAX_LISTED_COMPONENTS])
         results.append(Finding("ok", f"Components ({len(page_components)}): {names}.", "components"))
     else:
         results.append(Finding("warning", "No components found, so component statuses cannot be set.", "components"))
-    for incident in open_incidents[:3]:
-        text = (
-            f"The page has an open incident: “{sanitise_text(incident.get('name'))}” "
-            f"({format_status(incident.get('status'))})."
-        )
-        results.append(Finding("warning", text, "open"))
+    for incident in open_incidents[:MAX_LISTED_INCIDENTS]:
+        name = sanitise_text(incident.get("name"))
+        status = format_status(incident.get("status"))
+        results.append(Finding("warning", f"The page has an open incident: “{name}” ({status}).", "open"))
     return [*results, Finding("ok", PERMISSIONS_MESSAGE, "rights"), Finding("ok", RATE_LIMIT_MESSAGE, "limits")]

@@ -88,22 +88,7 @@ class Statuspage(StatusPageProvider):
             return _observe_resolution(access, call)
         if not attempt:  # the target may be created by an earlier step of the run
             return Observation(ObservedState.OTHER, "Not posted to the status page yet.", {"written": "no"})
-        if call.action == "create":
-            incident = find_incident_by_marker(access, attempt.marker)
-        else:
-            incident = find_incident(access, call.parameters["incident"])
-            incident = incident if has_marker(incident, attempt.marker) else None
-        if not incident:
-            return Observation(
-                ObservedState.OTHER, "No post from this step was found on the status page.", {"written": "no"}
-            )
-        text = (
-            f"Posted to incident “{sanitise_text(incident.get('name'))}” (current status: "
-            f"{outcomes.format_status(incident.get('status'))})."
-        )
-        return Observation(
-            ObservedState.DESIRED, text, {"written": "yes"}, {"incident": sanitise_text(incident.get("id"))}
-        )
+        return _observe_post(access, call, attempt.marker)
 
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -114,15 +99,13 @@ class Statuspage(StatusPageProvider):
             return self._create_incident(access, call, attempt)
         incident = read_status_page_prerequisite(lambda: find_incident(access, call.parameters["incident"]))
         if incident is None or not isinstance(incident.get("id"), str):
-            text = (
-                f"Incident “{sanitise_text(call.parameters['incident'])}” not found on the status page. Nothing "
-                "was sent."
-            )
+            name = sanitise_text(call.parameters["incident"])
+            text = f"Incident “{name}” not found on the status page. Nothing was sent."
             return rejected_outcome(text, needs_operator=True)
         return self._update_incident(access, call, attempt, incident)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
-        """Return the URL of the page's management console."""
+        """Return the URL of the page's management console, or "" if the connection has a custom base URL."""
         if access.base_url not in ("", self.default_base_url):
             return ""
         return f"https://manage.statuspage.io{get_page_path(access).removeprefix('/v1')}/incidents"
@@ -153,25 +136,28 @@ class Statuspage(StatusPageProvider):
     def _update_incident(
         self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, incident: dict[str, Any]
     ) -> Outcome:
-        body, name = _build_update_body(access, call), sanitise_text(incident.get("name"))
+        """Resolve the incident or post an update to it, depending on the call's action."""
+        body = _build_update_body(access, call)
+        name = sanitise_text(incident.get("name"))
         if call.action == "resolve":
             operation = f"resolve “{name}”"
             success_message = f"Resolved “{name}” in Statuspage."
             body["status"] = "resolved"
             # Whether resolving resets the components is undocumented, so reset them explicitly.
-            body["components"] = {
-                str(dig(affected_component, "id")): "operational"
-                for affected_component in incident.get("components") or []
-            }
+            components = incident.get("components") or []
+            body["components"] = {str(dig(component, "id")): "operational" for component in components}
         else:
             operation = f"update “{name}”"
             success_message = f"Posted an update to “{name}” in Statuspage."
             body["metadata"] = build_marked_metadata(incident, attempt.marker, "update")
             if call.parameters.get("status"):
                 body["status"] = call.parameters["status"]
+
         path = f"{get_page_path(access)}/incidents/{incident['id']}"
         response = API.mutate(access, attempt, "PATCH", path, body={"incident": body})
-        expected_fields = {"id": incident["id"], **{key: value for key, value in body.items() if key == "status"}}
+        expected_fields = {"id": incident["id"]}
+        if "status" in body:
+            expected_fields["status"] = body["status"]
         return outcomes.classify_incident_response(
             response, get_error_text(access, response), operation, success_message, expected_fields
         )
@@ -191,13 +177,30 @@ class Statuspage(StatusPageProvider):
 
 
 def _build_update_body(access: ConnectionConfig, call: ActionCall) -> dict[str, object]:
+    """Return the request fields of an incident update. Subscribers are notified unless `notify` is False."""
     params = call.parameters
     body: dict[str, object] = {"body": params["body"], "deliver_notifications": params.get("notify") is not False}
-    if component_statuses := read_status_page_prerequisite(
-        lambda: resolve_component_ids(access, params.get("components") or {})
-    ):
+    requested_statuses = params.get("components") or {}
+    component_statuses = read_status_page_prerequisite(lambda: resolve_component_ids(access, requested_statuses))
+    if component_statuses:
         body["components"] = component_statuses
     return body
+
+
+def _observe_post(access: ConnectionConfig, call: ActionCall, marker: str) -> Observation:
+    """Observe whether this step has created or updated the incident, which then has its marker in the metadata."""
+    if call.action == "create":
+        incident = find_incident_by_marker(access, marker)
+    else:
+        incident = find_incident(access, call.parameters["incident"])
+    if not incident or not has_marker(incident, marker):
+        text = "No post from this step was found on the status page."
+        return Observation(ObservedState.OTHER, text, {"written": "no"})
+
+    name = sanitise_text(incident.get("name"))
+    status = outcomes.format_status(incident.get("status"))
+    text = f"Posted to incident “{name}” (current status: {status})."
+    return Observation(ObservedState.DESIRED, text, {"written": "yes"}, {"incident": sanitise_text(incident.get("id"))})
 
 
 def _observe_component(access: ConnectionConfig, call: ActionCall) -> Observation:
@@ -221,8 +224,7 @@ def _observe_resolution(access: ConnectionConfig, call: ActionCall) -> Observati
     status = incident.get("status")
     if not isinstance(status, str):
         return Observation(ObservedState.UNREADABLE, "Statuspage did not return the incident's status.")
-    is_closed = status in CLOSED_STATUSES
     text = f"“{sanitise_text(incident.get('name'))}” is {outcomes.format_status(status)}."
-    return Observation(
-        ObservedState.DESIRED if is_closed else ObservedState.OTHER, text, {"resolved": "yes" if is_closed else "no"}
-    )
+    if status in CLOSED_STATUSES:
+        return Observation(ObservedState.DESIRED, text, {"resolved": "yes"})
+    return Observation(ObservedState.OTHER, text, {"resolved": "no"})

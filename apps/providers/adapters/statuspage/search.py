@@ -25,9 +25,12 @@ def has_marker(incident: object, marker: str) -> bool:
 def build_marked_metadata(incident: object, marker: str, action: str) -> dict[str, object]:
     """Return the incident's metadata with our marker added, preserving all other entries."""
     metadata = dig(incident, "metadata")
-    metadata = metadata if isinstance(metadata, dict) else {}
+    if not isinstance(metadata, dict):
+        metadata = {}
     markers = metadata.get(METADATA_NAMESPACE)
-    return {**metadata, METADATA_NAMESPACE: {**(markers if isinstance(markers, dict) else {}), marker: action}}
+    if not isinstance(markers, dict):
+        markers = {}
+    return {**metadata, METADATA_NAMESPACE: {**markers, marker: action}}
 
 
 def find_incident_by_marker(access: ConnectionConfig, marker: str) -> dict[str, object] | None:

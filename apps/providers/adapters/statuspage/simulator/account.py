@@ -9,6 +9,7 @@ from apps.providers.simulation.messages import HttpError, Request, Response, jso
 from apps.providers.simulation.world import ErrorDetails, World
 
 RATE_LIMIT_WINDOW_SECONDS = 60
+FIELD_PATH_RE = re.compile(r"[^\[\]]+|(?<=\[)(?=\])")
 
 
 def error_response(error: ErrorDetails) -> Response:
@@ -25,12 +26,14 @@ def api_error(world: World, status: int, message: str) -> HttpError:
 
 def check_request(world: World, request: Request) -> Response | None:
     """Return 401 for an unknown key, 420 or 429 over the rate limit, and None otherwise."""
-    state, api_key = world.state("statuspage"), _get_api_key(request)
+    state = world.state("statuspage")
+    api_key = _get_api_key(request)
     if api_key not in state["keys"]:
         return json_response(401, {"error": "Could not authenticate"})
     limit = state["simulation"]["requests_a_minute"]
-    request_times = state["requests"].setdefault(api_key, [])
-    request_times[:] = [timestamp for timestamp in request_times if timestamp > world.now() - RATE_LIMIT_WINDOW_SECONDS]
+    window_start = world.now() - RATE_LIMIT_WINDOW_SECONDS
+    request_times = [timestamp for timestamp in state["requests"].get(api_key, []) if timestamp > window_start]
+    state["requests"][api_key] = request_times
     if limit and len(request_times) >= limit:
         return error_response(ErrorDetails(state["simulation"]["limit_status"], "You have exceeded the rate limit."))
     request_times.append(world.now())
@@ -40,7 +43,8 @@ def check_request(world: World, request: Request) -> Response | None:
 def get_authenticated_page(world: World, request: Request) -> dict[str, object]:
     """Return the page that the request's API key belongs to."""
     state = world.state("statuspage")
-    return state["pages"][state["keys"][_get_api_key(request)]]
+    organisation = state["keys"][_get_api_key(request)]
+    return state["pages"][organisation]
 
 
 def require_page(world: World, request: Request, page_id: str) -> dict[str, Any]:
@@ -58,19 +62,22 @@ def parse_body_object(request: Request, name: str) -> dict[str, object]:
         return payload if isinstance(payload, dict) else {}
     form: dict[str, object] = {}
     for field, value in parse_qsl(request.body.decode("utf-8", "replace"), keep_blank_values=True):
-        parts = re.findall(r"[^\[\]]+|(?<=\[)(?=\])", field)
-        _set_nested_field(form, parts, value)
+        keys = FIELD_PATH_RE.findall(field)  # "a[b][]" becomes ["a", "b", ""]
+        _set_nested_field(form, keys, value)
     payload = form.get(name)
     return payload if isinstance(payload, dict) else {}
 
 
 def _set_nested_field(form: dict[str, Any], parts: list[str], value: str) -> None:
-    for part, next_part in pairwise(parts):
-        if next_part == "":
-            form.setdefault(part, []).append(value)
+    """Store the value at the key path `parts`. An empty key, as in `ids[]`, appends to a list."""
+    container = form
+    for key, next_key in pairwise(parts):
+        if next_key == "":
+            container.setdefault(key, []).append(value)
             return
-        form = form.setdefault(part, {})
-    form[parts[-1]] = {"true": True, "false": False}.get(value, value)
+        container = container.setdefault(key, {})
+    booleans = {"true": True, "false": False}
+    container[parts[-1]] = booleans.get(value, value)
 
 
 def _get_api_key(request: Request) -> str:

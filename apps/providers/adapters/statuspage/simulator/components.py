@@ -13,9 +13,9 @@ COMPONENT_STATUSES = ("operational", "under_maintenance", "degraded_performance"
 @ROUTES.add("GET", "/pages")
 def list_pages(world: World, request: Request) -> Response:
     """List the API key's pages. There is always exactly one."""
-    return json_response(
-        200, [{name: get_authenticated_page(world, request)[name] for name in ("id", "name", "domain")}]
-    )
+    status_page = get_authenticated_page(world, request)
+    summary = {name: status_page[name] for name in ("id", "name", "domain")}
+    return json_response(200, [summary])
 
 
 @ROUTES.add("GET", "/pages/{page}/component-groups")
@@ -35,7 +35,8 @@ def get_page(world: World, request: Request, page: str) -> Response:
 def list_components(world: World, request: Request, page: str) -> Response:
     page_components = list(require_page(world, request, page)["components"].values())
     page_size = min(request.int_query_param("per_page", 100), 100)
-    offset = (max(request.int_query_param("page", 1), 1) - 1) * page_size
+    page_number = max(request.int_query_param("page", 1), 1)
+    offset = (page_number - 1) * page_size
     return json_response(200, page_components[offset : offset + page_size])
 
 
