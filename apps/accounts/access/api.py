@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Annotated, Self
 from uuid import UUID
 
-from django.db.models import Q, QuerySet
+from django.db.models import QuerySet
 from django.http import HttpResponse
 from ninja import Query, Router, Status
 from pydantic import Field
@@ -126,7 +126,8 @@ def revoke_token(request: Request, id: str) -> Status:
     Administrators can also revoke service tokens and other users' tokens, which requires the `admin` scope.
     """
     token = rest_api.get_or_404(_get_visible_tokens(request), request, pk=id)
-    if request.person is None or token.person_id != request.person.pk:
+    is_own_token = request.person is not None and token.person_id == request.person.pk
+    if not is_own_token:
         rest_api.require_scope(request, rest_api.ADMIN)
     tokens.revoke_token(token, by=rest_api.get_actor(request))
     return Status(204, None)
@@ -176,15 +177,20 @@ def delete_group_mapping(request: Request, id: str) -> Status:
 
 
 def _get_visible_tokens(request: Request) -> QuerySet[Token]:
+    """Return all tokens for an administrator, otherwise the caller's own. A service token sees only itself."""
     queryset = Token.objects.filter(organisation=request.organisation).select_related("person")
     if may(rest_api.get_actor(request), ADMINISTER, request.organisation):
         return queryset
-    return queryset.filter(Q(person=request.person) if request.person else Q(pk=request.token.pk))
+    if request.person:
+        return queryset.filter(person=request.person)
+    return queryset.filter(pk=request.token.pk)
 
 
 def _limit_to_calling_token(calling_token: Token, body: NewToken) -> datetime | None:
     """Return the new token's expiry, capped at the calling token's. Raises ForbiddenError for additional scopes."""
-    if extra_scopes := sorted(set(body.scopes) - set(calling_token.scopes) - {"read"}):  # every token can read
+    allowed_scopes = {"read", *calling_token.scopes}  # every token can read
+    extra_scopes = sorted(set(body.scopes) - allowed_scopes)
+    if extra_scopes:
         raise ForbiddenError(
             f"Cannot grant the {extra_scopes[0]} scope because the calling token does not have it. Create the "
             "token from your profile page instead."

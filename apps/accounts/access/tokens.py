@@ -78,7 +78,8 @@ def create_token(
 def revoke_token(token: Token, *, by: Actor) -> Token:
     """Revoke a token immediately. Allowed for its owner and for administrators."""
     token = Token.objects.select_for_update(of=["self"]).select_related("person").get(pk=token.pk)
-    if by is SYSTEM or token.person_id is None or by.pk != token.person_id:
+    is_owner = by is not SYSTEM and token.person_id is not None and by.pk == token.person_id
+    if not is_owner:
         may(by, ADMINISTER, token).raise_if_denied()
     if token.revoked_at is not None:
         raise ApplicationError(f"Token {token.name} has already been revoked.", state="revoked")
@@ -90,15 +91,16 @@ def revoke_token(token: Token, *, by: Actor) -> Token:
 
 def _reject_unusable_token(person: Person | None, scopes: list[str], expires_at: datetime | None) -> None:
     """Reject a token that could never be used as requested, since it would be misleading in the token list."""
-    if person is None and (unsupported_scopes := sorted(set(scopes) - SERVICE_SCOPES)):
-        raise InvalidInputError(
-            f"scopes: service tokens cannot have the {unsupported_scopes[0]} scope.", field="scopes"
-        )
+    is_service_token = person is None
+    personal_scopes = sorted(set(scopes) - SERVICE_SCOPES)
+    if is_service_token and personal_scopes:
+        raise InvalidInputError(f"scopes: service tokens cannot have the {personal_scopes[0]} scope.", field="scopes")
     if expires_at is not None and expires_at <= timezone.now():
         raise InvalidInputError("expires_at: must be in the future.", field="expires_at")
 
 
 def _clean_scopes(scopes: Iterable[str]) -> list[str]:
+    """Validate and deduplicate the scopes, keeping their order. The default is read-only."""
     unique_scopes = list(dict.fromkeys(scopes)) or ["read"]
     if unknown_scopes := [scope for scope in unique_scopes if scope not in tokens.SCOPES]:
         valid_scopes = ", ".join(tokens.SCOPES)

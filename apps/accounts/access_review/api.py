@@ -54,7 +54,8 @@ def get_access_review(request: Request, listing: Query[rest_api.Listing]) -> Acc
     `people` is one page and `next` points to the following page. `content_hash` is a hash of the whole list.
     """
     may(rest_api.get_actor(request), ADMINISTER, request.organisation).raise_if_denied()
-    entries, status = list_access_entries(request.organisation), confirmation.get_review_status(request.organisation)
+    entries = list_access_entries(request.organisation)
+    status = confirmation.get_review_status(request.organisation)
     page = rest_api.paginate_list(request, entries, render=AccessReviewPerson.from_entry)
     return AccessReviewResponse(
         quarter=status.quarter,

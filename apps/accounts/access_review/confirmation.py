@@ -48,14 +48,16 @@ def get_review_status(organisation: Organisation) -> ReviewStatus:
     today = timezone.localdate(timezone=zone)
     quarter_start = _get_quarter_start(today)
     latest_review = AccessReview.objects.filter(organisation=organisation).select_related("person").first()
+    current_quarter = _format_quarter(today)
     previous_quarter = _format_quarter(quarter_start - timedelta(days=1))
+
     is_new_organisation = organisation.created_at.astimezone(zone).date() >= quarter_start
-    is_up_to_date = is_new_organisation or (
-        latest_review is not None and latest_review.quarter in {previous_quarter, _format_quarter(today)}
-    )
+    has_recent_review = latest_review is not None and latest_review.quarter in {previous_quarter, current_quarter}
+    is_up_to_date = is_new_organisation or has_recent_review
+
     next_quarter_start = _get_quarter_start(quarter_start + timedelta(days=100))  # a quarter has at most 92 days
     return ReviewStatus(
-        quarter=_format_quarter(today),
+        quarter=current_quarter,
         ends_on=next_quarter_start - timedelta(days=1),
         latest_review=latest_review,
         overdue_quarter="" if is_up_to_date else previous_quarter,
@@ -68,8 +70,10 @@ def list_changes_since(review: AccessReview) -> list[Event]:
     for prefix in ACCESS_EVENT_PREFIXES:
         kind_filter |= Q(kind__startswith=prefix)
     events = Event.objects.filter(organisation=review.organisation_id)
-    review_seqs = events.filter(subject_kind="accessreview", subject_id=str(review.pk)).values_list("seq", flat=True)
-    return list(events.filter(kind_filter, seq__gt=review_seqs.first() or 0).order_by("-seq")[:MAX_LISTED_CHANGES])
+    review_events = events.filter(subject_kind="accessreview", subject_id=str(review.pk))
+    review_seq = review_events.values_list("seq", flat=True).first() or 0
+    changes = events.filter(kind_filter, seq__gt=review_seq).order_by("-seq")
+    return list(changes[:MAX_LISTED_CHANGES])
 
 
 @transaction.atomic

@@ -55,9 +55,9 @@ class AccessEntry:
     @property
     def is_privileged(self) -> bool:
         """Whether the person can administer or approve in any scope."""
-        return bool(
-            PRIVILEGED_PERMISSIONS & (self.permissions | {permission for _, permission in self.scoped_permissions})
-        )
+        scoped_permissions = {permission for _scope, permission in self.scoped_permissions}
+        all_permissions = self.permissions | scoped_permissions
+        return any(permission in PRIVILEGED_PERMISSIONS for permission in all_permissions)
 
     @cached_property
     def permission_labels(self) -> list[str]:
@@ -98,19 +98,25 @@ def list_access_entries(organisation: Organisation) -> list[AccessEntry]:
         Prefetch("grants", grants, to_attr="prefetched_grants")
     )
     roles = list(role_queryset.order_by("name"))
-    role_sets = {frozenset(person.role_ids) for person in people}  # many people share a role set
-    access_by_role_set = {
-        role_ids: _summarise_roles([role for role in roles if role.pk in role_ids]) for role_ids in role_sets
-    }
-    return [
-        AccessEntry(
-            person,
-            *access_by_role_set[frozenset(person.role_ids)],
-            factors.get(person.user_id, ()),
-            tokens.get(person.pk, ()),
+
+    access_by_role_set: dict[frozenset[UUID], RoleAccess] = {}  # cached, because many people share a role set
+    entries = []
+    for person in people:
+        role_ids = frozenset(person.role_ids)
+        if role_ids not in access_by_role_set:
+            assigned_roles = [role for role in roles if role.pk in role_ids]
+            access_by_role_set[role_ids] = _summarise_roles(assigned_roles)
+        access = access_by_role_set[role_ids]
+        entry = AccessEntry(
+            person=person,
+            roles=access.roles,
+            permissions=access.permissions,
+            scoped_permissions=access.scoped_permissions,
+            factors=factors.get(person.user_id, ()),
+            tokens=tokens.get(person.pk, ()),
         )
-        for person in people
-    ]
+        entries.append(entry)
+    return entries
 
 
 def list_service_tokens(organisation: Organisation) -> list[Token]:
@@ -123,6 +129,7 @@ def get_search_text(entry: AccessEntry) -> str:
 
 
 def iter_csv_rows(entries: Sequence[AccessEntry]) -> Iterator[dict[str, str]]:
+    """Yield one row per person. `rights` has organisation-wide permissions and `rights_in_places` scoped ones."""
     for entry in entries:
         yield {
             "name": entry.person.name,
@@ -156,14 +163,14 @@ def compute_digest(entries: Sequence[AccessEntry]) -> str:
 
 def _summarise_roles(roles: Sequence[Any]) -> RoleAccess:
     """Return the roles' names, organisation-wide permissions and scoped permissions."""
-    scoped_permissions = {
-        (_format_scope(grant), permission)
-        for role in roles
-        for grant in role.prefetched_grants
-        for permission in grant.permission_codes
-    }
-    permissions = frozenset(permission for role in roles for permission in role.permission_codes)
-    return RoleAccess(tuple(role.name for role in roles), permissions, tuple(sorted(scoped_permissions)))
+    permissions: set[str] = set()
+    scoped_permissions: set[tuple[str, str]] = set()
+    for role in roles:
+        permissions.update(role.permission_codes)
+        for grant in role.prefetched_grants:
+            scoped_permissions.update((_format_scope(grant), permission) for permission in grant.permission_codes)
+    role_names = tuple(role.name for role in roles)
+    return RoleAccess(role_names, frozenset(permissions), tuple(sorted(scoped_permissions)))
 
 
 def _get_active_tokens(organisation: Organisation) -> QuerySet[Token]:

@@ -67,7 +67,7 @@ class AccessReviewPerson(rest_api.ResponseSchema):
         )
 
     def to_stored_json(self) -> dict[str, object]:
-        """Return the entry as a confirmed review stores it, with only the deprecated names."""
+        """Serialise the entry for storage, with the legacy keys `right` (permission) and `place` (scope)."""
         stored = self.model_dump(mode="json", exclude={"permissions", "scoped_permissions"})
         scoped_permissions = [{"place": entry.scope, "right": entry.permission} for entry in self.scoped_permissions]
         return {**stored, "rights": self.permissions, "rights_in_places": scoped_permissions}

@@ -11,5 +11,7 @@ from apps.core.exceptions import PermissionResult
 def may_read_audit_log(request: Request) -> PermissionResult:
     """Check whether the requester may read the audit log. It is one hash chain, so access is all or nothing."""
     actor = getattr(request, "actor", None) or request.person
-    can_see_everything = may(actor, SEE)
-    return may(actor, SEE_INTERNAL) if can_see_everything else can_see_everything
+    view_permission = may(actor, SEE)
+    if not view_permission:
+        return view_permission
+    return may(actor, SEE_INTERNAL)

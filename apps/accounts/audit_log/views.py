@@ -13,35 +13,56 @@ from apps.timeline.audit import daily_check
 from apps.timeline.models import Event, EventQuerySet
 
 PAGE_SIZE = 50
+MAX_FILTER_LENGTH = 100
+MAX_SEARCH_WORDS = 8
 
 
 @require_GET
 def audit_log_page(request: Request) -> HttpResponse:
     """Show the audit log, latest first and paginated. `?q=` searches the text; `?actor=` and `?kind=` filter it."""
     may_read_audit_log(request).raise_if_denied()
-    before = entries.parse_int_param(request, "before", 0, entries.MAX_SEQ)
-    filters = {name: request.GET.get(name, "").replace("\x00", "")[:100] for name in ("q", "actor", "kind")}
-    events = _apply_filters(Event.objects.filter(organisation=request.organisation, seq__isnull=False), filters)
-    page_events = list((events.filter(seq__lt=before) if before else events).order_by("-seq")[: PAGE_SIZE + 1])
-    older_url = (
-        _build_query_string(request, str(page_events[PAGE_SIZE - 1].seq)) if len(page_events) > PAGE_SIZE else ""
-    )
-    verdict = daily_check.load_latest_report()
+    before_seq = entries.parse_int_param(request, "before", 0, entries.MAX_SEQ)
+    filters = {name: _get_filter_value(request, name) for name in ("q", "actor", "kind")}
+    events = Event.objects.filter(organisation=request.organisation, seq__isnull=False)
+    events = _apply_filters(events, filters)
+
+    first_page_url = ""
+    if before_seq:
+        events = events.filter(seq__lt=before_seq)
+        first_page_url = _build_query_string(request, before="")
+    page_events = list(events.order_by("-seq")[: PAGE_SIZE + 1])  # one extra, to detect a next page
+    next_page_url = ""
+    if len(page_events) > PAGE_SIZE:
+        page_events = page_events[:PAGE_SIZE]
+        next_page_url = _build_query_string(request, before=str(page_events[-1].seq))
+
+    report = daily_check.load_latest_report()
+    verification = None
+    if report and report.records:
+        verification = report.for_organisation(request.organisation)
     context: dict[str, object] = {
-        "verification": verdict.for_organisation(request.organisation) if verdict and verdict.records else None,
-        "rows": [{"event": event, "hash": bytes(event.hash or b"").hex()} for event in page_events[:PAGE_SIZE]],
-        "pages": {"next_url": older_url, "previous_url": _build_query_string(request, "") if before else ""},
+        "verification": verification,
+        "rows": [{"event": event, "hash": bytes(event.hash or b"").hex()} for event in page_events],
+        "pages": {"next_url": next_page_url, "previous_url": first_page_url},
         "filters": filters,
         "is_filtered": any(filters.values()),
     }
     return render(request, "timeline/audit.html", context)
 
 
+def _get_filter_value(request: HttpRequest, name: str) -> str:
+    value = request.GET.get(name, "").replace("\x00", "")  # Postgres rejects NUL characters
+    return value[:MAX_FILTER_LENGTH]
+
+
 def _apply_filters(events: EventQuerySet, filters: dict[str, str]) -> EventQuerySet:
-    for word in filters["q"].split()[:8]:
+    for word in filters["q"].split()[:MAX_SEARCH_WORDS]:
         events = events.filter(text__icontains=word)
-    events = events.filter(actor_name__icontains=filters["actor"]) if filters["actor"] else events
-    return events.filter(kind__startswith=filters["kind"]) if filters["kind"] else events
+    if filters["actor"]:
+        events = events.filter(actor_name__icontains=filters["actor"])
+    if filters["kind"]:
+        events = events.filter(kind__startswith=filters["kind"])
+    return events
 
 
 def _build_query_string(request: HttpRequest, before: str) -> str:

@@ -53,7 +53,8 @@ class ImportRow(rest_api.ResponseSchema):
 
     @classmethod
     def from_checked_row(cls, checked_row: CheckedRow) -> Self:
-        entry = checked_row.entry or ImportEntry(None, checked_row.row.text)
+        # An invalid row has no parsed entry, so its raw text is the summary.
+        entry = checked_row.entry or ImportEntry(key=None, summary=checked_row.row.text)
         return cls(
             line=checked_row.row.line_number,
             summary=entry.summary,
@@ -124,5 +125,7 @@ def handle_import(
             code="unreadable_rows",
             errors=[ImportRow.from_checked_row(row).model_dump() for row in preview.invalid_rows],
         )
-    message = apply_import(preview, context) if preview.new_rows else "No new rows to import."
+    if not preview.new_rows:
+        return ImportResponse.from_preview(preview, "No new rows to import.")
+    message = apply_import(preview, context)
     return ImportResponse.from_preview(preview, message)

@@ -10,7 +10,6 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta
-from itertools import islice
 from typing import NamedTuple
 
 from apps.accounts.bulk_import.recurrence import expand_rule
@@ -76,25 +75,35 @@ def parse_calendar(text: str, today: date, max_rows: int = 1000) -> Table:
     if not events:
         raise ParseError("The calendar has no events to import.")
     require_max_rows(len(events), max_rows)
+
+    # An event with a RECURRENCE-ID replaces one occurrence of the recurring event with the same UID.
     overrides: dict[str, list[CalendarEvent]] = {}
     for event in events:
         if event.get("RECURRENCE-ID") and event.get("UID"):
             overrides.setdefault(event.get("UID"), []).append(event)
-    all_rows = (row for event in events for row in _build_event_rows(event, overrides, today))
-    rows = tuple(islice(all_rows, max_rows + 1))
-    if len(rows) > max_rows:
-        raise ParseError(f"The calendar has more than {max_rows} dates. Split it into smaller imports.")
-    recurrence_note = f"Recurring events are imported for up to {RECURRENCE_YEARS} calendar years."
-    return Table(rows, (recurrence_note,) if any(event.get("RRULE") for event in events) else ())
+
+    rows: list[Row] = []
+    for event in events:
+        rows.extend(_build_event_rows(event, overrides, today))
+        if len(rows) > max_rows:
+            raise ParseError(f"The calendar has more than {max_rows} dates. Split it into smaller imports.")
+
+    notes = []
+    if any(event.get("RRULE") for event in events):
+        notes.append(f"Recurring events are imported for up to {RECURRENCE_YEARS} calendar years.")
+    return Table(tuple(rows), tuple(notes))
 
 
 def _iter_events(text: str) -> Iterator[CalendarEvent]:
+    """Yield each VEVENT with its own properties. METHOD:CANCEL marks the events that follow it as cancelled."""
     event = None
     nesting_depth = 0  # a nested VALARM has separate properties
     is_cancellation = False
     for line in _iter_content_lines(text):
         if line.name == "BEGIN" and line.value.upper() == "VEVENT":
-            event = CalendarEvent(line.line_number, {"STATUS": ["CANCELLED"]} if is_cancellation else {})
+            event = CalendarEvent(line.line_number)
+            if is_cancellation:
+                event.properties["STATUS"] = ["CANCELLED"]
             nesting_depth = 0
         elif event is None:
             if line.name == "METHOD":
@@ -102,9 +111,11 @@ def _iter_events(text: str) -> Iterator[CalendarEvent]:
         elif line.name == "END" and line.value.upper() == "VEVENT":
             yield event
             event = None
-        elif line.name in ("BEGIN", "END"):
-            nesting_depth += 1 if line.name == "BEGIN" else -1
-        elif not nesting_depth:
+        elif line.name == "BEGIN":
+            nesting_depth += 1
+        elif line.name == "END":
+            nesting_depth -= 1
+        elif nesting_depth == 0:
             event.properties.setdefault(line.name, []).append(line.value)
             event.changes_future_occurrences |= line.changes_future_occurrences
     if event is not None:
@@ -134,34 +145,37 @@ def _build_event_rows(
 ) -> Sequence[Row]:
     """Return a row for each occurrence of the event, or a single row that says why it has none."""
     start = event.get("DTSTART") or event.get("RECURRENCE-ID")
-    cells = {"day": re.sub(r"^(\d{4})(\d{2})(\d{2})", r"\1-\2-\3", start), "name": event.name}
+    iso_start = re.sub(r"^(\d{4})(\d{2})(\d{2})", r"\1-\2-\3", start)  # 20260403 becomes 2026-04-03
+    cells = {"day": iso_start, "name": event.name}
     if event.get("STATUS").upper() == "CANCELLED":
         return [Row(event.line_number, cells, skip_reason="The event is cancelled.")]
     try:
         first_day = _parse_day(start)
-        extra_days = timedelta(days=_count_days(event, first_day) - 1)
-        days = _list_occurrences(event, first_day, today - extra_days, today)
-        own_overrides = () if event.get("RECURRENCE-ID") else overrides.get(event.get("UID"), ())
+        days_after_start = timedelta(days=_count_days(event, first_day) - 1)
+        earliest_start = today - days_after_start  # includes an occurrence that is still in progress
+        days = _list_occurrences(event, first_day, earliest_start, today)
+        is_override = bool(event.get("RECURRENCE-ID"))
+        own_overrides = () if is_override else overrides.get(event.get("UID"), ())
         exclusions = _find_exclusions(event, own_overrides)
     except ParseError as error:
         return [Row(event.line_number, cells, str(error))]
     if not days:
         return [Row(event.line_number, cells, skip_reason="The recurring event has no upcoming dates.")]
-    status = {"status": event.get("STATUS").lower()} if event.get("STATUS") else {}
-    return [
-        Row(
-            event.line_number,
-            {"day": str(day), "until": str(day + extra_days) if extra_days else "", "name": event.name, **status},
-            skip_reason=exclusions.get(day, ""),
-        )
-        for day in days
-    ]
+
+    rows = []
+    for day in days:
+        last_day = str(day + days_after_start) if days_after_start else ""
+        occurrence_cells = {"day": str(day), "until": last_day, "name": event.name}
+        if status := event.get("STATUS"):
+            occurrence_cells["status"] = status.lower()
+        rows.append(Row(event.line_number, occurrence_cells, skip_reason=exclusions.get(day, "")))
+    return rows
 
 
 def _parse_day(value: str) -> date:
     if not START_OF_DAY_RE.fullmatch(value):
         raise ParseError(NOT_ALL_DAY_MESSAGE)
-    day = parse_date(value[:8])
+    day = parse_date(value[: len("YYYYMMDD")])
     if day.year > MAX_YEAR:
         raise ParseError(f"{day} is too far in the future.")
     return day
@@ -169,15 +183,18 @@ def _parse_day(value: str) -> date:
 
 def _count_days(event: CalendarEvent, first_day: date) -> int:
     """Return the length of an event from its exclusive DTEND or its DURATION. Raises ParseError."""
-    end, duration = event.get("DTEND"), event.get("DURATION")
-    if END_OF_DAY_RE.fullmatch(end):
-        day_count = (_parse_day(end[:8]) - first_day).days + 1
+    end = event.get("DTEND")
+    duration = event.get("DURATION")
+    if END_OF_DAY_RE.fullmatch(end):  # an end at 23:59 includes that day
+        last_day = _parse_day(end[: len("YYYYMMDD")])
+        day_count = (last_day - first_day).days + 1
     elif end:
         day_count = (_parse_day(end) - first_day).days
     elif duration:
         if not DURATION_RE.fullmatch(duration):
             raise ParseError(f"Invalid duration “{excerpt(duration)}”. Use a format such as P3D.")
-        day_count, remainder = divmod(parse_duration("seconds", duration.removeprefix("+")), SECONDS_PER_UNIT["days"])
+        seconds = parse_duration("seconds", duration.removeprefix("+"))
+        day_count, remainder = divmod(seconds, SECONDS_PER_UNIT["days"])
         if remainder:
             raise ParseError(f"The duration {duration} is not a whole number of days. {NOT_ALL_DAY_MESSAGE}")
     else:
@@ -193,7 +210,8 @@ def _list_occurrences(event: CalendarEvent, first_day: date, earliest: date, tod
         raise ParseError("Events with several recurrence rules are not supported. Add each date as a separate event.")
     days = [first_day]
     if rule := event.get("RRULE"):
-        latest = date(max(today.year, first_day.year) + RECURRENCE_YEARS - 1, 12, 31)
+        first_year = max(today.year, first_day.year)
+        latest = date(first_year + RECURRENCE_YEARS - 1, month=12, day=31)
         days = expand_rule(rule, first_day, earliest, latest)
     return sorted({*days, *event.list_dates("RDATE")})
 
@@ -204,5 +222,6 @@ def _find_exclusions(event: CalendarEvent, overrides: Sequence[CalendarEvent]) -
         raise ParseError("Changes to all future occurrences are not supported. Add each date as a separate event.")
     exclusions = dict.fromkeys(event.list_dates("EXDATE"), "This date is excluded from the recurring event.")
     for override in overrides:
-        exclusions[_parse_day(override.get("RECURRENCE-ID"))] = f"Replaced by the event on line {override.line_number}."
+        replaced_day = _parse_day(override.get("RECURRENCE-ID"))
+        exclusions[replaced_day] = f"Replaced by the event on line {override.line_number}."
     return exclusions

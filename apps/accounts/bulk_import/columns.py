@@ -8,11 +8,19 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import cached_property
+from typing import NamedTuple
 
 from apps.core.parsing.whitespace import normalise_whitespace
 from apps.core.parsing.zones import split_zone
 
 MAX_HEADING_LENGTH = 120
+
+
+class HeadingMatch(NamedTuple):
+    """A heading that matches a column. The lowest rank is preferred."""
+
+    rank: int
+    position: int
 
 
 class Selection(Enum):
@@ -51,9 +59,11 @@ class Column:
     @cached_property
     def ranks(self) -> dict[str, int]:
         """The rank of each normalised heading. The lowest is preferred."""
-        headings = self.aliases if self.name in self.aliases else (self.name, *self.aliases)
-        keys = dict.fromkeys(map(normalise_heading, (*headings, *self.ambiguous_aliases)))
-        return {key: rank for rank, key in enumerate(keys)}
+        headings = [*self.aliases, *self.ambiguous_aliases]
+        if self.name not in self.aliases:
+            headings.insert(0, self.name)
+        unique_headings = dict.fromkeys(normalise_heading(heading) for heading in headings)
+        return {heading: rank for rank, heading in enumerate(unique_headings)}
 
     def is_ambiguous(self, rank: int) -> bool:
         """Return whether the heading with this rank is one of `ambiguous_aliases`."""
@@ -67,10 +77,11 @@ def format_column_name(name: str) -> str:
 
 def count_known_columns(headings: Sequence[str], columns: Sequence[Column]) -> int:
     """Return the number of columns that the headings name unambiguously, to tell a header row from data."""
-    return sum(
-        any(not column.is_ambiguous(rank) for rank, _ in matches)
-        for column, matches in zip(columns, _match_headings(headings, columns), strict=True)
-    )
+    count = 0
+    for column, matches in zip(columns, _match_headings(headings, columns), strict=True):
+        if any(not column.is_ambiguous(match.rank) for match in matches):
+            count += 1
+    return count
 
 
 def select_positions(
@@ -83,20 +94,32 @@ def select_positions(
     positions_by_column: dict[str, list[int]] = {}
     used_positions: set[int] = set()
     for column, all_matches in zip(columns, _match_headings(headings, columns), strict=True):
-        matches = [(rank, position) for rank, position in all_matches if position not in used_positions]
-        suitable = [position for _, position in matches if _is_suitable(column, position, rows)]
-        unambiguous = [position for rank, position in matches if not column.is_ambiguous(rank)]
-        if column.selection is Selection.ALL:
-            positions = list(dict.fromkeys((*unambiguous, *suitable)))
-        elif column.selection is Selection.FIRST_VALUE and suitable:
-            first_filled = {next((index for index in suitable if get_cell(row, index)), None) for row in rows}
-            positions = [position for position in suitable if position in first_filled]
-        else:
-            positions = (suitable or unambiguous)[:1]  # an unsuitable column is still read, to report its errors
+        unused_matches = [match for match in all_matches if match.position not in used_positions]
+        positions = _select_column_positions(column, unused_matches, rows)
         if positions:
             positions_by_column[column.name] = positions
             used_positions.update(positions)
     return positions_by_column
+
+
+def _select_column_positions(
+    column: Column, matches: Sequence[HeadingMatch], rows: Sequence[Sequence[str]]
+) -> list[int]:
+    """Return the positions to read for a column, from the headings that match it, which are sorted best first."""
+    suitable = [match.position for match in matches if _is_suitable(column, match.position, rows)]
+    unambiguous = [match.position for match in matches if not column.is_ambiguous(match.rank)]
+    if column.selection is Selection.ALL:
+        return list(dict.fromkeys(unambiguous + suitable))  # deduplicated, in order
+    if not suitable:
+        return unambiguous[:1]  # an unsuitable column is still read, to report its errors
+    if column.selection is Selection.FIRST_VALUE:
+        first_filled = {_find_first_filled_position(row, suitable) for row in rows}
+        return [position for position in suitable if position in first_filled]
+    return suitable[:1]
+
+
+def _find_first_filled_position(row: Sequence[str], positions: Sequence[int]) -> int | None:
+    return next((position for position in positions if get_cell(row, position)), None)
 
 
 def get_cell(row: Sequence[str], position: int) -> str:
@@ -106,28 +129,33 @@ def get_cell(row: Sequence[str], position: int) -> str:
 
 def normalise_heading(heading: str) -> str:
     """Normalise a heading for comparison: “E-Mail Address [Required]” is emailaddress, “Téléphone” telephone."""
-    without_brackets = re.sub(r"[\[(][^\[\](){}]*[\])]", "", normalise_whitespace(heading).casefold())
+    lowercase = normalise_whitespace(heading).casefold()
+    without_brackets = re.sub(r"[\[(][^\[\](){}]*[\])]", "", lowercase)  # removes [text] and (text)
     decomposed = unicodedata.normalize("NFKD", without_brackets)
-    return re.sub(r"[\W_]+", "", "".join(char for char in decomposed if not unicodedata.combining(char)))
+    without_accents = "".join(char for char in decomposed if not unicodedata.combining(char))
+    return re.sub(r"[\W_]+", "", without_accents)
 
 
-def _match_headings(headings: Sequence[str], columns: Sequence[Column]) -> list[list[tuple[int, int]]]:
-    """Return the (rank, position) of the headings that match each column, best first."""
+def _match_headings(headings: Sequence[str], columns: Sequence[Column]) -> list[list[HeadingMatch]]:
+    """Return the headings that match each column, best first. Some columns allow a time zone in the heading."""
     has_zones = any(column.has_zone for column in columns)
-    matches: list[list[tuple[int, int]]] = [[] for _ in columns]
+    matches: list[list[HeadingMatch]] = [[] for _ in columns]
     for position, heading in enumerate(headings):
-        if not 0 < len(heading) <= MAX_HEADING_LENGTH:
+        if not heading or len(heading) > MAX_HEADING_LENGTH:
             continue
         key = normalise_heading(heading)
         key_without_zone = normalise_heading(split_zone(heading).label) if has_zones else key
         for column, column_matches in zip(columns, matches, strict=True):
-            rank = column.ranks.get(key, column.ranks.get(key_without_zone) if column.has_zone else None)
+            rank = column.ranks.get(key)
+            if rank is None and column.has_zone:
+                rank = column.ranks.get(key_without_zone)
             if rank is not None:
-                column_matches.append((rank, position))
+                column_matches.append(HeadingMatch(rank, position))
     return [sorted(column_matches) for column_matches in matches]
 
 
 def _is_suitable(column: Column, position: int, rows: Sequence[Sequence[str]]) -> bool:
     """Return whether the position has values and the column accepts at least half of them."""
     cells = [cell for row in rows if (cell := get_cell(row, position))]
-    return bool(cells) and 2 * sum(map(column.accepts, cells)) >= len(cells)
+    accepted_cells = [cell for cell in cells if column.accepts(cell)]
+    return bool(cells) and len(accepted_cells) >= len(cells) / 2

@@ -39,15 +39,19 @@ class ImportForm(forms.Form):
         initial: Mapping[str, object],
     ) -> None:
         super().__init__(data, files, initial=dict(initial))
-        if self.is_bound:  # text and options are resubmitted; the pressed button may override the date order
+        if self.is_bound:
+            # `dates` is the date order (day or month first). A submit button named `order` overrides it.
             self.data = cast(QueryDict, self.data).copy()
             self.data["dates"] = self.data.get("order") or self.data.get("dates", "")
+
         accepted_types = ".csv,.tsv,.txt,text/csv,text/plain"
-        self.fields["file"].widget.attrs["accept"] = (
-            f"{accepted_types},.ics,text/calendar" if kind.accepts_calendars else accepted_types
-        )
-        formats = "CSV, .ics" if kind.accepts_calendars else "CSV"
+        formats = "CSV"
+        if kind.accepts_calendars:
+            accepted_types = f"{accepted_types},.ics,text/calendar"
+            formats = "CSV, .ics"
+        self.fields["file"].widget.attrs["accept"] = accepted_types
         self.fields["file"].help_text = f"{formats} or text, up to {MAX_SIZE_KB} KB."
+
         self.option_fields = dict(kind.get_option_fields(person))
         if kind.has_dates:
             self.option_fields["dates"] = forms.ChoiceField(
@@ -59,7 +63,8 @@ class ImportForm(forms.Form):
         """Require a file or text, and reject an oversized file without reading it."""
         cleaned_data = super().clean() or {}
         file = cleaned_data.get("file")
-        if file is None and not (cleaned_data.get("text") or "").strip():
+        text = cleaned_data.get("text") or ""
+        if file is None and not text.strip():
             raise forms.ValidationError("Choose a file or paste the data to import.")
         if file is not None and file.size > MAX_SIZE_KB * 1024:
             raise forms.ValidationError(
