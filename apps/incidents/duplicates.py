@@ -42,11 +42,8 @@ def follow_merge(incident: Incident, viewer: Actor) -> Incident:
     """Return the incident, or its survivor if it was merged. Raises `ForbiddenError` if the survivor is hidden."""
     if incident.merged_into_id is None:
         return incident
-    survivor = (
-        filter_by_visibility(Incident.objects.with_related(), get_visibility(viewer))
-        .filter(pk=incident.merged_into_id)
-        .first()
-    )
+    visible_incidents = filter_by_visibility(Incident.objects.with_related(), get_visibility(viewer))
+    survivor = visible_incidents.filter(pk=incident.merged_into_id).first()
     if survivor is None:
         raise ForbiddenError(
             f"{incident.reference} was merged into an incident that you do not have access to. Ask an administrator "
@@ -86,19 +83,21 @@ def redirect_if_merged(request: HttpRequest, incident: Incident) -> None:
         raise_if_merged(incident, viewer)
     survivor = follow_merge(incident, viewer)
     location = request.get_full_path().replace(str(incident.pk), str(survivor.pk))
+    if str(survivor.pk) not in location:  # the URL spelt the ID differently, such as without hyphens
+        location = _get_default_location(request, survivor)
     raise MovedError(
         f"{incident.reference} was merged into {survivor.reference}.",
         code=MERGED_CODE,
-        location=location if str(survivor.pk) in location else _get_default_location(request, survivor),
+        location=location,
         **_describe_survivor(survivor),
     )
 
 
 def _get_default_location(request: HttpRequest, survivor: Incident) -> str:
-    """Return where to go if the request spelt the duplicate's ID in another way, such as without hyphens."""
-    return (
-        with_base_path(f"/api/v1/incidents/{survivor.pk}") if is_api_path(request.path) else survivor.get_absolute_url()
-    )
+    """Return the incident's API URL for an API request, and otherwise the URL of its page."""
+    if is_api_path(request.path):
+        return with_base_path(f"/api/v1/incidents/{survivor.pk}")
+    return survivor.get_absolute_url()
 
 
 def _describe_survivor(survivor: Incident) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
@@ -43,32 +44,47 @@ def list_statuses(incident: Incident) -> list[EnvironmentStatus]:
 
 
 def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list[EnvironmentStatus]]:
-    """Return `list_statuses` by incident ID. Costs one query if an open incident affects several environments.
+    """Return the status of each affected environment, by incident ID.
 
-    The incident's state cannot tell which of several environments was rolled back, so their runs decide, including
-    those of its duplicates.
+    An incident's state cannot tell which of several environments was rolled back, so for those incidents the runs
+    decide, at the cost of one query.
     """
-    spanning_ids = {incident.pk for incident in incidents if scope.spans_environments(incident)}
-    recovering_ids = spanning_ids - {
-        incident.pk for incident in incidents if incident.state in (IncidentState.INVESTIGATING, IncidentState.RESOLVED)
-    }
-    rolled_back = set(
+    spanning_incidents = [incident for incident in incidents if scope.spans_environments(incident)]
+    rolled_back_ids = _get_rolled_back_environment_ids(spanning_incidents)
+
+    statuses: dict[UUID, list[EnvironmentStatus]] = {}
+    for incident in incidents:
+        statuses[incident.pk] = []
+        for affected in scope.list_affected(incident):
+            if incident in spanning_incidents:
+                is_recovering = affected.environment_id in rolled_back_ids[incident.pk]
+            else:
+                is_recovering = incident.state == IncidentState.MONITORING
+
+            if incident.resolved_at or affected.recovered_at:
+                state = OPERATIONAL
+            elif is_recovering:
+                state = RECOVERING
+            else:
+                state = affected.effective_impact
+            statuses[incident.pk].append(EnvironmentStatus(affected, state))
+    return statuses
+
+
+def _get_rolled_back_environment_ids(incidents: Collection[Incident]) -> defaultdict[UUID, set[UUID]]:
+    """Return the environments with a successful rollback, by incident ID. Those of merged duplicates count too."""
+    states_without_recovery = (IncidentState.INVESTIGATING, IncidentState.RESOLVED)
+    recovering_ids = {incident.pk for incident in incidents if incident.state not in states_without_recovery}
+    surviving_incident_id = Coalesce("merged_into", "pk", output_field=UUIDField())
+    rollbacks = (
         Incident.objects.filter(Q(pk__in=recovering_ids) | Q(merged_into__in=recovering_ids))
         .filter(rollbacks__kind="rollback", rollbacks__state="succeeded")
-        .values_list(Coalesce("merged_into", "pk", output_field=UUIDField()), "rollbacks__environment")
+        .values_list(surviving_incident_id, "rollbacks__environment")
     )
-
-    def get_state(incident: Incident, row: AffectedEnvironment) -> str:
-        if incident.resolved_at or row.recovered_at:
-            return OPERATIONAL
-        if incident.pk in spanning_ids:
-            return RECOVERING if (incident.pk, row.environment_id) in rolled_back else row.effective_impact
-        return RECOVERING if incident.state == IncidentState.MONITORING else row.effective_impact
-
-    return {
-        incident.pk: [EnvironmentStatus(row, get_state(incident, row)) for row in scope.list_affected(incident)]
-        for incident in incidents
-    }
+    environment_ids: defaultdict[UUID, set[UUID]] = defaultdict(set)
+    for incident_id, environment_id in rollbacks:
+        environment_ids[incident_id].add(environment_id)
+    return environment_ids
 
 
 class EnvironmentHealth(NamedTuple):
@@ -91,7 +107,7 @@ def get_overall_health(incident: Incident) -> Health:
 
 
 def combine_health(healths: Sequence[EnvironmentHealth], visibility: Visibility = FULL_VISIBILITY) -> Health:
-    """Combine the result of `list_health`. Breaches name their environment, unless it is outside `visibility`."""
+    """Combine several environments' health. A breach names its environment, unless that is outside `visibility`."""
     if len(healths) == 1:
         return healths[0].health
     breaches = []
@@ -99,11 +115,17 @@ def combine_health(healths: Sequence[EnvironmentHealth], visibility: Visibility 
         if health.breaches:
             is_visible = visibility.includes(get_scope(environment))
             text = f"{environment}: {health.text}" if is_visible else "Another affected environment is unhealthy"
+            # Clear `metric` so that breaches of one metric in different environments are all reported.
             breaches.append(replace(health.breaches[0], text=text, summary="", metric=""))
-    if breaches or any(not health.fresh for _, health in healths):
-        return Health(tuple(breaches))
-    text = "All affected environments are within their thresholds"
-    return Health((replace(healths[0].health.fresh[0], text=text, summary=""),))
+    if breaches:
+        return Health(measurements=tuple(breaches))
+    if any(not entry.health.fresh for entry in healths):
+        return Health()  # unmeasured
+
+    # One passing measurement, relabelled, stands for all environments.
+    passing_measurement = healths[0].health.fresh[0]
+    overall = replace(passing_measurement, text="All affected environments are within their thresholds", summary="")
+    return Health(measurements=(overall,))
 
 
 def describe_breaches(incident: Incident, visibility: Visibility) -> str:
@@ -121,8 +143,10 @@ def describe_firing_alerts(incident: Incident, visibility: Visibility) -> str:
     """Return which of the incident's alerts are still firing, or "". Names no alert outside `visibility`."""
     alerts = get_firing_alerts(incident)
     visible = filter_by_visibility(alerts, visibility)
-    if (title := visible.values_list("title", flat=True).first()) is None:
+    title = visible.values_list("title", flat=True).first()
+    if title is None:
         return "An alert in another environment is still firing" if alerts.exists() else ""
-    if other_count := visible.count() - 1:
+    other_count = visible.count() - 1
+    if other_count:
         return f"Alert “{title}” and {other_count:,} more are still firing"
     return f"Alert “{title}” is still firing"

@@ -22,30 +22,29 @@ def filter_events(events: EventQuerySet, visibility: Visibility) -> EventQuerySe
     for model in _list_scoped_models():
         visible = filter_by_visibility(model._default_manager.order_by(), visibility)
         visible_ids = visible.values_list(Cast("pk", TextField()))
-        events = events.filter(~Q(subject_kind=get_subject_kind(model)) | Q(subject_id__in=visible_ids))
+        has_other_subject_kind = ~Q(subject_kind=get_subject_kind(model))
+        events = events.filter(has_other_subject_kind | Q(subject_id__in=visible_ids))
     return _exclude_hidden_groups(events, visibility)
 
 
 def _exclude_hidden_groups(events: EventQuerySet, visibility: Visibility) -> EventQuerySet:
-    """Exclude the events of each coordinated rollback that has a hidden member, because their text names all."""
-    group_model, run_model = (apps.get_model("rollbacks", name) for name in ("RollbackGroup", "Rollback"))
+    """Exclude the events of rollback groups that have a hidden member, because those events name every member."""
+    group_model = apps.get_model("rollbacks", "RollbackGroup")
+    run_model = apps.get_model("rollbacks", "Rollback")
     members = run_model._default_manager.exclude(group=None).order_by()
-    hidden_members = members.exclude(pk__in=filter_by_visibility(members, visibility).values("pk"))
-    hidden_ids = hidden_members.values_list(Cast("group", TextField()))
-    return events.exclude(subject_kind=get_subject_kind(group_model), subject_id__in=hidden_ids)
+    visible_members = filter_by_visibility(members, visibility)
+    hidden_members = members.exclude(pk__in=visible_members.values("pk"))
+    hidden_group_ids = hidden_members.values_list(Cast("group", TextField()))  # `subject_id` is text
+    return events.exclude(subject_kind=get_subject_kind(group_model), subject_id__in=hidden_group_ids)
 
 
 @cache
 def _list_scoped_models() -> tuple[type[Model], ...]:
     """Return the models whose rows belong to a service or an environment, which need not be their incident's."""
-    return tuple(
-        model
-        for model in apps.get_models()
-        if model is not Incident
-        and (
-            model._meta.label_lower in (SERVICE_LABEL, ENVIRONMENT_LABEL)
-            or any(
-                field.is_relation and field.name in ("environment", "rollback") for field in model._meta.local_fields
-            )
-        )
-    )
+    return tuple(model for model in apps.get_models() if model is not Incident and _is_scoped(model))
+
+
+def _is_scoped(model: type[Model]) -> bool:
+    if model._meta.label_lower in (SERVICE_LABEL, ENVIRONMENT_LABEL):
+        return True
+    return any(field.is_relation and field.name in ("environment", "rollback") for field in model._meta.local_fields)

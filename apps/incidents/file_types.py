@@ -6,6 +6,7 @@ executables, pages with scripts, and office files with macros.
 
 from __future__ import annotations
 
+import codecs
 from dataclasses import dataclass
 
 PLAIN_TEXT = "text/plain"
@@ -74,8 +75,9 @@ def detect_file_type(content: bytes) -> FileType:
             return FileType(media_type)
     if content[:4] == b"RIFF" and content[8:12] == b"WEBP":
         return FileType("image/webp")
-    if content[4:8] == b"ftyp":
-        return FileType(FTYP_BRANDS.get(content[8:12], "video/mp4"))
+    if content[4:8] == b"ftyp":  # an ISO media container, whose brand names the format
+        brand = content[8:12]
+        return FileType(FTYP_BRANDS.get(brand, "video/mp4"))
     if content.startswith(b"PK\x03\x04"):
         return _detect_zip_type(content)
     if content.startswith(b"%PDF-"):
@@ -92,20 +94,26 @@ def _detect_zip_type(content: bytes) -> FileType:
         return FileType(rejection_reason="contains Office macros; save it without macros or as a PDF")
     if b"META-INF/MANIFEST.MF" in content:
         return FileType(rejection_reason="is an executable file, which is not allowed")
-    return FileType(
-        next((media_type for member_name, media_type in OFFICE_PARTS if member_name in content), "application/zip")
-    )
+    for member_name, media_type in OFFICE_PARTS:
+        if member_name in content:
+            return FileType(media_type)
+    return FileType("application/zip")
 
 
 def _detect_text_type(content: bytes) -> FileType:
     """Accept text in the usual log encodings: UTF-8, Windows-1252, and UTF-16 from the Windows command line."""
-    encoding = "utf-16" if content.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8"
+    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     try:
-        text = content.decode(encoding)
+        text = content.decode("utf-16" if is_utf16 else "utf-8")
     except UnicodeDecodeError:
-        text = content.decode("cp1252", "replace") if encoding == "utf-8" else "\0"
+        if is_utf16:
+            return FileType(rejection_reason=UNKNOWN_TYPE_MESSAGE)
+        text = content.decode("cp1252", "replace")
+
     # Control characters, or more than 1% undecodable characters, indicate binary data.
-    if not CONTROL_CHARACTERS.isdisjoint(text) or text.count("\ufffd") > len(text) // 100:
+    has_control_characters = not CONTROL_CHARACTERS.isdisjoint(text)
+    undecodable_count = text.count("\N{REPLACEMENT CHARACTER}")
+    if has_control_characters or undecodable_count > len(text) // 100:
         return FileType(rejection_reason=UNKNOWN_TYPE_MESSAGE)
     if any(marker in text[:SNIFF_LENGTH].lower() for marker in MARKUP_MARKERS):
         return FileType(

@@ -66,8 +66,11 @@ class Health:
     @property
     def synthetic_error_percent(self) -> float | None:
         """The error rate that the synthetic check measured, which the incident's chart shows. None unless fresh."""
-        rates = (measurement for measurement in self.fresh if measurement.metric == ERROR_RATE)
-        return next((rate.value for rate in rates if rate.summary), None)
+        for measurement in self.fresh:
+            is_synthetic = bool(measurement.summary)  # only the charted measurement has a summary
+            if measurement.metric == ERROR_RATE and is_synthetic:
+                return measurement.value
+        return None
 
     @property
     def text(self) -> str:
@@ -80,11 +83,16 @@ class Health:
         return "; ".join(measurement.summary or measurement.text for measurement in self._list_reported())
 
     def _list_reported(self) -> list[Measurement]:
-        """Return the measurements to report, one for each metric. The synthetic check's has priority."""
+        """Return one breach per metric or, if there are none, a single fresh measurement."""
+        candidates = self.breaches or self.fresh
+        # The synthetic check's measurement has priority. It is the one that has a summary.
+        synthetic_first = sorted(candidates, key=lambda measurement: 0 if measurement.summary else 1)
+        if not self.breaches:
+            return synthetic_first[:1]
         by_metric: dict[str, Measurement] = {}
-        for measurement in sorted(self.breaches or self.fresh, key=lambda measurement: not measurement.summary):
+        for measurement in synthetic_first:
             by_metric.setdefault(measurement.metric or measurement.text, measurement)
-        return list(by_metric.values())[: None if self.breaches else 1]
+        return list(by_metric.values())
 
     def as_json(self) -> dict[str, object]:
         """Serialize the health for the API."""
@@ -105,8 +113,10 @@ def register_measurement_source(source: MeasurementSource) -> None:
 
 def get_health_by_environment(environments: Collection[Environment], now: datetime | None = None) -> dict[UUID, Health]:
     """Return the health of each environment by id. One query per source, regardless of their number."""
+    if not environments:
+        return {}
     measurements: dict[UUID, list[Measurement]] = defaultdict(list)
-    for source in _sources if environments else ():
+    for source in _sources:
         for environment_id, measurement in source(environments, now or timezone.now()):
             measurements[environment_id].append(measurement)
     return {environment.pk: Health(tuple(measurements[environment.pk])) for environment in environments}

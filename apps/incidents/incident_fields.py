@@ -46,7 +46,8 @@ def clean_resolved_at(resolved_at: datetime | None) -> datetime:
 def validate_period(started_at: datetime, resolved_at: datetime | None, *, field: str = "resolved_at") -> None:
     """Raise `InvalidInputError` for `field` if the incident would end before it started."""
     if resolved_at and resolved_at < started_at:
-        start, end = (f"{timezone.localtime(time):%d %b %Y, %H:%M:%S %Z}" for time in (started_at, resolved_at))
+        start = f"{timezone.localtime(started_at):%d %b %Y, %H:%M:%S %Z}"
+        end = f"{timezone.localtime(resolved_at):%d %b %Y, %H:%M:%S %Z}"
         raise InvalidInputError(
             f"The end time ({end}) must not be before the start time ({start}). Nothing was changed.", field=field
         )

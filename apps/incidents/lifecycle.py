@@ -58,9 +58,8 @@ def declare(
     """Declare an incident as a person or as SYSTEM. Stakeholders see the title; the summary is internal.
 
     `started_at` defaults to now. `detected` means that a signal declared it; an environment can have only one such open
-    incident. `environments`, `components` and `clients` are what else it affects.
-    With `resolved_at` it is a past incident: it is created
-    resolved, and no one is notified. Raises `ForbiddenError` or `InvalidInputError`.
+    incident. `environments`, `components` and `clients` are what else it affects. With `resolved_at` it is a past
+    incident: it is created resolved, and no one is notified. Raises `ForbiddenError` or `InvalidInputError`.
     """
     may_declare(by, environment).raise_if_denied()
     _validate_service_and_environment(organisation, service, environment)
@@ -102,14 +101,17 @@ def declare(
 @transaction.atomic
 def declare_once(organisation: Organisation, *, by: Person, **fields: Any) -> Incident:
     """Declare an incident from a form. An identical submission within seconds returns the same incident."""
-    recent = Incident.objects.filter(declared_by=by, declared_at__gt=double_submit.lock_submissions(by))
+    window_start = double_submit.lock_submissions(by)
+    recent = Incident.objects.filter(declared_by=by, declared_at__gt=window_start)
     duplicates = recent.filter(
         environment=fields["environment"],
         title=incident_fields.clean_title(fields["title"]),
         severity=fields["severity"],
         resolved_at=fields.get("resolved_at"),
     )
-    return duplicates.first() or declare(organisation, by=by, **fields)
+    if duplicate := duplicates.first():
+        return duplicate
+    return declare(organisation, by=by, **fields)
 
 
 @transaction.atomic
@@ -160,8 +162,12 @@ def change_severity(
     old_severity = incident.severity
     new_severity = terms.parse_severity(incident.organisation_id, severity)
     assessor_names = sorted({person.name for person in judged_with if person.pk != by.pk})
+    assessor_suffix = ""
+    if assessor_names:
+        assessor_suffix = ", together with " + join_names(assessor_names, "and")
+    # "together" and "because" are fragments of the event's message.
     details: dict[str, DetailValue] = {
-        "together": f", together with {join_names(assessor_names, 'and')}" if assessor_names else "",
+        "together": assessor_suffix,
         "judged_with": assessor_names,
         "because": incident_fields.format_reason_suffix(reason),
     }
@@ -206,16 +212,18 @@ def identify(
     may_lead(by, incident).raise_if_denied()
     if suspect and suspect.environment_id not in scope.get_environment_ids(incident):
         raise InvalidInputError("This release was never deployed to an affected environment.", field="suspect")
-    withdrawn = _list_visible_causes(incident, by) if no_release else []
-    if not suspect and not withdrawn:
-        _lock_active(incident)  # a resolved incident accepts only a change of suspect
-    for release in withdrawn:
+    cleared_suspects = _list_visible_causes(incident, by) if no_release else []
+    if not suspect and not cleared_suspects:
+        _lock_active(incident)  # raises for a resolved incident, on which only the suspect may change
+
+    for release in cleared_suspects:
         _record_suspect_event(events.SUSPECT_CLEARED, incident, release, by, reason)
-    if incident.suspect in withdrawn:
+    if incident.suspect in cleared_suspects:
         incident.suspect = None
     if suspect and suspect.pk != incident.suspect_id:
         incident.suspect = suspect
         _record_suspect_event(events.SUSPECTED, incident, suspect, by, reason)
+
     if incident.state in (IncidentState.INVESTIGATING, IncidentState.MONITORING):
         transition(incident, IncidentState.IDENTIFIED)
         record_event(events.IDENTIFIED, incident, by=by, incident=incident)
@@ -275,24 +283,30 @@ def resolve(
     incident_fields.validate_period(incident.started_at, ended_at)
     if blocker := next_step.get_resolution_block_reason(incident):
         raise ApplicationError(blocker, code="still_on", state=incident.state)
+
     breaches = environment_status.describe_breaches(incident, get_visibility(by))
-    firing = "" if incident.resolved_at else environment_status.describe_firing_alerts(incident, get_visibility(by))
-    if (breaches or firing) and not anyway:
+    firing = ""
+    if not incident.resolved_at:
+        firing = environment_status.describe_firing_alerts(incident, get_visibility(by))
+    problems = ". ".join(description for description in (breaches, firing) if description)
+    if problems and not anyway:
         raise ApplicationError(
-            f"{'. '.join(filter(None, (breaches, firing)))}. {incident.reference} was not resolved. Continue "
-            "mitigation, or confirm to resolve anyway.",
+            f"{problems}. {incident.reference} was not resolved. Continue mitigation, or confirm to resolve anyway.",
             code="limit_broken" if breaches else "alert_firing",
             state=incident.state,
             broken=breaches,
             firing=firing,
             confirm="anyway",
         )
+
     transition(incident, IncidentState.RESOLVED)
     incident.resolved_at = ended_at
     incident.marked_resolved_at = database_now()
     incident.next_update_at = None
     incident.save(update_fields=["state", "resolved_at", "marked_resolved_at", "next_update_at"])
-    if note := clean_text(note, "note", limit=incident_fields.MAX_TEXT_LENGTH, required=False):
+
+    note = clean_text(note, "note", limit=incident_fields.MAX_TEXT_LENGTH, required=False)
+    if note:
         record_event(events.NOTE_ADDED, incident, by=by, incident=incident, note=note)
     if breaches:
         _record_breaches(incident, by=by)
@@ -317,17 +331,21 @@ def reopen(incident: Incident, *, by: Actor, reason: str) -> Incident:
         raise ApplicationError(f"{incident.reference} is already open. Nothing was changed.", state=incident.state)
     for environment in scope.get_environments(incident):
         require_active(environment)
+    # An environment can have only one open incident that was declared automatically.
     detected_incidents = Incident.objects.active().filter(environment=incident.environment_id, detected=True)
-    if incident.detected and (open_incident := detected_incidents.first()):
+    open_incident = detected_incidents.first() if incident.detected else None
+    if open_incident:
         raise ApplicationError(
             f"{open_incident.reference} is already tracking alerts for this environment. Nothing was changed. Use that "
             "incident instead.",
             state=incident.state,
         )
+
     transition(incident, IncidentState.INVESTIGATING)
     incident.resolved_at = incident.closed_at = None
     incident.save(update_fields=["state", "resolved_at", "closed_at"])
-    if all(row.recovered_at for row in scope.list_affected(incident)):  # one of them must be affected again
+    # An open incident needs at least one environment that has not recovered.
+    if all(affected.recovered_at for affected in scope.list_affected(incident)):
         incident.affected_environments.update(recovered_at=None)
     record_event(events.NOTE_ADDED, incident, by=by, incident=incident, note=reason)
     record_event(events.REOPENED, incident, by=by, incident=incident)
@@ -349,10 +367,11 @@ def close(incident: Incident, *, by: Principal, reason: str = "") -> Incident:
     open_titles = [follow_up.title for follow_up in list_open_follow_ups(incident)]
     reason = clean_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH, required=False)
     if open_titles and not reason:
+        subject = "follow-up is" if len(open_titles) == 1 else "follow-ups are"
+        examples = "; ".join(open_titles[:3])
         raise ApplicationError(
-            f"{len(open_titles)} {'follow-up is' if len(open_titles) == 1 else 'follow-ups are'} still open: "
-            f"{'; '.join(open_titles[:3])}. The incident was not closed. Complete the follow-ups or enter a "
-            "reason.",
+            f"{len(open_titles)} {subject} still open: {examples}. The incident was not closed. "
+            "Complete the follow-ups or enter a reason.",
             code="promises_open",
             open=open_titles,
         )
@@ -369,7 +388,8 @@ def _record_breaches(incident: Incident, *, by: Actor) -> None:
     primary_only = Visibility(environments=frozenset({incident.environment_id}))
     summary = environment_status.combine_health(healths, primary_only).text
     record_event(events.RESOLVED_WHILE_UNHEALTHY, incident, by=by, incident=incident, broken=summary)
-    for environment, health in healths[1:]:
+    _primary_health, *additional_healths = healths
+    for environment, health in additional_healths:
         if health.breaches:
             details = {"environment": str(environment), "breaches": health.text}
             record_event(events.ENVIRONMENT_STILL_UNHEALTHY, environment, details, by=by, incident=incident)
@@ -386,7 +406,8 @@ def _list_visible_causes(incident: Incident, person: Principal) -> list[Deployme
     merged_causes = release_evidence.get_causes().filter(merged_into=incident)
     suspects = list(Deployment.objects.filter(Q(pk=incident.suspect_id) | Q(pk__in=merged_causes.values("suspect"))))
     visibility = get_visibility(person)
-    return suspects if all(visibility.includes(get_scope(suspect)) for suspect in suspects) else []
+    can_see_all = all(visibility.includes(get_scope(suspect)) for suspect in suspects)
+    return suspects if can_see_all else []
 
 
 def _record_suspect_event(kind: EventKind, incident: Incident, suspect: Deployment, by: Principal, reason: str) -> None:

@@ -75,14 +75,16 @@ class MergePreview:
     def survivor_effects(self) -> list[str]:
         """The changes to the survivor, as sentences."""
         effects = [*self._describe_changes(), *self._describe_additions()]
-        if not RULE_FIELDS.isdisjoint(self.changes) and _get_open_requests(self.survivor).exists():
+        affects_approval_rules = any(name in RULE_FIELDS for name in self.changes)
+        if affects_approval_rules and _get_open_requests(self.survivor).exists():
             effects.append("If this changes who must approve, its open approval requests must be submitted again.")
         return effects
 
     @property
     def duplicate_effects(self) -> list[str]:
         """What happens to the duplicate, as sentences."""
-        duplicate, survivor = self.duplicate.reference, self.survivor.reference
+        duplicate = self.duplicate.reference
+        survivor = self.survivor.reference
         effects = [
             f"Its alerts, subscribers, timeline and finished rollbacks continue in {survivor}.",
             f"Links to {duplicate} lead to {survivor}. Its share links do not show {survivor}'s earlier updates.",
@@ -116,7 +118,9 @@ class MergePreview:
             "Components": [mark.component.name for mark in self.marks if mark.component],
             "Clients": [mark.client.name for mark in self.marks if mark.client],
         }
-        yield from (f"{label} added: {', '.join(names)}." for label, names in additions.items() if names)
+        for label, names in additions.items():
+            if names:
+                yield f"{label} added: {', '.join(names)}."
         if self.environments and self.survivor.externally_visible:
             yield "The added environments appear as affected on the status page, if it lists them."
 
@@ -124,19 +128,27 @@ class MergePreview:
 def preview_merge(duplicate: Incident, survivor: Incident, *, by: Principal) -> MergePreview:
     """Return what `merge` would change, or raise what it would raise."""
     _validate(duplicate, survivor, by=by)
-    affected_ids = scope.get_environment_ids(scope.for_viewer(survivor, FULL_VISIBILITY))
+
+    survivor_environment_ids = scope.get_environment_ids(scope.for_viewer(survivor, FULL_VISIBILITY))
     duplicate_rows = scope.list_affected(scope.for_viewer(duplicate, FULL_VISIBILITY))
-    environments = [row for row in duplicate_rows if row.environment_id not in affected_ids]
-    if not all(can_see(by, row.environment) and may_declare(by, row.environment) for row in environments):
+    added_rows = [row for row in duplicate_rows if row.environment_id not in survivor_environment_ids]
+    may_add_all = all(can_see(by, row.environment) and may_declare(by, row.environment) for row in added_rows)
+    if not may_add_all:
         raise ForbiddenError(f"{duplicate.reference} affects an environment in which you cannot declare incidents.")
-    for row in environments:
+    for row in added_rows:
         scope.require_can_affect(survivor, row.environment, by=by)
-    marked = {(mark.component_id, mark.client_id) for mark in survivor.affected.all()}
-    marks = [mark for mark in duplicate.affected.all() if (mark.component_id, mark.client_id) not in marked]
+
+    # A mark records one affected component or client.
+    survivor_keys = {(mark.component_id, mark.client_id) for mark in survivor.affected.all()}
+    added_marks = [
+        mark for mark in duplicate.affected.all() if (mark.component_id, mark.client_id) not in survivor_keys
+    ]
+
     changes = _combine_details(duplicate, survivor)
-    if not RULE_FIELDS.isdisjoint(changes):
+    affects_approval_rules = any(name in RULE_FIELDS for name in changes)
+    if affects_approval_rules:
         may_reassess(by, survivor).raise_if_denied()
-    return MergePreview(duplicate, survivor, changes, environments, marks)
+    return MergePreview(duplicate, survivor, changes, environments=added_rows, marks=added_marks)
 
 
 @transaction.atomic
@@ -149,24 +161,29 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
     # blocks new rows that refer to it, such as a rollback.
     locked = {}
     for pk in sorted({duplicate.pk, survivor.pk}):
-        locked[pk] = Incident.objects.select_for_update(no_key=pk != duplicate.pk).get(pk=pk)
-    duplicate, survivor = locked[duplicate.pk], locked[survivor.pk]
+        is_duplicate = pk == duplicate.pk
+        locked[pk] = Incident.objects.select_for_update(no_key=not is_duplicate).get(pk=pk)
+    duplicate = locked[duplicate.pk]
+    survivor = locked[survivor.pk]
+
     preview = preview_merge(duplicate, survivor, by=by)
     reason_suffix = incident_fields.format_reason_suffix(reason)
     record_event(
         events.DUPLICATE_ADDED, survivor, by=by, incident=survivor, duplicate=duplicate.reference, because=reason_suffix
     )
     _apply_details(preview, by=by)
-    _widen(preview, by=by)
+    _merge_affected(preview, by=by)
     for handler in _handlers:
         handler(duplicate, survivor)
     for approval_request in _get_open_requests(duplicate):
         approval_requests.void(
             approval_request, by=by, reason=f"{duplicate.reference} was merged into {survivor.reference}"
         )
+
     withdrawn_duplicates = release_evidence.list_withdrawn_duplicates(duplicate)
     now = database_now()
-    duplicate.duplicates.update(merged_into=survivor, merged_at=now)  # so that there is never a chain
+    # Repoint the duplicate's own duplicates, so that merges never form a chain.
+    duplicate.duplicates.update(merged_into=survivor, merged_at=now)
     close_as_duplicate(duplicate, survivor, now)
     duplicate.save()
     record_event(
@@ -181,12 +198,14 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
 
 
 def _validate(duplicate: Incident, survivor: Incident, *, by: Principal) -> None:
+    """Raise unless `by` may merge the two incidents and nothing blocks the merge."""
     if survivor.organisation_id != duplicate.organisation_id or not can_see(by, survivor):
         raise InvalidInputError("Incident not found.", field="into", code="unknown_reference")
     for incident in (duplicate, survivor):
         may_lead(by, incident).raise_if_denied()
         may(by, SEE_INTERNAL, incident).raise_if_denied()
-    may_reassess(by, duplicate).raise_if_denied()  # before a blocker names one of its runs
+    may_reassess(by, duplicate).raise_if_denied()  # checked early, because a blocker's message can name a run
+
     if duplicate.pk == survivor.pk:
         raise InvalidInputError("An incident cannot be merged into itself. Nothing was changed.", field="into")
     if survivor.merged_into_id == duplicate.pk:
@@ -218,7 +237,8 @@ def _combine_details(duplicate: Incident, survivor: Incident) -> IncidentChanges
         changes["severity"] = duplicate.severity
     if duplicate.started_at < survivor.started_at:
         changes["started_at"] = duplicate.started_at
-    percent, survivor_percent = duplicate.affected_users_percent, survivor.affected_users_percent
+    percent = duplicate.affected_users_percent
+    survivor_percent = survivor.affected_users_percent
     if percent is not None and (survivor_percent is None or percent > survivor_percent):
         changes["affected_users_percent"] = percent
     is_published = duplicate.externally_visible or duplicate.updates.filter(audience=Visibility.PUBLIC).exists()
@@ -226,7 +246,8 @@ def _combine_details(duplicate: Incident, survivor: Incident) -> IncidentChanges
         changes["externally_visible"] = True
     if duplicate.privacy_at_risk and not survivor.privacy_at_risk:
         changes["privacy_at_risk"] = True
-    if duplicate.environment_id == survivor.environment_id and duplicate.suspect and not survivor.suspect:
+    is_same_environment = duplicate.environment_id == survivor.environment_id
+    if is_same_environment and duplicate.suspect and not survivor.suspect:
         changes["suspect"] = duplicate.suspect
     if duplicate.resolved_at and survivor.resolved_at and duplicate.resolved_at > survivor.resolved_at:
         changes["resolved_at"] = duplicate.resolved_at
@@ -237,16 +258,21 @@ def _apply_details(preview: MergePreview, *, by: Principal) -> None:
     """Change the survivor's details and log each change."""
     survivor = preview.survivor
     changes = preview.changes.copy()
+    severity = changes.pop("severity", None)
+    privacy_at_risk = changes.pop("privacy_at_risk", None)
+    suspect = changes.pop("suspect", None)
     reason = f"merged with {preview.duplicate.reference}"
-    if severity := changes.pop("severity", None):
+
+    if severity:
         lifecycle.change_severity(survivor, by=by, severity=severity, reason=reason)
-    # These two are set directly: `set_privacy_risk` rejects a resolved incident, and `identify` changes the state.
-    if changes.pop("privacy_at_risk", None):
+    if privacy_at_risk:
+        # Set directly, because `set_privacy_risk` rejects a resolved incident.
         Incident.objects.filter(pk=survivor.pk).update(privacy_at_risk=True)
         record_event(
             events.PRIVACY_ASSESSED, survivor, by=by, incident=survivor, whether="at risk", because=f": {reason}"
         )
-    if suspect := changes.pop("suspect", None):
+    if suspect:
+        # Set directly, because `identify` would also change the incident's state.
         Incident.objects.filter(pk=survivor.pk).update(suspect=suspect)
         record_event(
             events.SUSPECTED,
@@ -260,21 +286,36 @@ def _apply_details(preview: MergePreview, *, by: Principal) -> None:
     corrections.correct(survivor, by=by, **changes)
 
 
-def _widen(preview: MergePreview, *, by: Principal) -> None:
+def _merge_affected(preview: MergePreview, *, by: Principal) -> None:
     """Add the duplicate's environments, components and clients. Where both have one, the worse impact applies."""
     scope.add_environments(preview.survivor, [row.environment for row in preview.environments], by=by)
-    duplicate, survivor = preview.duplicate, scope.lock(preview.survivor)  # reloaded, with its new severity
+    duplicate = preview.duplicate
+    survivor = scope.lock(preview.survivor)  # reloaded, with its new severity
     added_ids = {row.environment_id for row in preview.environments}
-    rows = {row.environment_id: row for row in scope.list_affected(survivor)}
-    for source in scope.list_affected(duplicate):
-        row, is_new = rows[source.environment_id], source.environment_id in added_ids
-        impact = source.effective_impact if is_new else _get_worse(source.effective_impact, row.effective_impact)
-        if impact != row.effective_impact:
-            row.impact = "" if impact == IMPACT_BY_SEVERITY[survivor.severity] else impact
-        recovered_at = source.recovered_at or duplicate.resolved_at
-        if is_new or row.recovered_at:
-            row.recovered_at = recovered_at and max(recovered_at, row.recovered_at or recovered_at)
-        row.save()
+    survivor_rows = {row.environment_id: row for row in scope.list_affected(survivor)}
+    for duplicate_row in scope.list_affected(duplicate):
+        survivor_row = survivor_rows[duplicate_row.environment_id]
+        impact = duplicate_row.effective_impact
+        recovered_at = duplicate_row.recovered_at or duplicate.resolved_at
+        if duplicate_row.environment_id not in added_ids:
+            impact = _get_worse(impact, survivor_row.effective_impact)
+            recovered_at = _combine_recovery_times(recovered_at, survivor_row.recovered_at)
+
+        if impact != survivor_row.effective_impact:
+            is_default = impact == IMPACT_BY_SEVERITY[survivor.severity]
+            survivor_row.impact = "" if is_default else impact  # a blank impact follows the severity
+        survivor_row.recovered_at = recovered_at
+        survivor_row.save()
+    _merge_marks(duplicate, survivor)
+
+
+def _combine_recovery_times(first: datetime | None, second: datetime | None) -> datetime | None:
+    """Return the later time, or None if the environment has not recovered from both incidents."""
+    return max(first, second) if first and second else None
+
+
+def _merge_marks(duplicate: Incident, survivor: Incident) -> None:
+    """Copy the affected components and clients. Where the survivor has set an impact, the worse of the two applies."""
     for mark in duplicate.affected.all():
         existing, _ = IncidentImpact.objects.get_or_create(
             organisation_id=survivor.organisation_id,
@@ -284,7 +325,8 @@ def _widen(preview: MergePreview, *, by: Principal) -> None:
             defaults={"impact": mark.impact},
         )
         if existing.impact and existing.impact != mark.impact:
-            existing.impact = _get_worse(existing.impact, mark.impact or IMPACT_BY_SEVERITY[duplicate.severity])
+            duplicate_impact = mark.impact or IMPACT_BY_SEVERITY[duplicate.severity]
+            existing.impact = _get_worse(existing.impact, duplicate_impact)
             existing.save(update_fields=["impact"])
 
 

@@ -121,9 +121,12 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
             "environment__name",
             "environment__kind",
             "declared_by__name",
+            "commander__name",
+            "suspect__reference",
+            "suspect__version",
         )
         incidents = self.select_related(*relations).prefetch_related("affected", "affected_environments")
-        return incidents.only(*own_fields, *related_fields, "commander__name", "suspect__reference", "suspect__version")
+        return incidents.only(*own_fields, *related_fields)
 
     def matching(
         self,
@@ -139,8 +142,11 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
             incidents = incidents.active()
         elif state:
             incidents = incidents.filter(state=state)
-        incidents = incidents.filter(severity=severity) if severity else incidents
-        return incidents.affecting_service(visibility, slug__or_former=service) if service else incidents
+        if severity:
+            incidents = incidents.filter(severity=severity)
+        if service:
+            incidents = incidents.affecting_service(visibility, slug__or_former=service)
+        return incidents
 
 
 class Incident(OrganisationRow):
@@ -328,8 +334,8 @@ class IncidentImpact(OrganisationRow):
 class Note(OrganisationRow):
     """The current text of a note. Earlier versions are in the audit log.
 
-    `occurred_at` may be long before the note was written. The note is then `backdated` (backdated), and the timeline
-    shows it at that time.
+    `occurred_at` may be long before the note was written. The note is then `backdated`, and the timeline shows it at
+    that time.
     """
 
     incident = TenantForeignKey(Incident, related_name="notes")

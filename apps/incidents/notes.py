@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import posixpath
 import unicodedata
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -25,6 +26,7 @@ from apps.timeline.audit_log import DetailValue, record_event
 
 MAX_NOTE_LENGTH = 4000
 MAX_FILE_BYTES = 10 * 1024 * 1024
+MAX_FILENAME_LENGTH = 150
 MAX_FILES_PER_NOTE = 10
 MAX_BYTES_PER_INCIDENT = 200 * 1024 * 1024
 BACKDATING_TOLERANCE = timedelta(minutes=1)  # a note about a more recent time is not backdated
@@ -106,9 +108,11 @@ def correct(note: Note, *, by: Person, text: str, occurred_at: datetime | None =
         raise ForbiddenError("Only the author can edit this note. Add a new note instead.")
     text = clean_text(text, "text", limit=MAX_NOTE_LENGTH)
     event_time = _clean_occurred_at(occurred_at, timezone.now()) if occurred_at else note.occurred_at
-    if (text, event_time) == (note.text, note.occurred_at):
+    if text == note.text and event_time == note.occurred_at:
         return note
-    note.backdated = note.backdated or event_time != note.occurred_at
+
+    if event_time != note.occurred_at:
+        note.backdated = True
     note.text = text
     note.occurred_at = event_time
     note.corrections += 1
@@ -132,7 +136,8 @@ def _store_files(note: Note, files: Sequence[UploadedAttachment], existing_count
             f"A note can have at most {MAX_FILES_PER_NOTE} attachments. Nothing was saved.", field="files"
         )
     stored_bytes = Attachment.objects.filter(note__incident=note.incident_id).aggregate(size=Sum("size"))["size"] or 0
-    if files and stored_bytes + sum(len(file.content) for file in files) > MAX_BYTES_PER_INCIDENT:
+    upload_bytes = sum(len(file.content) for file in files)
+    if files and stored_bytes + upload_bytes > MAX_BYTES_PER_INCIDENT:
         raise InvalidInputError("Attachments are limited to 200 MB per incident. Nothing was saved.", field="files")
     return [_store_file(note, file) for file in files]
 
@@ -157,6 +162,8 @@ def _store_file(note: Note, file: UploadedAttachment) -> Attachment:
 
 def sanitise_filename(raw_name: str) -> str:
     """Return the base name without characters that are unsafe in a file system or an HTTP header."""
-    basename = unicodedata.normalize("NFC", raw_name).replace("\\", "/").rpartition("/")[2]
-    safe_name = "".join(char for char in basename if char.isprintable() and char not in '"<>|:*?').strip(" .")
-    return safe_name[-150:] or "file"
+    path = unicodedata.normalize("NFC", raw_name).replace("\\", "/")
+    basename = posixpath.basename(path)
+    safe_characters = [char for char in basename if char.isprintable() and char not in '"<>|:*?']
+    safe_name = "".join(safe_characters).strip(" .")
+    return safe_name[-MAX_FILENAME_LENGTH:] or "file"  # keep the end, which has the extension
