@@ -39,8 +39,10 @@ def fetch_balance(access: ConnectionConfig) -> dict[str, object]:
 
 def list_currencies(body: dict[str, object]) -> list[str]:
     """Return the balance's currencies, sorted. The amounts are confidential and deliberately omitted."""
-    funds = [*(dig(body, "available") or []), *(dig(body, "pending") or [])]
-    return sorted({sanitise_text(dig(fund, "currency")).upper() for fund in funds if dig(fund, "currency")})
+    available = dig(body, "available") or []
+    pending = dig(body, "pending") or []
+    currencies = [dig(fund, "currency") for fund in (*available, *pending)]
+    return sorted({sanitise_text(currency).upper() for currency in currencies if currency})
 
 
 def fetch_list_page(access: ConnectionConfig, path: str, query: Query, subject: str, permission: str) -> ListPage:
@@ -51,7 +53,8 @@ def fetch_list_page(access: ConnectionConfig, path: str, query: Query, subject: 
     response = API.read(access, path, query)
     if response.ok:
         body = response.json()
-        if not isinstance(rows := dig(body, "data"), list):
+        rows = dig(body, "data")
+        if not isinstance(rows, list):
             raise ProviderError(f"Stripe returned {response.status}, but the response is not a valid list.")
         return ListPage(rows, has_more=bool(dig(body, "has_more")))
     if dig(response.json_or_none(), "error", "code") == "more_permissions_required":

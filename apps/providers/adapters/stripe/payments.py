@@ -31,8 +31,13 @@ def measure_failure_rate(check: Check, access: ConnectionConfig, params: Mapping
         if not has_more or not rows:
             break
         query["starting_after"] = dig(rows[-1], "id")
-    oldest_created = dig(charges[-1], "created") if charges and has_more else None
-    covered_seconds = now - oldest_created if isinstance(oldest_created, int) else window_seconds
+
+    covered_seconds = window_seconds
+    if charges and has_more:
+        oldest_created = dig(charges[-1], "created")
+        if isinstance(oldest_created, int):
+            covered_seconds = now - oldest_created
+
     final_statuses = [dig(charge, "status") for charge in charges if dig(charge, "status") in FINAL_STATUSES]
     failure_percent = 100 * final_statuses.count("failed") / len(final_statuses) if final_statuses else None
     return evaluate_measurement(

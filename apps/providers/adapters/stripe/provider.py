@@ -56,5 +56,6 @@ class Stripe(ReadOnlyProvider):
         if mode_error := preflight.validate_mode(access, body):
             return CheckResult.from_message(False, mode_error)
         currency_list = ", ".join(list_currencies(body)) or "no currencies yet"
-        text = f"Stripe returned the {'live' if body['livemode'] else 'test'} mode balance ({currency_list})."
+        mode = "live" if body["livemode"] else "test"
+        text = f"Stripe returned the {mode} mode balance ({currency_list})."
         return CheckResult.from_message(True, text)

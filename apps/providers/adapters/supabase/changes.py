@@ -51,11 +51,13 @@ def create_restore_point(access: ConnectionConfig, call: ActionCall, attempt: At
     # The observation has readings only if a restore point with this name already exists.
     if observation.readings:
         return rejected_outcome(f"{observation.summary} Nothing was sent. Choose another name.")
+
     path = f"{client.get_backups_path(access)}/restore-point"
     response = API.mutate(access, attempt, "POST", path, body={"name": name})
     error_text = API.extract_error_text(access, response)
     if not response.ok:
         if "exist" in error_text.lower():
+            # An "already exists" error leaves it unclear whether this step created the restore point.
             return ambiguous_outcome(
                 f"Supabase returned {response.status}: “{error_text}”. {UNKNOWN_EFFECT_MESSAGE}", response
             )
@@ -101,10 +103,12 @@ def _require_preconditions(access: ConnectionConfig, call: ActionCall, attempt: 
     if not status.startswith("ACTIVE"):
         text = f"{progress.describe_status(status)} Nothing was sent: only an active project can be restored."
         raise RestoreNotReadyError(rejected_outcome(text, needs_operator=True))
+
     copy_error = read_restore_prerequisite(lambda: limits.check_safety_copy(access, call.parameters, attempt))
-    reasons = (
-        [copy_error] if copy_error else read_restore_prerequisite(lambda: limits.validate_restore_target(access, call))
-    )
+    if copy_error:
+        raise RestoreNotReadyError(rejected_outcome(f"{copy_error} Nothing was sent."))
+
+    reasons = read_restore_prerequisite(lambda: limits.validate_restore_target(access, call))
     if reasons:
         raise RestoreNotReadyError(rejected_outcome(f"{' '.join(reasons)} Nothing was sent."))
 

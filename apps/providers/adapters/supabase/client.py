@@ -83,7 +83,6 @@ def fetch_backups(access: ConnectionConfig) -> BackupCatalog:
     rows = dig(body, "backups")
     if not isinstance(rows, list):
         raise ProviderError("Unexpected response from Supabase: expected a list of backups.")
-    pitr_window = dig(body, "physical_backup_data")
     daily_backups = [
         DailyBackup(
             number=_int_or_none(dig(row, "id")),
@@ -93,10 +92,12 @@ def fetch_backups(access: ConnectionConfig) -> BackupCatalog:
         )
         for row in rows
     ]
-    daily_backups.sort(key=lambda backup: backup.created_at or datetime.min.replace(tzinfo=UTC), reverse=True)
-    earliest, latest = (
-        _parse_window_bound(dig(pitr_window, f"{bound}_physical_backup_date_unix")) for bound in ("earliest", "latest")
-    )
+    unknown_time = datetime.min.replace(tzinfo=UTC)  # undated backups sort last
+    daily_backups.sort(key=lambda backup: backup.created_at or unknown_time, reverse=True)
+
+    pitr_window = dig(body, "physical_backup_data")
+    earliest = _parse_window_bound(dig(pitr_window, "earliest_physical_backup_date_unix"))
+    latest = _parse_window_bound(dig(pitr_window, "latest_physical_backup_date_unix"))
     return BackupCatalog(bool(dig(body, "pitr_enabled")), earliest, latest, tuple(daily_backups))
 
 
@@ -109,12 +110,14 @@ def fetch_restore_point(access: ConnectionConfig, name: str) -> RestorePoint | N
         raise API.build_read_error(access, response, f"Restore point {name}")
     body = response.json()
     rows = body if isinstance(body, list) else [body]
-    match = next((row for row in rows if dig(row, "name") == name), None)
-    if match is None and (rows == [] or rows == [None]):
+    if rows in ([], [None]):  # an empty or null body
         return None
-    if not isinstance(dig(match, "status"), str):
+    match = next((row for row in rows if dig(row, "name") == name), None)
+    status = dig(match, "status")
+    if not isinstance(status, str):
         raise ProviderError(f"Unexpected response from Supabase: expected restore point {name}.")
-    return RestorePoint(name, str(dig(match, "status")), parse_timestamp(dig(match, "completed_on"), default_zone=UTC))
+    completed_at = parse_timestamp(dig(match, "completed_on"), default_zone=UTC)
+    return RestorePoint(name, status, completed_at)
 
 
 def fetch_service_health(access: ConnectionConfig, names: tuple[str, ...]) -> dict[str, tuple[str, str]]:
@@ -123,10 +126,11 @@ def fetch_service_health(access: ConnectionConfig, names: tuple[str, ...]) -> di
     body = get_json(access, f"{get_project_path(access)}/health?{query}", "The project's health status")
     if not isinstance(body, list):
         raise ProviderError("Unexpected response from Supabase: expected a list of service statuses.")
-    health_by_service = {
-        str(dig(service, "name")): (_parse_service_status(service), str(dig(service, "error") or ""))
-        for service in body
-    }
+    health_by_service = {}
+    for service in body:
+        service_name = str(dig(service, "name"))
+        error_text = str(dig(service, "error") or "")
+        health_by_service[service_name] = (_parse_service_status(service), error_text)
     if missing := [name for name in names if name not in health_by_service]:
         raise ProviderError(f"Supabase did not return a status for these services: {', '.join(missing)}.")
     return {name: health_by_service[name] for name in names}
@@ -137,9 +141,11 @@ def fetch_postgres_start_time(access: ConnectionConfig) -> datetime | None:
     path = f"{get_project_path(access)}/database/query/read-only"
     try:
         response = API.read(access, path, method="POST", body={"query": START_TIME_QUERY})
-        return parse_timestamp(dig(response.json(), 0, "started"), allow_epoch=True) if response.ok else None
+        if not response.ok:
+            return None
+        return parse_timestamp(dig(response.json(), 0, "started"), allow_epoch=True)
     except ProviderError:
-        return None  # only supplements the status
+        return None  # the start time only supplements the project status, so errors are ignored
 
 
 def run_read_only_query(access: ConnectionConfig, query: str) -> list[JsonObject]:
@@ -187,7 +193,10 @@ def _int_or_none(value: object) -> int | None:
 
 
 def _parse_window_bound(seconds: object) -> datetime | None:
-    """Narrow an implausibly wide restore window, since dropping a bound would rule out every restore."""
+    """Parse a bound of the restore window from epoch seconds.
+
+    An implausible value is clamped to the supported range, since dropping a bound would rule out every restore.
+    """
     if isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0:
         seconds = min(max(seconds, MIN_TIMESTAMP.timestamp()), MAX_TIMESTAMP.timestamp() - 1)
     return parse_timestamp(seconds, allow_epoch=True)

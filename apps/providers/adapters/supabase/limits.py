@@ -49,22 +49,17 @@ def validate_target_time(backup_catalog: BackupCatalog, target_time: datetime) -
 
 def validate_backup(backup_catalog: BackupCatalog, backup_id: object) -> list[str]:
     """Return the reasons the project cannot be restored from this backup."""
-    backup = next((candidate for candidate in backup_catalog.daily_backups if candidate.number == backup_id), None)
+    backups = backup_catalog.daily_backups
+    backup = next((candidate for candidate in backups if candidate.number == backup_id), None)
     if backup is None:
-        known_ids = ", ".join(
-            str(candidate.number) for candidate in backup_catalog.daily_backups if candidate.number is not None
-        )
-        return [
-            f"Backup {backup_id} not found in Supabase. "
-            + (f"Available backups: {known_ids}." if known_ids else "No backups are available.")
-        ]
+        known_ids = ", ".join(str(candidate.number) for candidate in backups if candidate.number is not None)
+        hint = f"Available backups: {known_ids}." if known_ids else "No backups are available."
+        return [f"Backup {backup_id} not found in Supabase. {hint}"]
     if backup.status != "COMPLETED":
         return [f"Backup {backup_id} is {backup.status}, not COMPLETED."]
-    return (
-        []
-        if backup.physical
-        else [f"Backup {backup_id} is not a physical backup. Restore it from the Supabase dashboard."]
-    )
+    if not backup.physical:
+        return [f"Backup {backup_id} is not a physical backup. Restore it from the Supabase dashboard."]
+    return []
 
 
 def validate_restore_target(access: ConnectionConfig, call: ActionCall) -> list[str]:
@@ -83,7 +78,9 @@ def validate_restore_target(access: ConnectionConfig, call: ActionCall) -> list[
 def validate_copy_parameters(parameters: Mapping[str, object]) -> str:
     """Return an error message unless exactly one kind of safety copy is specified, or an empty string."""
     name = str(parameters.get("restore_point") or "").strip()
-    if bool(name) is bool(parameters.get("manual_backup_taken")):
+    has_restore_point = bool(name)
+    has_manual_backup = bool(parameters.get("manual_backup_taken"))
+    if has_restore_point == has_manual_backup:  # both or neither
         return (
             "Specify one safety copy: a “restore_point” created by an earlier step, or “manual_backup_taken”: "
             "true if a dump was taken manually."
@@ -93,7 +90,9 @@ def validate_copy_parameters(parameters: Mapping[str, object]) -> str:
 
 def validate_point_name(name: str) -> str:
     """Return an error message if the restore point name is invalid, otherwise an empty string."""
-    if name != name.strip() or not name or len(name) > MAX_POINT_NAME_LENGTH or not name.isprintable():
+    has_valid_length = 0 < len(name) <= MAX_POINT_NAME_LENGTH
+    has_valid_characters = name.isprintable() and name == name.strip()
+    if not has_valid_length or not has_valid_characters:
         return f"Invalid restore point name “{name[:60]}”: expected 1 to {MAX_POINT_NAME_LENGTH} characters."
     return ""
 
@@ -102,7 +101,8 @@ def get_run_point_name(name: str, attempt: AttemptContext | None) -> str:
     """Return the restore point name with a run suffix, so that each run has a separate restore point."""
     if not (attempt and attempt.run):
         return name
-    return f"{name[: MAX_POINT_NAME_LENGTH - RUN_SUFFIX_LENGTH - 1]}-{attempt.run[:RUN_SUFFIX_LENGTH]}"
+    max_prefix_length = MAX_POINT_NAME_LENGTH - RUN_SUFFIX_LENGTH - len("-")
+    return f"{name[:max_prefix_length]}-{attempt.run[:RUN_SUFFIX_LENGTH]}"
 
 
 def check_safety_copy(access: ConnectionConfig, parameters: Mapping[str, object], attempt: AttemptContext) -> str:
@@ -135,13 +135,17 @@ def get_data_loss_start(access: ConnectionConfig, call: ActionCall) -> datetime 
 def get_earliest_restart_time(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> datetime | None:
     """Return the time after which Postgres must have started if the restore has run, or None if unknown.
 
-    This run requested the restore, so a start before the run began cannot be its result.
+    That is the latest of the run's start, the creation of its safety restore point and the restore target. This run
+    requested the restore, so an earlier Postgres start cannot be its result.
     """
     run_started_at = attempt.run_started_at - MAX_CLOCK_SKEW if attempt.run_started_at else None
+    lower_bounds = [run_started_at]
     try:
-        name = str(call.parameters.get("restore_point") or "")
-        point = client.fetch_restore_point(access, get_run_point_name(name, attempt)) if name else None
-        lower_bounds = [run_started_at, point.created_at if point else None, get_data_loss_start(access, call)]
+        if name := call.parameters.get("restore_point"):
+            point = client.fetch_restore_point(access, get_run_point_name(str(name), attempt))
+            if point:
+                lower_bounds.append(point.created_at)
+        lower_bounds.append(get_data_loss_start(access, call))
     except ProviderError:
-        return run_started_at  # the other bounds only supplement the status
+        return run_started_at  # the bounds that come from Supabase are optional refinements
     return max((timestamp for timestamp in lower_bounds if timestamp), default=None)

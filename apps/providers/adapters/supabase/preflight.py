@@ -24,9 +24,11 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         project = client.fetch_project(access)
     except ProviderError as error:
         return [Finding.from_error(error, "project", "Check the access token and project reference.")]
-    name, region = sanitise_text(project.get("name")), sanitise_text(project.get("region"))
-    results = [Finding("ok", f"Authenticated. Found project {name} in {region}.", "project")]
-    results += [
+
+    name = sanitise_text(project.get("name"))
+    region = sanitise_text(project.get("region"))
+    results = [
+        Finding("ok", f"Authenticated. Found project {name} in {region}.", "project"),
         _check_status(str(project["status"])),
         Finding("ok", PERMISSIONS_MESSAGE, "rights"),
         *_check_plan(access, project),
@@ -34,11 +36,10 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     for check in (_check_backups, _check_restore_points):
         try:
             results += check(access)
+        except AccessDeniedError as error:
+            results.append(Finding.from_error(error, "backups"))
         except ProviderError as error:
-            is_denied = isinstance(error, AccessDeniedError)
-            results.append(
-                Finding.from_error(error, "backups") if is_denied else Finding("warning", str(error), "backups")
-            )
+            results.append(Finding("warning", str(error), "backups"))
     return results
 
 
@@ -51,38 +52,46 @@ def _check_status(status: str) -> Finding:
 
 
 def _check_plan(access: ConnectionConfig, project: client.JsonObject) -> list[Finding]:
+    """Report whether the billing plan includes backups. Report nothing if the plan cannot be read."""
     slug = project.get("organization_slug") or project.get("organization_id")
+    if not str(slug).isascii():  # unusable in a URL path
+        return []
     try:
-        body = client.get_json(access, f"/v1/organizations/{slug}", "The plan") if str(slug).isascii() else None
+        body = client.get_json(access, f"/v1/organizations/{slug}", "The plan")
     except ProviderError:
         return []  # a scoped token may lack access; the backup check suffices
     plan = sanitise_text(dig(body, "plan"))
+    if not plan:
+        return []
     if plan == "free":
         text = (
             "The Free plan does not include restorable backups. Take dumps with supabase db dump, or upgrade the plan."
         )
         return [Finding("error", text, "plan")]
     retention_note = f"; daily backups are retained for {RETENTION_BY_PLAN[plan]}" if plan in RETENTION_BY_PLAN else ""
-    return [Finding("ok", f"Supabase plan: {plan}{retention_note}.", "plan")] if plan else []
+    return [Finding("ok", f"Supabase plan: {plan}{retention_note}.", "plan")]
 
 
 def _check_backups(access: ConnectionConfig) -> list[Finding]:
     backup_catalog = client.fetch_backups(access)
     completed_backups = [backup for backup in backup_catalog.daily_backups if backup.status == "COMPLETED"]
     latest_note = f" Latest: {_describe_backup(completed_backups[0])}." if completed_backups else ""
-    level = "ok" if completed_backups or backup_catalog.pitr_enabled else "error"
-    results = [Finding(level, f"{len(completed_backups)} daily backups available.{latest_note}", "backups")]
+    can_restore = bool(completed_backups) or backup_catalog.pitr_enabled
+    level = "ok" if can_restore else "error"
+    text = f"{len(completed_backups)} daily backups available.{latest_note}"
+    return [Finding(level, text, "backups"), _check_point_in_time_recovery(backup_catalog)]
+
+
+def _check_point_in_time_recovery(backup_catalog: client.BackupCatalog) -> Finding:
     if not backup_catalog.pitr_enabled:
         text = "Point-in-time recovery is disabled. Restoring a daily backup can lose up to a day of data."
-        return [*results, Finding("warning", text, "pitr")]
+        return Finding("warning", text, "pitr")
     if not (backup_catalog.earliest and backup_catalog.latest):
         text = "Point-in-time recovery is enabled, but Supabase did not return the restore window."
-        return [*results, Finding("warning", text, "pitr")]
-    text = (
-        f"Restore window: {limits.format_timestamp(backup_catalog.earliest)} to "
-        f"{limits.format_timestamp(backup_catalog.latest)}."
-    )
-    return [*results, Finding("ok", text, "pitr")]
+        return Finding("warning", text, "pitr")
+    earliest = limits.format_timestamp(backup_catalog.earliest)
+    latest = limits.format_timestamp(backup_catalog.latest)
+    return Finding("ok", f"Restore window: {earliest} to {latest}.", "pitr")
 
 
 def _check_restore_points(access: ConnectionConfig) -> list[Finding]:

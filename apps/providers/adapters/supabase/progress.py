@@ -30,9 +30,8 @@ def observe_restore(access: ConnectionConfig, attempt: AttemptContext | None) ->
     """Report the project status, which does not reveal whether this particular restore ran."""
     status = sanitise_text(client.fetch_project(access)["status"])
     text = f"The project is {status}. Supabase does not report which restore was applied."
-    return Observation(
-        ObservedState.UNREADABLE, text, readings={"status": status}, in_progress=bool(attempt) and status == "RESTORING"
-    )
+    in_progress = attempt is not None and status == "RESTORING"
+    return Observation(ObservedState.UNREADABLE, text, readings={"status": status}, in_progress=in_progress)
 
 
 def observe_restore_point(access: ConnectionConfig, requested_name: str, attempt: AttemptContext | None) -> Observation:
@@ -44,6 +43,7 @@ def observe_restore_point(access: ConnectionConfig, requested_name: str, attempt
     if point is None:
         return Observation(ObservedState.OTHER, f"Restore point {name} does not exist yet.", identity)
     readings = {"status": point.status}
+    # The baseline was read before this step ran. It has a status only if the restore point already existed.
     if baseline is None or "status" in baseline:
         text = f"Restore point {name} predates this step and does not include later writes."
         return Observation(ObservedState.OTHER, text, identity, readings)
@@ -63,9 +63,9 @@ def verify_restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     if status in FAILURE_MESSAGES:
         return Verification(VerificationStatus.VIOLATED, describe_status(status), (("failed", f"project: {status}"),))
     if status != "ACTIVE_HEALTHY":
-        return Verification(
-            VerificationStatus.NOT_YET, describe_status(status), (("running", f"project: {sanitise_text(status)}"),)
-        )
+        project_line = ("running", f"project: {sanitise_text(status)}")
+        return Verification(VerificationStatus.NOT_YET, describe_status(status), (project_line,))
+
     database_status, error = client.fetch_service_health(access, DATABASE_SERVICES)["db"]
     project_line = ("done", "project: ACTIVE_HEALTHY")
     if database_status != "ACTIVE_HEALTHY":
@@ -73,11 +73,10 @@ def verify_restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
             f"The project is active, but its database is {sanitise_text(database_status)}. "
             f"{limits.CONTACT_SUPPORT_MESSAGE}"
         )
-        return Verification(
-            VerificationStatus.NOT_YET,
-            text,
-            (project_line, ("running", f"database: {sanitise_text(error or database_status)}")),
-        )
+        database_line = ("running", f"database: {sanitise_text(error or database_status)}")
+        return Verification(VerificationStatus.NOT_YET, text, (project_line, database_line))
+
+    # The project is also healthy before the restore begins, so check that Postgres has restarted.
     started_at = client.fetch_postgres_start_time(access)
     earliest_restart = limits.get_earliest_restart_time(access, call, attempt)
     if started_at and earliest_restart and started_at < earliest_restart:
@@ -86,6 +85,7 @@ def verify_restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
             f"{limits.format_timestamp(started_at)}. {limits.CONTACT_SUPPORT_MESSAGE}"
         )
         return Verification(VerificationStatus.NOT_YET, text, (("running", text),))
+
     lines = [project_line, ("done", "database: ACTIVE_HEALTHY")]
     if started_at:
         lines.append(("done", f"Postgres started at {limits.format_timestamp(started_at)}"))
@@ -94,16 +94,12 @@ def verify_restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
 
 def verify_restore_point(observation: Observation) -> Verification:
     """Convert a restore point observation into a verification result."""
+    summary = observation.summary
     if observation.state is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
-    failed = observation.readings.get("status") in ("FAILED", "REMOVED")
-    line_status = "failed" if failed else "running"
-    return Verification(
-        VerificationStatus.VIOLATED if failed else VerificationStatus.NOT_YET,
-        observation.summary,
-        ((line_status, observation.summary),),
-        cause=observation.cause,
-    )
+        return Verification(VerificationStatus.SATISFIED, summary, (("done", summary),))
+    if observation.readings.get("status") in ("FAILED", "REMOVED"):
+        return Verification(VerificationStatus.VIOLATED, summary, (("failed", summary),), cause=observation.cause)
+    return Verification(VerificationStatus.NOT_YET, summary, (("running", summary),), cause=observation.cause)
 
 
 def describe_status(status: str) -> str:

@@ -142,8 +142,10 @@ class Supabase(Provider):
         errors = list(super().validate_action(call))
         if errors:
             return errors
-        if "name" in call.parameters and (error := limits.validate_point_name(call.parameters["name"])):
-            return (error,)
+        if "name" in call.parameters:
+            name_error = limits.validate_point_name(call.parameters["name"])
+            if name_error:
+                return (name_error,)
         if call.action == CREATE_POINT.name:
             return ()
         if error := limits.validate_copy_parameters(call.parameters):
@@ -167,7 +169,9 @@ class Supabase(Provider):
     def validate_check(self, call: ActionCall) -> Sequence[str]:
         """Extend the base validation to reject unknown service names."""
         errors = super().validate_check(call)
-        if not errors and call.action == verification.HEALTH.name and (error := verification.validate_services(call)):
+        if errors or call.action != verification.HEALTH.name:
+            return errors
+        if error := verification.validate_services(call):
             return (error,)
         return errors
 
@@ -226,7 +230,7 @@ class Supabase(Provider):
         )
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
-        """Return the dashboard URL of the project's backups."""
+        """Return the dashboard URL of the project's backups, or "" if the connection has a custom base URL."""
         if access.base_url not in ("", self.default_base_url):
             return ""
         tab = "pitr" if call.action == RESTORE_TO_TIME.name else "scheduled"

@@ -26,12 +26,16 @@ IMPACT_BY_COMPONENT_STATUS = {"degraded_performance": "minor", "partial_outage":
 @ROUTES.add("POST", "/pages/{page}/incidents")
 def create_incident(world: World, request: Request, page: str) -> Response:
     """Create an incident, without deduplicating against open ones."""
-    status_page, payload = require_page(world, request, page), parse_body_object(request, "incident")
+    status_page = require_page(world, request, page)
+    payload = parse_body_object(request, "incident")
     if not payload.get("name"):
         raise api_error(world, 422, "Name can't be blank")
     _validate_payload(world, status_page, payload)
-    status_page["made"] = status_page.get("made", len(status_page["incidents"])) + 1
-    incident_id = f"inc{status_page['made']:09d}"
+
+    # "made" counts every incident ever created, so a deleted incident's ID is not reused.
+    incident_number = status_page.get("made", len(status_page["incidents"])) + 1
+    status_page["made"] = incident_number
+    incident_id = f"inc{incident_number:09d}"
     now = format_iso_millis(world.now())
     incident = {
         "id": incident_id,
@@ -58,7 +62,8 @@ def create_incident(world: World, request: Request, page: str) -> Response:
 @ROUTES.add("PUT", "/pages/{page}/incidents/{key}")
 def update_incident(world: World, request: Request, page: str, key: str) -> Response:
     """Update an incident. A body or status adds an incident update."""
-    status_page, payload = require_page(world, request, page), parse_body_object(request, "incident")
+    status_page = require_page(world, request, page)
+    payload = parse_body_object(request, "incident")
     incident = _require_incident(world, status_page, key)
     _validate_payload(world, status_page, payload)
     _apply_changes(world, status_page, incident, payload)
@@ -73,19 +78,17 @@ def update_incident(world: World, request: Request, page: str, key: str) -> Resp
 def list_incidents_by_status(world: World, request: Request, page: str) -> Response:
     """List unresolved incidents, or scheduled, active or upcoming maintenance, newest first."""
     status_page = require_page(world, request, page)
-    statuses = STATUSES_BY_LIST[request.path.rpartition("/")[2]]
-    return _paginate(
-        request,
-        status_page,
-        [incident for incident in _list_newest_first(status_page) if incident["status"] in statuses],
-        "per_page",
-    )
+    _, _, list_name = request.path.rpartition("/")
+    statuses = STATUSES_BY_LIST[list_name]
+    matches = [incident for incident in _list_newest_first(status_page) if incident["status"] in statuses]
+    return _paginate(request, status_page, matches, "per_page")
 
 
 @ROUTES.add("GET", "/pages/{page}/incidents")
 def list_incidents(world: World, request: Request, page: str) -> Response:
     """List incidents, newest first. `q` searches names, statuses and updates."""
-    status_page, search_term = require_page(world, request, page), request.query_param("q").lower()
+    status_page = require_page(world, request, page)
+    search_term = request.query_param("q").lower()
     matches = [incident for incident in _list_newest_first(status_page) if search_term in _get_search_text(incident)]
     return _paginate(request, status_page, matches, "limit")
 
@@ -124,46 +127,49 @@ def _validate_payload(world: World, status_page: dict[str, Any], payload: dict[s
         raise api_error(world, 422, "Status is not included in the list")
     if payload.get("impact_override", "none") not in IMPACTS:
         raise api_error(world, 422, "Impact override is not included in the list")
-    if not all(isinstance(value, dict) for value in (payload.get("metadata") or {}).values()):
+    metadata = payload.get("metadata") or {}
+    if not all(isinstance(value, dict) for value in metadata.values()):
         raise api_error(world, 422, "All top-level values in metadata must be objects")
-    for component_id, status in (payload.get("components") or {}).items():
+    component_statuses = payload.get("components") or {}
+    for component_id, status in component_statuses.items():
         if component_id not in status_page["components"] or status not in COMPONENT_STATUSES:
             raise api_error(world, 422, f"Component {component_id} cannot be {status}")
-    if set(payload.get("component_ids") or []) - set(status_page["components"]):
+    component_ids = set(payload.get("component_ids") or [])
+    if not component_ids.issubset(status_page["components"]):
         raise api_error(world, 422, "Component ids do not belong to this page")
 
 
 def _apply_changes(
     world: World, status_page: dict[str, Any], incident: dict[str, Any], payload: dict[str, Any]
 ) -> None:
-    old_statuses = {
-        component_id: status_page["components"][component_id]["status"]
-        for component_id in payload.get("components") or {}
-    }
+    """Apply the payload to the incident and its components. A body or status also posts an incident update."""
     for name in ("name", "impact_override", "metadata"):
         if name in payload:
             incident[name] = payload[name]
-    for component_id, status in (payload.get("components") or {}).items():
-        status_page["components"][component_id]["status"] = status
-    component_ids = [*incident["component_ids"], *(payload.get("component_ids") or []), *old_statuses]
+
+    new_statuses = payload.get("components") or {}
+    affected_components = []
+    for component_id, status in new_statuses.items():
+        component = status_page["components"][component_id]
+        affected_components.append(
+            {"code": component_id, "name": component["name"], "old_status": component["status"], "new_status": status}
+        )
+        component["status"] = status
+    added_ids = payload.get("component_ids") or []
+    component_ids = [*incident["component_ids"], *added_ids, *new_statuses]
     incident["component_ids"] = list(dict.fromkeys(component_ids))
-    incident["updated_at"] = now = format_iso_millis(world.now())
+
+    now = format_iso_millis(world.now())
+    incident["updated_at"] = now
     if "body" not in payload and "status" not in payload:
         return
+
     incident["status"] = payload.get("status", incident["status"])
     if incident["status"] in ("monitoring", "resolved"):
         incident[f"{incident['status']}_at"] = now
     should_notify = payload.get("deliver_notifications", True) is not False
-    status_page["mails"] += should_notify
-    affected_components = [
-        {
-            "code": component_id,
-            "name": status_page["components"][component_id]["name"],
-            "old_status": old_status,
-            "new_status": status_page["components"][component_id]["status"],
-        }
-        for component_id, old_status in old_statuses.items()
-    ]
+    if should_notify:
+        status_page["mails"] += 1
     number = len(incident["incident_updates"]) + 1
     update = {
         "id": f"{incident['id']}u{number}",
@@ -180,11 +186,8 @@ def _apply_changes(
 
 def _serialize_incident(status_page: dict[str, Any], incident: dict[str, Any]) -> dict[str, object]:
     affected_components = [status_page["components"][component_id] for component_id in incident["component_ids"]]
-    worst_impact = max(
-        (IMPACT_BY_COMPONENT_STATUS.get(component["status"], "none") for component in affected_components),
-        key=IMPACTS.index,
-        default="none",
-    )
+    impacts = [IMPACT_BY_COMPONENT_STATUS.get(component["status"], "none") for component in affected_components]
+    worst_impact = max(impacts, key=IMPACTS.index, default="none")  # IMPACTS is in order of severity
     fields = {name: value for name, value in incident.items() if name != "component_ids"}
     return {**fields, "impact": incident["impact_override"] or worst_impact, "components": affected_components}
 
@@ -192,11 +195,13 @@ def _serialize_incident(status_page: dict[str, Any], incident: dict[str, Any]) -
 def _paginate(
     request: Request, status_page: dict[str, Any], incidents: list[dict[str, Any]], size_param: str
 ) -> Response:
-    page_size = max(1, min(request.int_query_param(size_param, 100), 100))
-    offset = (max(request.int_query_param("page", 1), 1) - 1) * page_size
-    return json_response(
-        200, [_serialize_incident(status_page, incident) for incident in incidents[offset : offset + page_size]]
-    )
+    """Return the requested page of up to 100 incidents. `size_param` names the page size query parameter."""
+    requested_size = request.int_query_param(size_param, 100)
+    page_size = max(1, min(requested_size, 100))
+    page_number = max(request.int_query_param("page", 1), 1)
+    offset = (page_number - 1) * page_size
+    page_incidents = incidents[offset : offset + page_size]
+    return json_response(200, [_serialize_incident(status_page, incident) for incident in page_incidents])
 
 
 def _get_search_text(incident: dict[str, Any]) -> str:

@@ -28,24 +28,20 @@ def build_initial_state(epoch: float) -> State:
 
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    components = state["pages"][organisation.slug]["components"].values()
     return {
         "settings": {"page_id": get_page_id(organisation)},
         "credentials": {"api_key": get_api_key(organisation)},
-        "objects": {
-            "components": {
-                component["name"]: component["id"]
-                for component in state["pages"][organisation.slug]["components"].values()
-            }
-        },
+        "objects": {"components": {component["name"]: component["id"] for component in components}},
     }
 
 
 def _build_page(organisation: Organisation, epoch: float) -> dict[str, object]:
-    component_ids = [
-        f"comp{number}{organisation.id_fragment.lower():x<7.7}" for number in range(1, len(COMPONENT_NAMES) + 1)
-    ]
-    components = {
-        component_id: {
+    id_suffix = organisation.id_fragment.lower()[:7].ljust(7, "x")  # makes the IDs twelve characters long
+    components = {}
+    for number, name in enumerate(COMPONENT_NAMES, start=1):
+        component_id = f"comp{number}{id_suffix}"
+        components[component_id] = {
             "id": component_id,
             "page_id": get_page_id(organisation),
             "name": name,
@@ -54,14 +50,13 @@ def _build_page(organisation: Organisation, epoch: float) -> dict[str, object]:
             "group": False,
             "showcase": True,
         }
-        for number, (component_id, name) in enumerate(zip(component_ids, COMPONENT_NAMES, strict=True), start=1)
-    }
+    first_component_id = next(iter(components))
     return {
         "id": get_page_id(organisation),
         "name": f"{organisation.name} Status",
         "domain": f"status.{organisation.slug}.example",
         "components": components,
-        "incidents": _build_open_incidents(organisation, component_ids[0], epoch),
+        "incidents": _build_open_incidents(organisation, first_component_id, epoch),
         "mails": 0,
     }
 

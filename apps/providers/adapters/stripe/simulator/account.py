@@ -9,13 +9,12 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import ErrorDetails, World
 
 ROUTES = Routes()
-ERROR_TYPES = {429: "invalid_request_error", 500: "api_error"}
 ERROR_CODES = {429: "rate_limit", 403: "more_permissions_required"}
 
 
 def error_response(details: ErrorDetails) -> Response:
     """Build an error response in Stripe's format."""
-    error_type = ERROR_TYPES.get(details.status, "api_error" if details.status >= 500 else "invalid_request_error")
+    error_type = "api_error" if details.status >= 500 else "invalid_request_error"
     error: dict[str, object] = {"message": details.message, "type": error_type}
     if code := ERROR_CODES.get(details.status):
         error["code"] = code
@@ -29,7 +28,7 @@ def check_request(world: World, request: Request) -> Response | None:
         text = "You did not provide an API key. You need to provide your API key in the Authorization header."
         return error_response(ErrorDetails(401, text))
     if api_key not in world.state("stripe")["keys"]:
-        return error_response(ErrorDetails(401, f"Invalid API Key provided: {api_key[:8]}{'*' * 12}{api_key[-4:]}"))
+        return error_response(ErrorDetails(401, f"Invalid API Key provided: {_mask_key(api_key)}"))
     return None
 
 
@@ -38,32 +37,39 @@ def get_balance(world: World, request: Request) -> Response:
     """Return the account's balance. A restricted key needs the balance read permission."""
     state = world.state("stripe")
     api_key = _get_api_key(request)
-    account = state["accounts"][state["keys"][api_key]]
-    if api_key.startswith("rk_") and not state["simulation"]["balance_right"]:
+    organisation = state["keys"][api_key]
+    account = state["accounts"][organisation]
+    is_restricted_key = api_key.startswith("rk_")
+    has_permission = state["simulation"]["balance_right"]
+    if is_restricted_key and not has_permission:
         text = (
-            f"The provided key '{api_key[:8]}{'*' * 12}{api_key[-4:]}' does not have the required permissions for this "
+            f"The provided key '{_mask_key(api_key)}' does not have the required permissions for this "
             f"endpoint on account '{account['id']}'. Having the 'rak_balance_read' permission would allow this request "
             "to continue."
         )
         raise HttpError(error_response(ErrorDetails(403, text)))
-    funds = {
-        name: [{**fund, "source_types": {"card": fund["amount"]}} for fund in account[name]]
-        for name in ("available", "pending")
-    }
-    body = {"object": "balance", **funds, "connect_reserved": [{"amount": 0, "currency": "eur"}]}
-    return json_response(200, {**body, "livemode": state["simulation"]["livemode"]})
+
+    body: dict[str, object] = {"object": "balance"}
+    for name in ("available", "pending"):
+        body[name] = [{**fund, "source_types": {"card": fund["amount"]}} for fund in account[name]]
+    body["connect_reserved"] = [{"amount": 0, "currency": "eur"}]
+    body["livemode"] = state["simulation"]["livemode"]
+    return json_response(200, body)
 
 
 @ROUTES.add("GET", "/v1/charges")
 def list_charges(world: World, request: Request) -> Response:
     """List 20 charges at 10-second intervals up to now, of which `failing_payments_percent` failed."""
     settings = world.state("stripe")["simulation"]
-    now, since = world.now_ms() // 1000, request.int_query_param("created[gte]", 0)
-    rows = [
-        _build_charge(f"ch_sim{number}", now - 10 * number, number * 5 >= settings["failing_payments_percent"])
-        for number in range(20)
-    ]
-    matches = [{**row, "livemode": settings["livemode"]} for row in rows if row["created"] >= since]
+    now = world.now_ms() // 1000
+    min_created = request.int_query_param("created[gte]", 0)
+    matches = []
+    for number in range(20):
+        created = now - 10 * number
+        is_paid = number * 5 >= settings["failing_payments_percent"]  # each charge is 5% of the total
+        if created >= min_created:
+            charge = _build_charge(f"ch_sim{number}", created, is_paid)
+            matches.append({**charge, "livemode": settings["livemode"]})
     return json_response(200, {"object": "list", "url": "/v1/charges", "has_more": False, "data": matches})
 
 
@@ -94,6 +100,12 @@ def _get_api_key(request: Request) -> str:
     if scheme.lower() != "basic":
         return request.bearer_token()
     try:
-        return base64.b64decode(encoded_credentials, validate=True).decode().partition(":")[0]
+        credentials = base64.b64decode(encoded_credentials, validate=True).decode()
     except (binascii.Error, UnicodeDecodeError):
         return ""
+    username, _, _password = credentials.partition(":")
+    return username
+
+
+def _mask_key(api_key: str) -> str:
+    return api_key[:8] + "*" * 12 + api_key[-4:]

@@ -27,7 +27,8 @@ def check_request(world: World, request: Request) -> Response | None:
     state = world.state("supabase")
     if request.bearer_token() not in state["tokens"]:
         return error_response(ErrorDetails(401, "Unauthorized"))
-    limit, window = state["simulation"]["requests_per_minute"], state["window"]
+    limit = state["simulation"]["requests_per_minute"]
+    window = state["window"]
     current_minute = int(world.now()) // MINUTE
     if window["minute"] != current_minute:
         window.update(minute=current_minute, used=0)

@@ -25,7 +25,9 @@ class RecoveryWindow(NamedTuple):
 @ROUTES.add("GET", BACKUPS_PATH)
 def list_backups(world: World, request: Request, ref: str) -> Response:
     """List the backups, newest first, with the point-in-time recovery window."""
-    project, settings = require_project(world, request, ref), world.settings("supabase")
+    project = require_project(world, request, ref)
+    settings = world.settings("supabase")
+    backups = [] if settings["plan"] == "free" else project["backups"]
     pitr_window = {}
     if settings["pitr"]:
         earliest, latest = get_recovery_window(world)
@@ -36,9 +38,7 @@ def list_backups(world: World, request: Request, ref: str) -> Response:
             "region": "eu-central-1",
             "walg_enabled": True,
             "pitr_enabled": settings["pitr"],
-            "backups": []
-            if settings["plan"] == "free"
-            else [_serialize_backup(backup) for backup in reversed(project["backups"])],
+            "backups": [_serialize_backup(backup) for backup in reversed(backups)],
             "physical_backup_data": pitr_window,
         },
     )
@@ -61,10 +61,11 @@ def restore_pitr(world: World, request: Request, ref: str) -> Response:
 
 @ROUTES.add("POST", f"{BACKUPS_PATH}/restore")
 def restore_backup(world: World, request: Request, ref: str) -> Response:
-    project, backup_id = require_project(world, request, ref), request.json_object().get("id")
+    project = require_project(world, request, ref)
+    backup_id = request.json_object().get("id")
     for backup in project["backups"]:
         if backup["id"] == backup_id:
-            return _accept_restore(world, request, project, "backup", backup["at"])
+            return _accept_restore(world, request, project, "backup", target_ms=backup["at"])
     raise api_error(404, "Backup not found")
 
 
@@ -77,7 +78,8 @@ def get_backup_schedule(world: World, request: Request, ref: str) -> Response:
 
 
 def get_recovery_window(world: World) -> RecoveryWindow:
-    now, settings = int(world.now()), world.settings("supabase")
+    now = int(world.now())
+    settings = world.settings("supabase")
     return RecoveryWindow(now - settings["window_days"] * DAY, now - settings["lag_seconds"])
 
 

@@ -12,7 +12,8 @@ from .seed import get_project_ref
 def restore_externally(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Simulate a restore started from the Supabase dashboard."""
     project = _get_project(world, params)
-    start_restore(world, project, "pitr", world.now_ms() - int(float(params["seconds_ago"]) * 1000))
+    age_ms = int(float(params["seconds_ago"]) * 1000)
+    start_restore(world, project, "pitr", world.now_ms() - age_ms)
     return {"restores": project["restores"]}
 
 
@@ -29,7 +30,8 @@ def inspect_project(world: World, params: dict[str, object]) -> dict[str, object
 
 
 def _get_project(world: World, params: dict[str, Any]) -> Project:
-    project: Project = world.state("supabase")["projects"][get_project_ref(get_organisation(params["organisation"]))]
+    organisation = get_organisation(params["organisation"])
+    project: Project = world.state("supabase")["projects"][get_project_ref(organisation)]
     apply_finished_restore(project, world.now_ms())
     return project
 
