@@ -39,9 +39,12 @@ def may_resolve(by: Actor, incident: Incident) -> PermissionResult:
 
 
 def _may_affect_runs(by: Actor, incident: Incident, runs: QuerySet[Any]) -> PermissionResult:
-    """Require `may_lead`, and the same permission in each run's environment. The reason names no run."""
+    """Check that `by` may lead the incident and declare in each run's environment. A denial does not reveal the run."""
     permission = may_lead(by, incident)
-    if not permission or isinstance(by, System) or DECLARE in get_permissions(by):
+    if not permission:
+        return permission
+    may_declare_everywhere = isinstance(by, System) or DECLARE in get_permissions(by)
+    if may_declare_everywhere:
         return permission
     if all(may(by, DECLARE, run) for run in runs.only("organisation", "service", "environment", "incident")):
         return ALLOWED

@@ -50,8 +50,9 @@ class IncidentPicker(QuerySetPicker):
 
 def get_merge_targets(person: Person, duplicate_number: str) -> IncidentPicker:
     """Return the other incidents that the person may lead, open ones first, then the most recent."""
-    incidents = Incident.objects.visible_to(person).unmerged().exclude(number=parse_reference(duplicate_number) or 0)
-    for visibility in (get_internal_visibility(person), get_visibility(person, DECLARE)):
-        incidents = filter_by_visibility(incidents, visibility)
+    excluded_number = parse_reference(duplicate_number) or 0  # no incident has the number 0
+    incidents = Incident.objects.visible_to(person).unmerged().exclude(number=excluded_number)
+    incidents = filter_by_visibility(incidents, get_internal_visibility(person))
+    incidents = filter_by_visibility(incidents, get_visibility(person, DECLARE))
     open_first = F("resolved_at").desc(nulls_first=True)
     return IncidentPicker(incidents.select_related("environment__service").order_by(open_first, "-number"))

@@ -16,11 +16,13 @@ from apps.timeline.models import Event
 
 
 def get_causes() -> QuerySet[Incident]:
-    """Return the incidents that can name a cause, including merged duplicates, which take their survivor's number.
+    """Return the incidents whose suspect release counts as a cause, which excludes drills and false alarms.
 
-    A duplicate never changes, so its cause counts until the cause of its survivor is corrected.
+    A merged duplicate is annotated with the number, service and environment of the incident that it was merged into.
+    The duplicate never changes, so its suspect counts until that incident's cause is corrected.
     """
-    incidents = Incident.objects.filter(_match_real(), ~_match_false_alarm("merged_into__"), ~_match_withdrawn())
+    is_merged_into_false_alarm = _match_false_alarm("merged_into__")
+    incidents = Incident.objects.filter(_match_real(), ~is_merged_into_false_alarm, ~_match_withdrawn())
     return incidents.annotate(
         cause_number=Coalesce("merged_into__number", "number"),
         cause_service=Coalesce("merged_into__service", "service"),
@@ -41,21 +43,24 @@ def list_withdrawn_duplicates(incident: Incident) -> list[int]:
 
 
 def _select_naming_time() -> Coalesce:
-    """A cause that a survivor takes over in a merge keeps its original time, which the event has as `named_at`."""
-    namings = Event.objects.filter(incident=OuterRef("pk"), kind=events.SUSPECTED.name).order_by("-occurred_at")
-    times = namings.values(
-        time=Coalesce(Cast(KT("details__named_at"), DateTimeField()), "occurred_at", output_field=DateTimeField())
-    )
-    return Coalesce(Subquery(times[:1]), "declared_at", output_field=DateTimeField())
+    """Select when the outer incident's suspect was last named, or else when the incident was declared."""
+    suspect_events = Event.objects.filter(incident=OuterRef("pk"), kind=events.SUSPECTED.name).order_by("-occurred_at")
+    # A suspect that was inherited in a merge keeps its original time, which the event stores as `named_at`.
+    inherited_time = Cast(KT("details__named_at"), DateTimeField())
+    times = suspect_events.values(time=Coalesce(inherited_time, "occurred_at", output_field=DateTimeField()))
+    latest_time = Subquery(times[:1])
+    return Coalesce(latest_time, "declared_at", output_field=DateTimeField())
 
 
 def _match_withdrawn() -> Q:
-    """Match the duplicates whose survivor's cause was corrected, including a survivor that was later merged itself."""
+    """Match merged duplicates whose suspect no longer counts, because the surviving incident's cause was corrected."""
+    # An event with `named_at` records a suspect inherited in a merge, which is not a correction.
     corrections = Event.objects.filter(
         incident=OuterRef("merged_into"),
         kind__in=[events.SUSPECTED.name, events.SUSPECT_CLEARED.name],
         occurred_at__gt=OuterRef("merged_at"),
     ).exclude(details__has_key="named_at")
+    # If the surviving incident was later merged itself, its merge event lists the duplicates withdrawn until then.
     later_merges = Event.objects.filter(
         incident__merged_into=OuterRef("merged_into"),
         kind=events.MERGED.name,

@@ -30,15 +30,16 @@ MAX_NAMED_ENVIRONMENTS = 10
 
 
 def list_affected(incident: Incident) -> list[AffectedEnvironment]:
-    """Return the affected environments with their impact: the primary, then those that the viewer can see by name.
+    """Return the affected environments: the primary, then the visible additional ones, ordered by name.
 
     The primary's row may be unsaved. Costs queries unless `affected_environments` is prefetched.
     """
     primary = next((row for row in incident.affected_environments.all() if row.is_primary), None)
-    primary = primary or AffectedEnvironment(
-        organisation_id=incident.organisation_id, incident=incident, environment_id=incident.environment_id
-    )
-    if Incident.environment.is_cached(incident):
+    if primary is None:
+        primary = AffectedEnvironment(
+            organisation_id=incident.organisation_id, incident=incident, environment_id=incident.environment_id
+        )
+    if Incident.environment.is_cached(incident):  # reuse the loaded environment to avoid a query
         primary.environment = incident.environment
     return [primary, *incident.additional_environments]
 
@@ -67,8 +68,9 @@ def spans_environments(incident: Incident) -> bool:
 def describe_environments(incident: Incident) -> str:
     """Name the affected environments, such as "Shop, production; API, production". A long list is cut short."""
     names = [f"{environment.service.name}, {environment.name}" for environment in get_environments(incident)]
-    omitted = f" and {len(names) - MAX_NAMED_ENVIRONMENTS} more" if len(names) > MAX_NAMED_ENVIRONMENTS else ""
-    return "; ".join(names[:MAX_NAMED_ENVIRONMENTS]) + omitted
+    description = "; ".join(names[:MAX_NAMED_ENVIRONMENTS])
+    omitted_count = len(names) - MAX_NAMED_ENVIRONMENTS
+    return f"{description} and {omitted_count} more" if omitted_count > 0 else description
 
 
 def get_runs(incident: Incident) -> QuerySet[Any]:
@@ -95,7 +97,8 @@ def require_full_view(incident: Incident) -> None:
         return
     all_environment_ids = get_environment_ids(for_viewer(incident, FULL_VISIBILITY))
     has_hidden_environments = len(all_environment_ids) > len(get_environment_ids(incident))
-    if has_hidden_environments or incident.rollbacks.exclude(pk__in=get_runs(incident).values("pk")).exists():
+    hidden_runs = incident.rollbacks.exclude(pk__in=get_runs(incident).values("pk"))
+    if has_hidden_environments or hidden_runs.exists():
         raise ForbiddenError(
             f"This requires access to every environment of {incident.reference}. Ask an administrator."
         )
@@ -115,9 +118,12 @@ def focus_on(incident: Incident, environment: Environment) -> Incident:
     to the other functions of this module.
     """
     focused = copy(incident)
-    focused.environment, focused.service = environment, environment.service
-    if environment.pk != incident.environment_id and incident.suspect_id:
-        focused.suspect = incident.suspect if incident.suspect.environment_id == environment.pk else None  # type: ignore[union-attr]
+    focused.environment = environment
+    focused.service = environment.service
+    is_additional = environment.pk != incident.environment_id
+    if is_additional and incident.suspect_id:
+        is_deployed_here = incident.suspect.environment_id == environment.pk  # type: ignore[union-attr]
+        focused.suspect = incident.suspect if is_deployed_here else None
     return focused
 
 
@@ -142,16 +148,21 @@ def add_environments(
             f"An incident can affect at most {MAX_ENVIRONMENTS} environments. Nothing was changed.",
             field="environments",
         )
+
+    impacts = impacts or {}
     for environment in added:
         require_can_affect(locked, environment, by=by)
-        impact = clean_impact((impacts or {}).get(environment.pk, ""))
+        impact = clean_impact(impacts.get(environment.pk, ""))
         AffectedEnvironment.objects.create(
             organisation_id=locked.organisation_id, incident=locked, environment=environment, impact=impact
         )
         record_event(
             events.ENVIRONMENT_ADDED, environment, by=by, incident=locked, environment=str(environment), impact=impact
         )
-    getattr(incident, "_prefetched_objects_cache", {}).pop("affected_environments", None)
+
+    # Discard the caller's prefetched rows, which are now stale.
+    prefetch_cache = getattr(incident, "_prefetched_objects_cache", {})
+    prefetch_cache.pop("affected_environments", None)
     return added
 
 

@@ -43,7 +43,9 @@ def set_impacts(incident: Incident, changes: Sequence[ImpactChange], *, by: Acto
     incident = _lock_for_change(incident, by)
     environments = [change.environment for change in changes]
     if replace:
-        for environment in scope.get_environments(scope.for_viewer(incident, get_visibility(by)))[1:]:
+        visible_incident = scope.for_viewer(incident, get_visibility(by))
+        _primary, *additional_environments = scope.get_environments(visible_incident)
+        for environment in additional_environments:
             if environment not in environments:
                 remove_environment(incident, environment, by=by)
     impacts = {change.environment.pk: change.impact or "" for change in changes}
@@ -55,20 +57,26 @@ def set_impacts(incident: Incident, changes: Sequence[ImpactChange], *, by: Acto
 
 
 def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) -> None:
+    """Save and log a change of an environment's impact or recovery. Fields of `change` that are None are ignored."""
     impact = row.impact if change.impact is None else scope.clean_impact(change.impact)
     was_recovered = row.recovered_at is not None
     is_recovered = was_recovered if change.recovered is None else change.recovered
-    if (impact, is_recovered) == (row.impact, was_recovered):
+    recovery_changed = is_recovered != was_recovered
+    if impact == row.impact and not recovery_changed:
         return
-    incident, environment = row.incident, change.environment
+
+    incident = row.incident
+    environment = change.environment
     may_declare(by, environment).raise_if_denied()
-    if is_recovered != was_recovered and incident.resolved_at:
+    if recovery_changed and incident.resolved_at:
         raise ApplicationError(f"{incident.reference} is already resolved. Nothing was changed.", state=incident.state)
+
     row.impact = impact
-    if is_recovered != was_recovered:
+    if recovery_changed:
         row.recovered_at = database_now() if is_recovered else None
     row.save()
-    event_kind = events.ENVIRONMENT_RECOVERED if is_recovered and not was_recovered else events.IMPACT_CHANGED
+    has_just_recovered = recovery_changed and is_recovered
+    event_kind = events.ENVIRONMENT_RECOVERED if has_just_recovered else events.IMPACT_CHANGED
     label = ImpactLevel(row.effective_impact).label.lower()
     record_event(event_kind, environment, by=by, incident=incident, environment=str(environment), impact=label)
 
@@ -109,24 +117,33 @@ def move(incident: Incident, environment: Environment, *, by: Actor) -> Incident
     if environment.pk == incident.environment_id:
         return incident
     scope.require_can_affect(incident, environment, by=by)
-    previous, *additional = scope.list_affected(incident)
-    previous_environment = previous.environment
-    was_affected = any(row.environment_id == environment.pk for row in additional)
+    previous_row, *additional_rows = scope.list_affected(incident)
+    previous_environment = previous_row.environment
+    was_affected = any(row.environment_id == environment.pk for row in additional_rows)
     _save_primary(incident, environment)
     record_event(events.MOVED, environment, by=by, incident=incident, environment=str(environment))
-    if previous.impact and not was_affected:
+
+    if previous_row.impact and not was_affected:
         incident.affected_environments.create(
-            organisation_id=incident.organisation_id, environment=environment, impact=previous.impact
+            organisation_id=incident.organisation_id, environment=environment, impact=previous_row.impact
         )
     if was_affected or _get_unfinished_runs(incident, previous_environment).exists():
-        previous.save()
+        previous_row.save()  # as an additional environment, it needs a stored row
     else:
         _drop_environment(incident, previous_environment, by=by)
-    if (commander := incident.commander) and not (can_see(commander, incident) and may_lead(commander, incident)):
-        incident.commander = None
-        incident.save(update_fields=["commander"])
-        record_event(events.COMMANDER_UNASSIGNED, incident, by=by, incident=incident, name=commander.name)
+    _unassign_commander_without_access(incident, by)
     return incident
+
+
+def _unassign_commander_without_access(incident: Incident, by: Actor) -> None:
+    commander = incident.commander
+    if commander is None:
+        return
+    if can_see(commander, incident) and may_lead(commander, incident):
+        return
+    incident.commander = None
+    incident.save(update_fields=["commander"])
+    record_event(events.COMMANDER_UNASSIGNED, incident, by=by, incident=incident, name=commander.name)
 
 
 def _get_unfinished_runs(incident: Incident, environment: Environment) -> QuerySet[Any]:
@@ -143,7 +160,8 @@ def _lock_for_change(incident: Incident, by: Actor) -> Incident:
 
 
 def _save_primary(incident: Incident, environment: Environment) -> None:
-    incident.environment, incident.service = environment, environment.service
+    incident.environment = environment
+    incident.service = environment.service
     try:
         with transaction.atomic():
             incident.save(update_fields=["environment", "service"])
@@ -161,7 +179,8 @@ def _save_primary(incident: Incident, environment: Environment) -> None:
 def _drop_environment(incident: Incident, environment: Environment, *, by: Actor) -> None:
     """Delete the environment's row, its suspect, and the components of services that are no longer affected."""
     incident.affected_environments.filter(environment=environment).delete()
-    incident.affected.exclude(component=None).exclude(component__service__in=scope.get_services(incident)).delete()
+    component_marks = incident.affected.exclude(component=None)
+    component_marks.exclude(component__service__in=scope.get_services(incident)).delete()
     if incident.suspect and incident.suspect.environment_id == environment.pk:
         incident.suspect = None
         incident.save(update_fields=["suspect"])

@@ -21,19 +21,25 @@ def filter_by_query(incidents: IncidentQuerySet, viewer: Principal, query: Searc
     """Match the reference, title, service names and, where the viewer has internal access, the summary."""
     if not query.text:
         return incidents
-    prefix, number = query.reference or ("", 0)
+    prefix, number = query.reference or ("", 0)  # "INC-7" is ("inc", 7), and "7" is ("", 7)
+    # The number of a merged duplicate finds the incident that it was merged into.
     duplicates = Incident.objects.visible_to(viewer).filter(number=number)
-    has_number = Q(number=number) | Q(pk__in=duplicates.values("merged_into"))  # a duplicate finds its survivor
+    has_number = Q(number=number) | Q(pk__in=duplicates.values("merged_into"))
     if prefix == "inc":
         return incidents.filter(has_number)
+
     visibility = get_internal_visibility(viewer)
     summary: str | Case = "summary"
     if not visibility.unrestricted:
-        summary = Case(When(pk__in=filter_by_visibility(incidents, visibility).values("pk"), then="summary"))
+        internal_ids = filter_by_visibility(incidents, visibility).values("pk")
+        summary = Case(When(pk__in=internal_ids, then="summary"))  # NULL for the other incidents
     additional = filter_visible_to(AffectedEnvironment.objects.all(), viewer)
     additional = additional.filter(query.matches_columns("environment__service__name"))
-    condition = Q(query.matches_columns("title", "service__name", summary)) | Q(pk__in=additional.values("incident"))
-    return incidents.filter(condition | has_number if number and not prefix else condition)
+    condition = Q(query.matches_columns("title", "service__name", summary))
+    condition |= Q(pk__in=additional.values("incident"))
+    if number and not prefix:
+        condition |= has_number
+    return incidents.filter(condition)
 
 
 def search_incidents(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
@@ -42,7 +48,8 @@ def search_incidents(viewer: Principal, query: SearchQuery, limit: int) -> list[
     incidents = filter_by_query(incidents, viewer, query) if query.text else incidents.active()
     if query.reference:
         _, number = query.reference
-        incidents = incidents.order_by(Case(When(number=number, then=0), default=1), "-declared_at")
+        exact_number_first = Case(When(number=number, then=0), default=1)
+        incidents = incidents.order_by(exact_number_first, "-declared_at")
     return [
         SearchResult(
             id=str(incident.pk),

@@ -40,30 +40,35 @@ def transition(incident: Incident, new_state: str) -> None:
     if new_state in TRANSITIONS[incident.state]:
         incident.state = new_state
         return
-    current = S(incident.state)
-    if current == S.RESOLVED:
+    current = IncidentState(incident.state)
+    if current == IncidentState.RESOLVED:
         raise ApplicationError("This incident is already resolved. Nothing was changed.", state=current.value)
-    if current == S.ROLLING_BACK:
+    if current == IncidentState.ROLLING_BACK:
         raise ApplicationError(
             "A rollback is in progress for this incident. Nothing was changed. Wait for it to finish or cancel it.",
             state=current.value,
         )
+    target = IncidentState(new_state)
     raise ApplicationError(
-        f"Cannot change the incident state from {current.label.lower()} to {S(new_state).label.lower()}.",
+        f"Cannot change the incident state from {current.label.lower()} to {target.label.lower()}.",
         state=current.value,
     )
 
 
 def close_as_duplicate(incident: Incident, survivor: Incident, now: datetime) -> None:
     """Put the incident in its final, merged state; the caller saves it. This is not a resolution."""
-    incident.state, incident.next_update_at = S.RESOLVED, None
-    incident.resolved_at, incident.closed_at = incident.resolved_at or now, incident.closed_at or now
-    incident.merged_into, incident.merged_at = survivor, now
+    incident.state = IncidentState.RESOLVED
+    incident.next_update_at = None
+    incident.resolved_at = incident.resolved_at or now
+    incident.closed_at = incident.closed_at or now
+    incident.merged_into = survivor
+    incident.merged_at = now
 
 
 def with_survivor_state(duplicate: Incident, survivor: Incident) -> Incident:
     """Return a copy of a duplicate that shows its survivor's progress. For display only; never save it."""
     displayed = copy(duplicate)
-    displayed.state, displayed.resolved_at = survivor.state, survivor.resolved_at
+    displayed.state = survivor.state
+    displayed.resolved_at = survivor.resolved_at
     displayed.next_update_at = survivor.next_update_at
     return displayed

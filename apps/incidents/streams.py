@@ -71,13 +71,15 @@ def get_visible_events(incident_id: UUID, audience: str) -> EventQuerySet:
     """
     events = Event.objects.for_incident(incident_id).filter(seq__isnull=False)
     visibility = get_audience_visibility(audience)
-    if audience.startswith(INTERNAL):
-        if duplicates := list_duplicates(incident_id, visibility):
-            references = (When(incident=duplicate, then=Value(duplicate.reference)) for duplicate in duplicates)
-            events = Event.objects.filter(incident__in=[incident_id, *duplicates], seq__isnull=False).order_by("seq")
-            events = events.annotate(merged_from=Case(*references))
-        return filter_events(events, visibility)
-    return prefetch_corrections(filter_events(entries.filter_external(events), visibility), incident_id)
+    if not audience.startswith(INTERNAL):
+        external_events = filter_events(entries.filter_external(events), visibility)
+        return prefetch_corrections(external_events, incident_id)
+
+    if duplicates := list_duplicates(incident_id, visibility):
+        reference_cases = [When(incident=duplicate, then=Value(duplicate.reference)) for duplicate in duplicates]
+        events = Event.objects.filter(incident__in=[incident_id, *duplicates], seq__isnull=False).order_by("seq")
+        events = events.annotate(merged_from=Case(*reference_cases))
+    return filter_events(events, visibility)
 
 
 def prefetch_corrections(events: EventQuerySet, incident_id: UUID) -> EventQuerySet:
@@ -98,16 +100,17 @@ def apply_corrections(event: Event) -> Event:
 def item_stream(incident: Incident, by: Principal, after: int) -> StreamingHttpResponse:
     """Return a stream of the incident's events as JSON, starting after the sequence number `after`."""
     audience = get_audience(by, incident)
-    is_internal = audience.startswith(INTERNAL)
+    topic_name = ITEM_TOPICS[INTERNAL] if audience.startswith(INTERNAL) else ITEM_TOPICS[EXTERNAL]
     visibility = get_audience_visibility(audience)
     key = str(incident.pk) if visibility.unrestricted else f"{incident.pk}/{visibility.key}"
-    topic = stream.Topic(incident.organisation_id, ITEM_TOPICS[INTERNAL if is_internal else EXTERNAL], key, audience)
-    return stream.build_event_stream(
-        topic,
-        after=after,
-        allowed=build_access_check(by, audience, incident),
-        load_page=lambda seq: list(get_visible_events(incident.pk, audience).after(seq)[: stream.EVENT_PAGE_SIZE]),
-    )
+    topic = stream.Topic(incident.organisation_id, topic_name, key, audience)
+
+    def load_page(seq: int) -> list[Event]:
+        events = get_visible_events(incident.pk, audience).after(seq)
+        return list(events[: stream.EVENT_PAGE_SIZE])
+
+    access_check = build_access_check(by, audience, incident)
+    return stream.build_event_stream(topic, after=after, allowed=access_check, load_page=load_page)
 
 
 def anonymous_item_stream(
@@ -119,7 +122,9 @@ def anonymous_item_stream(
     if is_public:
         events = events.filter(visibility=PUBLIC)
     events = prefetch_corrections(entries.filter_external(events), incident_id)
-    topic = stream.Topic(organisation_id, ANONYMOUS_ITEM_TOPICS[is_public], str(incident_id), audience)
+    shared_topic_name, public_topic_name = ANONYMOUS_ITEM_TOPICS
+    topic_name = public_topic_name if is_public else shared_topic_name
+    topic = stream.Topic(organisation_id, topic_name, str(incident_id), audience)
     return stream.build_event_stream(
         topic, after=after, allowed=allowed, load_page=lambda seq: list(events.after(seq)[: stream.EVENT_PAGE_SIZE])
     )
@@ -152,10 +157,11 @@ def overview_stream(request: Request, topic_name: str) -> StreamingHttpResponse:
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     visibility_key = get_internal_visibility(request.person).key
     topic = stream.Topic(request.organisation.pk, topic_name, str(request.organisation.pk), INTERNAL + visibility_key)
-    return stream.build_fragment_stream(
-        topic,
-        allowed=_build_recheck(request.person, lambda person: get_internal_visibility(person).key == visibility_key),
-    )
+
+    def has_same_visibility(person: Person) -> bool:
+        return get_internal_visibility(person).key == visibility_key
+
+    return stream.build_fragment_stream(topic, allowed=_build_recheck(request.person, has_same_visibility))
 
 
 def overview_poll(request: Request, topic_name: str) -> HttpResponse:
@@ -172,10 +178,13 @@ def build_access_check(by: Principal, audience: str, subject: OrganisationRow) -
 
     def has_same_access(person: Person) -> bool:
         if isinstance(subject, Incident) and not get_internal_visibility(person).unrestricted:
-            subject.refresh_from_db(fields=["service", "environment"])  # it may have been moved
+            # The incident may have moved to an environment that this person cannot see.
+            subject.refresh_from_db(fields=["service", "environment"])
         if not can_see(person, subject) or get_current_audience(person) != initial_audience:
             return False
-        return not is_internal or bool(may(person, SEE_INTERNAL, subject))
+        if is_internal:
+            return bool(may(person, SEE_INTERNAL, subject))
+        return True
 
     return _build_recheck(by, has_same_access)
 

@@ -52,10 +52,11 @@ def get_severity_choices(organisation_id: UUID) -> list[tuple[str, str]]:
 
 def format_severity(definition: SeverityDefinition) -> str:
     """Format a severity definition on one line. The response time comes early because narrow fields truncate it."""
-    response_time = (
-        f"respond within {format_duration(definition.respond_minutes * 60)}" if definition.respond_minutes else ""
-    )
-    prefix = ", ".join(filter(None, (definition.name, response_time)))
+    labels = [definition.name] if definition.name else []
+    if definition.respond_minutes:
+        response_time = format_duration(definition.respond_minutes * 60)
+        labels.append(f"respond within {response_time}")
+    prefix = ", ".join(labels)
     meaning = definition.meaning or DEFAULT_MEANINGS[Severity(definition.severity)]
     description = f"{prefix}: {meaning}" if prefix else meaning
     return f"{definition.severity} – {description}"
@@ -109,11 +110,11 @@ def define_severity(
     severity = parse_severity(organisation.pk, severity)
     if respond_minutes is not None and not 1 <= respond_minutes <= MAX_RESPONSE_MINUTES:
         raise InvalidInputError("Response time must be between 1 minute and 1 week.", field="respond_minutes")
-    values = {
-        "name": validation.clean_text(name, "name", limit=40, required=False),
-        "meaning": " ".join(clean_text(meaning, "meaning", limit=300, required=False).split()),
-        "respond_minutes": respond_minutes,
-    }
+    name = validation.clean_text(name, "name", limit=40, required=False)
+    meaning = clean_text(meaning, "meaning", limit=300, required=False)
+    single_line_meaning = " ".join(meaning.split())
+    values = {"name": name, "meaning": single_line_meaning, "respond_minutes": respond_minutes}
+
     definition, _ = SeverityDefinition.objects.select_for_update().get_or_create(
         organisation=organisation, severity=severity
     )
@@ -121,7 +122,7 @@ def define_severity(
         for field, value in values.items():
             setattr(definition, field, value)
         definition.save()
-        description = format_severity(definition).partition(" – ")[2]
+        description = format_severity(definition).removeprefix(f"{severity} – ")
         record_event(events.SEVERITIES_DEFINED, definition, by=by, severity=severity, meaning=description)
     return definition
 
@@ -141,8 +142,11 @@ def set_clients(organisation: Organisation, *, by: Actor, names: Sequence[str]) 
     if len(names) > MAX_CLIENTS:
         raise InvalidInputError(f"You can add at most {MAX_CLIENTS} clients.", field="names")
     clean_names = [normalise_whitespace(validation.clean_name(name, "names", limit=120)) for name in names]
-    Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
-    unique_names = {name.casefold(): name for name in reversed(clean_names)}.values()
+    # In reverse order, an earlier spelling overwrites a later one.
+    spellings = {name.casefold(): name for name in reversed(clean_names)}
+    unique_names = spellings.values()
+
+    Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)  # serialises concurrent changes
     _update_capitalisation(organisation, unique_names)
     current_names = {client.name for client in list_clients(organisation.pk)}
     added = [name for name in unique_names if name not in current_names]
@@ -150,12 +154,13 @@ def set_clients(organisation: Organisation, *, by: Actor, names: Sequence[str]) 
     Client.objects.filter(organisation=organisation, name__in=removed).update(retired=True)
     for name in added:
         Client.objects.update_or_create(organisation=organisation, name=name, defaults={"retired": False})
-    if added or removed:
-        changes = [
-            f"{verb} {_summarise_names(changed_names)}"
-            for verb, changed_names in (("added", added), ("removed", removed))
-            if changed_names
-        ]
+
+    changes = []
+    if added:
+        changes.append(f"added {_summarise_names(added)}")
+    if removed:
+        changes.append(f"removed {_summarise_names(removed)}")
+    if changes:
         record_event(events.CLIENTS_CHANGED, organisation, by=by, changes=" and ".join(changes))
     return list_clients(organisation.pk)
 

@@ -61,48 +61,63 @@ class FoldDetails(EventDetails):
 
 
 def fold_member_events(latest_events: Iterable[Event], members: Sequence[GroupMember]) -> list[Event]:
-    """Return the events, latest first, with one event for each thing that happened to several members alike.
+    """Collapse similar events of a rollback group's members into one event each, latest first.
 
-    `members` are runs that belong to a group, with `environment` loaded. Changed events are unsaved copies. One query.
+    `members` are the group's runs, with `environment` loaded. The returned events are unsaved copies. One query.
     """
     runs_by_id = {str(member.pk): member for member in members}
     joint_requests = ApprovalRequest.objects.filter(
         incident__in={member.incident_id for member in members}, joint__isnull=False
     )
-    rows = list(joint_requests.values_list("pk", "joint_id", "joint__title"))
-    joint_ids = {str(pk): joint_id for pk, joint_id, _ in rows}
-    joint_titles = {str(pk): title for pk, _, title in rows}
-    folds: list[list[Event]] = []
+    joint_ids = {}
+    joint_titles = {}
+    for request_id, joint_id, joint_title in joint_requests.values_list("pk", "joint_id", "joint__title"):
+        joint_ids[str(request_id)] = joint_id
+        joint_titles[str(request_id)] = joint_title
+
+    folds: list[list[Event]] = []  # a fold is a list of similar events that are shown as one
     open_folds: dict[Hashable, list[Event]] = {}
     for event in _drop_repeated_alerts(latest_events):
         run = runs_by_id.get(event.subject_id)
+        # The group or joint approval request that the event's subject belongs to, if any.
         decision_id = run.group_id if run else joint_ids.get(event.subject_id)
         if decision_id and event.kind in OMITTED_KINDS:
             continue
         key = _get_fold_key(event, run, decision_id)
         fold = open_folds.get(key) if key else None
-        if fold is None or any(folded.subject_id == event.subject_id for folded in fold):  # it happened again
+        # A second event about the same subject is a recurrence, so it starts a new fold.
+        if fold is None or any(folded.subject_id == event.subject_id for folded in fold):
             fold = []
             folds.append(fold)
             open_folds[key] = fold
         fold.append(event)
-    return [
-        _summarise(fold, runs_by_id.get(fold[0].subject_id), joint_titles.get(fold[0].subject_id, "")) for fold in folds
-    ]
+
+    summaries = []
+    for similar_events in folds:
+        subject_id = similar_events[0].subject_id
+        summaries.append(_summarise(similar_events, runs_by_id.get(subject_id), joint_titles.get(subject_id, "")))
+    return summaries
 
 
 def _drop_repeated_alerts(latest_events: Iterable[Event]) -> Iterator[Event]:
-    """A group asks for an operator again for each member that stops. Keep the latest request, which names them all."""
-    later_kinds: dict[str, str] = {}
+    """Yield the events, latest first, keeping only the latest of a group's consecutive requests for an operator.
+
+    A group repeats the request for each member that stops, and the latest one names them all.
+    """
+    last_kind_by_subject: dict[str, str] = {}
     for event in latest_events:
-        is_repeated = event.kind == later_kinds.get(event.subject_id)
-        if not (is_repeated and event.kind == "rollback_group.operator_needed"):
+        is_operator_request = event.kind == "rollback_group.operator_needed"
+        is_superseded = is_operator_request and last_kind_by_subject.get(event.subject_id) == event.kind
+        if not is_superseded:
             yield event
-        later_kinds[event.subject_id] = event.kind
+        last_kind_by_subject[event.subject_id] = event.kind
 
 
 def _get_fold_key(event: Event, run: GroupMember | None, decision_id: UUID | None) -> Hashable:
-    """Return the key that similar events share, or None if the event is always listed."""
+    """Return a key that is equal for events which can be shown as one, or None if the event is always listed.
+
+    `decision_id` is the rollback group or joint approval request that the event's subject belongs to, if any.
+    """
     details = FoldDetails.parse(event.details)
     if run and event.kind not in FOLDED_RUN_KINDS:
         return None
@@ -114,15 +129,20 @@ def _get_fold_key(event: Event, run: GroupMember | None, decision_id: UUID | Non
 
 
 def _summarise(fold: Sequence[Event], run: GroupMember | None, joint_title: str) -> Event:
-    """Return the latest event of a fold, with the number of environments or the name of its own."""
+    """Return a copy of the first of several similar events, with their count or its environment added to the text."""
     event = copy(fold[0])
     title = FoldDetails.parse(event.details).title
     if joint_title and title:
         event.text = event.text.replace(title, joint_title)
-    if len(fold) > 1:
-        is_specific = event.kind in FOLDED_SIDE_EFFECT_KINDS or (run and title is not None)
-        suffix = f"and {len(fold) - 1} more" if is_specific else f"{len(fold)} environments"
-        event.text = f"{event.text.rstrip('. ')} ({suffix})"
-    elif run and title is None:
-        event.text = f"{event.text.rstrip('. ')} ({run.environment})"
+
+    if len(fold) == 1:
+        if run is None or title is not None:
+            return event
+        suffix = str(run.environment)
+    else:
+        has_run_title = run is not None and title is not None
+        describes_single_member = has_run_title or event.kind in FOLDED_SIDE_EFFECT_KINDS
+        suffix = f"and {len(fold) - 1} more" if describes_single_member else f"{len(fold)} environments"
+    sentence = event.text.rstrip(". ")
+    event.text = f"{sentence} ({suffix})"
     return event

@@ -36,15 +36,16 @@ def get_recovered_at(incident: Incident) -> datetime | None:
 def rank_suspects(incident: Incident) -> list[Suspect]:
     """Return the suspected releases. One that a person named comes before those suspected only by timing."""
     by_timing = candidates.list_suspects(incident.environment, incident.started_at)
-    if (deployment := incident.visible_suspect) is None:
+    named_release = incident.visible_suspect
+    if named_release is None:
         return by_timing
+
     named_suspect = next((suspect for suspect in by_timing if suspect.deployment.pk == incident.suspect_id), None)
-    top_suspect = named_suspect or Suspect(
-        deployment,
-        get_go_live(deployment, incident.started_at),
-        f"{deployment.version} was manually marked as the cause.",
-    )
-    return [top_suspect, *(suspect for suspect in by_timing if suspect is not named_suspect)]
+    if named_suspect is None:
+        reason = f"{named_release.version} was manually marked as the cause."
+        named_suspect = Suspect(named_release, get_go_live(named_release, incident.started_at), reason)
+    other_suspects = [suspect for suspect in by_timing if suspect is not named_suspect]
+    return [named_suspect, *other_suspects]
 
 
 def find_rollback_target(incident: Incident) -> Target | None:
@@ -83,5 +84,6 @@ def format_error_rate(percent: float | None) -> str:
     if percent > 60:
         return f"About {round(percent / 10)} in 10 requests are failing"
     if percent >= 9:
-        return f"About 1 in {max(2, round(100 / percent))} requests is failing"
+        requests_per_failure = max(2, round(100 / percent))
+        return f"About 1 in {requests_per_failure} requests is failing"
     return f"{percent:.1f}% of requests are failing"

@@ -21,6 +21,7 @@ from apps.timeline.models import Event, EventQuerySet
 
 PAGE_SIZE = 40
 MAX_LATEST_ENTRIES = 20  # on the incident page
+MAX_SEARCH_TERMS = 8
 
 ICONS = (
     ("incident.declared", "flag"),
@@ -89,7 +90,7 @@ class TimelineFilter:
         if self.group in FILTER_GROUPS:
             _label, prefixes = FILTER_GROUPS[self.group]
             events = events.filter(_combine_with_or(Q(kind__startswith=prefix) for prefix in prefixes))
-        for term in self.query.split()[:8]:
+        for term in self.query.split()[:MAX_SEARCH_TERMS]:
             events = events.filter(text__icontains=term)
         return events.filter(actor__isnull=False) if self.by_people else events
 
@@ -128,14 +129,15 @@ def build_entry(event: Event) -> Entry:
     text = event.text
     starts_with_actor = bool(event.actor_name) and text.startswith(f"{event.actor_name} ")
     if starts_with_actor:
-        text = text[len(event.actor_name) + 1 :]
+        text = text.removeprefix(f"{event.actor_name} ")
     if note_text:
         text = "added a note"
+    icon = next((icon_name for prefix, icon_name in ICONS if event.kind.startswith(prefix)), "info")
     return Entry(
         id=str(event.seq),
         seq=event.seq or 0,
         at=event.occurred_at,
-        icon=next((icon for prefix, icon in ICONS if event.kind.startswith(prefix)), "info"),
+        icon=icon,
         actor=event.actor_name if starts_with_actor else "",
         text=text,
         note=note_text,
@@ -163,23 +165,25 @@ def get_latest_entries(
 ) -> LatestEntries:
     """Return the latest significant entries in the requested order, and whether there are earlier ones.
 
-    Fine-grained engine events are omitted and those of `group_members` are folded; `get_page` includes them all.
+    Verbose engine events are omitted, and similar events of a rollback group's runs (`group_members`) are collapsed.
+    `get_page` includes them all.
     """
     events = get_visible_events(incident_id, audience).exclude(kind__in=[*list_verbose_kinds(), *HIDDEN_KINDS])
     if group_members:
         latest_events = fold_member_events(events.order_by("-seq")[:MAX_EVENTS_READ], group_members)
     else:
-        latest_events = list(events.order_by("-seq")[: MAX_LATEST_ENTRIES + 1])
+        latest_events = list(events.order_by("-seq")[: MAX_LATEST_ENTRIES + 1])  # one extra reveals earlier events
+    has_earlier = len(latest_events) > MAX_LATEST_ENTRIES
     entries = _build_entries(
         incident_id,
         audience,
         latest_events[:MAX_LATEST_ENTRIES],
         is_first_page=True,
-        is_last_page=len(latest_events) <= MAX_LATEST_ENTRIES,
+        is_last_page=not has_earlier,
     )
     if oldest_first:
         entries.reverse()
-    return LatestEntries(entries, has_earlier=len(latest_events) > MAX_LATEST_ENTRIES)
+    return LatestEntries(entries, has_earlier)
 
 
 def get_page(
@@ -190,12 +194,15 @@ def get_page(
 ) -> EntryPage:
     """Return the entries before `before_seq` (0 for the latest), newest first, and the next page's cursor."""
     events = filters.apply(get_visible_events(incident_id, audience).exclude(kind__in=HIDDEN_KINDS))
-    page_events = list((events.filter(seq__lt=before_seq) if before_seq else events).order_by("-seq")[: PAGE_SIZE + 1])
-    next_cursor = page_events[PAGE_SIZE - 1].seq if len(page_events) > PAGE_SIZE else None
+    if before_seq:
+        events = events.filter(seq__lt=before_seq)
+    fetched_events = list(events.order_by("-seq")[: PAGE_SIZE + 1])  # one extra reveals a next page
+    page_events = fetched_events[:PAGE_SIZE]
+    next_cursor = page_events[-1].seq if len(fetched_events) > PAGE_SIZE else None
     entries = _build_entries(
         incident_id,
         audience,
-        page_events[:PAGE_SIZE],
+        page_events,
         is_first_page=not before_seq,
         is_last_page=next_cursor is None,
         filters=filters,
@@ -213,26 +220,38 @@ def _build_entries(
     filters: TimelineFilter | None = None,
 ) -> list[Entry]:
     """Return a page's entries, newest first, with notes in their current text and backdated ones at their own time."""
-    if not audience.startswith(INTERNAL):
+    if not audience.startswith(INTERNAL):  # notes are internal
         return [build_entry(event) for event in events]
-    notes = {}
+    unlisted_notes = {}
     if filters is None or filters.includes_notes:
-        notes = _load_notes(incident_id, audience, events, is_first_page=is_first_page, is_last_page=is_last_page)
+        unlisted_notes = _load_notes(
+            incident_id, audience, events, is_first_page=is_first_page, is_last_page=is_last_page
+        )
+
     entries = []
     for event in events:
-        source_note = notes.pop(event.subject_id, None) if event.subject_kind == "note" else None
+        source_note = None
+        if event.subject_kind == "note":
+            source_note = unlisted_notes.pop(event.subject_id, None)
         if source_note is None:
             entries.append(build_entry(event))
         elif source_note.backdated:
-            notes[event.subject_id] = source_note  # added below, at its own time
+            unlisted_notes[event.subject_id] = source_note  # listed below, at its own time
         else:
             entries.append(replace(build_entry(event), note=source_note.text, source_note=source_note))
-    search_terms = filters.query.casefold().split()[:8] if filters else []
-    backdated = [note for note in notes.values() if all(term in note.text.casefold() for term in search_terms)]
+
+    # Only backdated notes remain. The search was applied to the events, but not yet to these.
+    query = filters.query if filters else ""
+    backdated = [note for note in unlisted_notes.values() if _matches_query(note, query)]
     entries += [_build_backdated_entry(note) for note in backdated]
     if backdated:
         entries.sort(key=lambda entry: (entry.at, entry.seq), reverse=True)
     return entries
+
+
+def _matches_query(note: Note, query: str) -> bool:
+    terms = query.casefold().split()[:MAX_SEARCH_TERMS]
+    return all(term in note.text.casefold() for term in terms)
 
 
 def _load_notes(
@@ -240,19 +259,21 @@ def _load_notes(
 ) -> dict[str, Note]:
     """Return the notes of these events, and backdated notes in the same time range, by id. Two queries."""
     note_ids = [event.subject_id for event in events if event.subject_kind == "note"]
+    # `events` are newest first. The first page has no upper time limit, and the last page no lower one.
     backdated_in_range = Q(backdated=True)
     if events and not is_first_page:
         backdated_in_range &= Q(occurred_at__lt=events[0].occurred_at)
     if events and not is_last_page:
         backdated_in_range &= Q(occurred_at__gte=events[-1].occurred_at)
-    attachments = Prefetch("attachments", Attachment.objects.defer("content"))
-    notes = Note.objects.filter(Q(pk__in=note_ids) | backdated_in_range)
+
     duplicates = filter_by_visibility(
         Incident.objects.filter(merged_into=incident_id), get_audience_visibility(audience)
     )
     incidents = Incident.objects.filter(Q(pk=incident_id) | Q(pk__in=duplicates.values("pk")))
-    notes = notes.filter(incident__in=incidents.values("pk"))
-    return {str(note.pk): note for note in notes.select_related("author", "incident").prefetch_related(attachments)}
+    attachments = Prefetch("attachments", Attachment.objects.defer("content"))
+    notes = Note.objects.filter(Q(pk__in=note_ids) | backdated_in_range, incident__in=incidents.values("pk"))
+    notes = notes.select_related("author", "incident").prefetch_related(attachments)
+    return {str(note.pk): note for note in notes}
 
 
 def _build_backdated_entry(note: Note) -> Entry:

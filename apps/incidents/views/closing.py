@@ -26,7 +26,7 @@ def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
     now = timezone.now()
     follow_ups = list_follow_ups(incident)
     rows = [{"follow_up": follow_up, "is_late": follow_up.is_late(now)} for follow_up in follow_ups]
-    open_count = sum(follow_up.completed_at is None for follow_up in follow_ups)
+    open_count = sum(1 for follow_up in follow_ups if follow_up.completed_at is None)
     context = {
         "rows": rows,
         "open_count": open_count,

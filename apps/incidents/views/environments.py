@@ -46,7 +46,8 @@ class AddEnvironmentsForm(forms.Form):
         super().__init__(data, auto_id="add_%s")
         picker = get_picker("environments", person, DECLARE)
         assert isinstance(picker, QuerySetPicker)
-        if not self.is_bound:  # a submitted environment that someone else has just added is not an error
+        # Offer only unaffected environments, but accept a submitted one that someone else has just added.
+        if not self.is_bound:
             picker.rows = picker.rows.exclude(pk__in=scope.get_environment_ids(incident))
         bind_pickers(self, environments=picker)
         self.fields["impact"].choices = _list_impact_choices(incident)  # type: ignore[attr-defined]
@@ -79,7 +80,8 @@ def add_environments(request: Request, pk: UUID) -> HttpResponse:
         impacts = {environment.pk: form.cleaned_data["impact"] for environment in environments}
         with capture_form_errors(form):
             added = scope.add_environments(incident, environments, by=request.person, impacts=impacts)
-            message = f"Added {', '.join(map(str, added))}." if added else "Already affected. Nothing was changed."
+            names = ", ".join(str(environment) for environment in added)
+            message = f"Added {names}." if added else "Already affected. Nothing was changed."
             return _redirect_to_list(request, pk, message)
     return _render_page(request, incident, add_form=form, status=422)
 
@@ -87,12 +89,15 @@ def add_environments(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def update_impact(request: Request, pk: UUID, environment_id: UUID) -> HttpResponse:
     """Set an environment's impact, or mark it as recovered."""
-    incident, environment = get_internal_incident(request, pk), _get_environment(request, environment_id)
+    incident = get_internal_incident(request, pk)
+    environment = _get_environment(request, environment_id)
     impact = clean_or_raise(ImpactForm(request.POST))["impact"]
     if impact == RECOVERED:
         change = ImpactChange(environment, recovered=True)
+    elif incident.resolved_at:  # recovery cannot change after the incident is resolved
+        change = ImpactChange(environment, impact)
     else:
-        change = ImpactChange(environment, impact, recovered=None if incident.resolved_at else False)
+        change = ImpactChange(environment, impact, recovered=False)
     scope_changes.set_impacts(incident, [change], by=request.person)
     return _redirect_to_list(request, pk, f"Impact on {environment} saved.")
 
@@ -100,7 +105,8 @@ def update_impact(request: Request, pk: UUID, environment_id: UUID) -> HttpRespo
 @require_POST
 def remove_environment(request: Request, pk: UUID, environment_id: UUID) -> HttpResponse:
     """Remove an environment from the incident."""
-    incident, environment = get_internal_incident(request, pk), _get_environment(request, environment_id)
+    incident = get_internal_incident(request, pk)
+    environment = _get_environment(request, environment_id)
     may_lead(request.person, incident).raise_if_denied()
     may_declare(request.person, environment).raise_if_denied()
     try:
