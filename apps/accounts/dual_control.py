@@ -93,7 +93,7 @@ def request_second_approval(change: SensitiveChange, *, by: Actor) -> PendingCha
     Changes by SYSTEM (management commands, the demo, SSO group sync) need no approval. Raises ForbiddenError for a
     service account, because the requester must be a person.
     """
-    if by is SYSTEM or not change.affected_permissions & SENSITIVE_PERMISSIONS:
+    if by is SYSTEM or SENSITIVE_PERMISSIONS.isdisjoint(change.affected_permissions):
         return None
     if not isinstance(by, Person):
         raise ForbiddenError(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from django.contrib.auth.models import Group
 from django.db import connection
@@ -17,7 +18,14 @@ from apps.accounts.standard_roles import STANDARD_ROLES
 from apps.core.exceptions import ForbiddenError
 from apps.timeline.audit_log import System
 
-ObjectPermission = tuple[str, str, str]  # "app.model", object ID, permission codename
+MAX_LISTED_ADMINISTRATORS = 20
+
+
+class ObjectPermission(NamedTuple):
+    model_label: str  # "app.model"
+    object_id: str
+    codename: str
+
 
 # A new organisation needs about 150 rows; creating them through the ORM took longer than the rest of its setup. A
 # codename without a Permission row is rejected by the table.
@@ -64,26 +72,21 @@ def sync_permissions(roles: Iterable[Role]) -> None:
         group_id: _get_organisation_permissions(role) for group_id, role in roles_by_group.items()
     }
     for grant in Grant.objects.filter(role__in=roles_by_group.values()).select_related("role"):
-        model_label, object_id = (
-            (SERVICE_LABEL, grant.service_id) if grant.service_id else (ENVIRONMENT_LABEL, grant.environment_id)
-        )
-        desired[grant.role.group_id] |= {
-            (model_label, str(object_id), codename)
-            for codename in SCOPED_PERMISSIONS.intersection(grant.permission_codes)
-        }
-    stale_ids, existing = [], set()
+        desired[grant.role.group_id].update(_get_grant_permissions(grant))
+
+    stale_ids = []
+    existing: dict[int | None, set[ObjectPermission]] = {group_id: set() for group_id in desired}
     for row in GroupObjectPermission.objects.filter(group__in=desired).select_related("permission__content_type"):
         permission = _to_object_permission(row)
-        existing.add((row.group_id, permission))
+        existing[row.group_id].add(permission)
         if permission not in desired[row.group_id]:
             stale_ids.append(row.pk)
     GroupObjectPermission.objects.filter(pk__in=stale_ids).delete()
-    missing = [
-        (group_id, permission)
-        for group_id, permissions in desired.items()
-        for permission in sorted(permissions)
-        if (group_id, permission) not in existing
-    ]
+
+    missing = []
+    for group_id, permissions in desired.items():
+        for permission in sorted(permissions - existing[group_id]):
+            missing.append((group_id, permission))
     _insert_permissions(missing)
 
 
@@ -102,15 +105,25 @@ def remove_from_role_group(person: Person, role: Role) -> None:
 
 
 def _get_organisation_permissions(role: Role) -> set[ObjectPermission]:
-    return {(ORGANISATION_LABEL, str(role.organisation_id), codename) for codename in role.permission_codes}
+    return {
+        ObjectPermission(ORGANISATION_LABEL, str(role.organisation_id), codename) for codename in role.permission_codes
+    }
+
+
+def _get_grant_permissions(grant: Grant) -> set[ObjectPermission]:
+    model_label = SERVICE_LABEL if grant.service_id else ENVIRONMENT_LABEL
+    object_id = str(grant.service_id or grant.environment_id)
+    codenames = SCOPED_PERMISSIONS.intersection(grant.permission_codes)
+    return {ObjectPermission(model_label, object_id, codename) for codename in codenames}
 
 
 def _to_object_permission(row: GroupObjectPermission) -> ObjectPermission:
     content_type = row.permission.content_type
-    return f"{content_type.app_label}.{content_type.model}", row.object_pk, row.permission.codename
+    return ObjectPermission(f"{content_type.app_label}.{content_type.model}", row.object_pk, row.permission.codename)
 
 
 def _insert_permissions(group_permissions: list[tuple[int | None, ObjectPermission]]) -> None:
+    """Insert (group ID, permission) pairs in one query. The JSON keys are the column names that the SQL expects."""
     if not group_permissions:
         return
     rows = [
@@ -138,14 +151,18 @@ def reject_self_escalation(
 
     The change is allowed if there is no other administrator to ask. It appears in the audit log either way.
     """
-    if not isinstance(by, Person) or not set(gained_permissions) - get_permissions(by):
+    if not isinstance(by, Person):
         return
-    if not self_assigning and not RoleAssignment.objects.filter(role=role, person=by).exists():
+    new_permissions = set(gained_permissions) - get_permissions(by)
+    if not new_permissions:
+        return
+    affects_actor = self_assigning or RoleAssignment.objects.filter(role=role, person=by).exists()
+    if not affects_actor:
         return
     other_admins = Person.objects.filter(
         organisation_id=by.organisation_id, active=True, roles__permission_codes__contains=[ADMINISTER]
     ).exclude(pk=by.pk)
-    if names := sorted(set(other_admins.values_list("name", flat=True)[:20])):
-        raise ForbiddenError(
-            f"You cannot increase your own permissions. Ask another administrator: {', '.join(names)}."
-        )
+    names = set(other_admins.values_list("name", flat=True)[:MAX_LISTED_ADMINISTRATORS])
+    if names:
+        name_list = ", ".join(sorted(names))
+        raise ForbiddenError(f"You cannot increase your own permissions. Ask another administrator: {name_list}.")

@@ -84,8 +84,10 @@ def add_person(
     display_name = name.strip() or normalised_email.partition("@")[0]
     person = Person(organisation=organisation, email=normalised_email, name=display_name)
     if by is not SYSTEM or User.objects.filter(email=normalised_email, is_email_unverified=True).exists():
-        person.membership, person.active = Membership.INVITED, False
+        person.membership = Membership.INVITED
+        person.active = False
     _validate_fields(person)
+
     duplicate_message = f"email: {normalised_email} has already been added to this organisation."
     if Person.objects.filter(organisation=organisation, email=normalised_email).exists():
         raise InvalidInputError(duplicate_message, field="email")
@@ -97,12 +99,20 @@ def add_person(
     except IntegrityError as error:
         raise InvalidInputError(duplicate_message, field="email") from error
     record_event(PERSON_ADDED, person, by=by, name=person.name, email=normalised_email)
-    sensitive_roles = [role for role in requested_roles if get_role_permissions(role) & SENSITIVE_PERMISSIONS]
-    approval_pending = sensitive_roles and _request_role_approval(person, sensitive_roles, by)
-    for role in requested_roles:
-        if not (approval_pending and role in sensitive_roles):
-            _create_assignment(person, role, by)
+    _assign_initial_roles(person, requested_roles, by)
     return person
+
+
+def _assign_initial_roles(person: Person, roles: Sequence[Role], by: Actor) -> None:
+    """Assign a new person's roles, except sensitive ones that must wait for a second approval."""
+    sensitive_roles = [role for role in roles if get_role_permissions(role) & SENSITIVE_PERMISSIONS]
+    is_approval_pending = False
+    if sensitive_roles:
+        is_approval_pending = _request_role_approval(person, sensitive_roles, by)
+    for role in roles:
+        if is_approval_pending and role in sensitive_roles:
+            continue
+        _create_assignment(person, role, by)
 
 
 @transaction.atomic
@@ -137,10 +147,13 @@ def assign_role(person: Person, role: Role, *, by: Person | System, source: str 
     if person.pk == by.pk and not assignment.exists():
         reject_self_escalation(by, role, get_role_permissions(role), self_assigning=True)
     if not assignment.exists():
-        if not _request_role_approval(person, [role], by):
+        is_approval_pending = _request_role_approval(person, [role], by)
+        if not is_approval_pending:
             _create_assignment(person, role, by, source)
-    elif not source and assignment.exclude(source="").update(source=""):
-        record_event(ROLE_ASSIGNED, person, by=by, name=person.name, role=role.name)
+    elif not source:  # an empty source means a manual assignment
+        converted_count = assignment.exclude(source="").update(source="")
+        if converted_count:
+            record_event(ROLE_ASSIGNED, person, by=by, name=person.name, role=role.name)
     return person
 
 
@@ -200,7 +213,7 @@ def deactivate_person(person: Person, *, by: Person | System) -> Person:
 
 def revoke_access(person: Person) -> None:
     """Revoke all access of a person whose row is locked. Fails for the last administrator; records no event."""
-    _require_other_administrator(person, None)
+    _require_other_administrator(person, role=None)
     person.active = False
     person.save(update_fields=["active"])
     person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())
@@ -234,7 +247,8 @@ def reactivate_person(person: Person, *, by: Person) -> Person:
         arguments={"person": str(person.pk)},
         affected_permissions=grants.get_combined_permissions(restored_roles),
     )
-    if request_second_approval(change, by=by):
+    pending_change = request_second_approval(change, by=by)
+    if pending_change:
         return person
     return _activate(person, by)
 
@@ -270,14 +284,13 @@ def _request_role_approval(person: Person, roles: Sequence[Role], by: Actor) -> 
     """Request a second approval if the roles are sensitive. Return True if the assignment must wait for it."""
     arguments = {"person": str(person.pk), "roles": [str(role.pk) for role in roles]}
     permissions = grants.get_combined_permissions(roles)
-    title = (
-        f"Assign the {' and '.join(role.name for role in roles)} {'role' if len(roles) == 1 else 'roles'} to "
-        f"{person.name}"
-    )
-    change = SensitiveChange(
-        "role.give", person, title, arguments, permissions, membership.describe_copied_link(person)
-    )
-    return request_second_approval(change, by=by) is not None
+    role_names = " and ".join(role.name for role in roles)
+    noun = "role" if len(roles) == 1 else "roles"
+    title = f"Assign the {role_names} {noun} to {person.name}"
+    detail = membership.describe_copied_link(person)
+    change = SensitiveChange("role.give", person, title, arguments, permissions, detail)
+    pending_change = request_second_approval(change, by=by)
+    return pending_change is not None
 
 
 def apply_approved_roles(by: Person, arguments: Mapping[str, Any]) -> None:
@@ -337,10 +350,11 @@ def _require_other_administrator(person: Person, role: Role | None) -> None:
     admin_assignments = RoleAssignment.objects.filter(
         organisation_id=person.organisation_id, role__permission_codes__contains=[ADMINISTER], person__active=True
     )
-    removed_assignments = (
-        admin_assignments.filter(person=person) if role is None else admin_assignments.filter(person=person, role=role)
-    )
-    if removed_assignments.exists() and not admin_assignments.exclude(pk__in=removed_assignments.values("pk")).exists():
+    removed_assignments = admin_assignments.filter(person=person)
+    if role is not None:
+        removed_assignments = removed_assignments.filter(role=role)
+    remaining_assignments = admin_assignments.exclude(pk__in=removed_assignments.values("pk"))
+    if removed_assignments.exists() and not remaining_assignments.exists():
         raise ApplicationError(
             f"{person.name} is the only administrator. Assign an administrator role to another user first."
         )

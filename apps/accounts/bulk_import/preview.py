@@ -92,11 +92,13 @@ def build_preview(importer: Importer, context: ImportContext, content: bytes) ->
     rows = _check_rows(importer, context, table)
     notes = [decoding_note, *table.notes]
     has_ambiguous_dates = any(checked_row.has_ambiguous_date for checked_row in rows)
-    if has_ambiguous_dates and (date_order := _detect_date_order(table)):
+    date_order = _detect_date_order(table) if has_ambiguous_dates else ""
+    if date_order:
         context_with_order = replace(context, options={**context.options, "dates": date_order})
         rows = _check_rows(importer, context_with_order, table)
         notes.append(f"Date format detected from the data: {date_order} first.")
-    return ImportPreview(importer, text, rows, tuple(filter(None, notes)), table.headings)
+    non_empty_notes = tuple(note for note in notes if note)
+    return ImportPreview(importer, text, rows, non_empty_notes, table.headings)
 
 
 def apply_import(preview: ImportPreview, context: ImportContext) -> str:
@@ -106,19 +108,20 @@ def apply_import(preview: ImportPreview, context: ImportContext) -> str:
     """
     importer = preview.importer
     values = [checked_row.entry.value for checked_row in preview.new_rows if checked_row.entry]
-    batch_messages = [""]
-    for start in range(0, len(values), importer.batch_size):
+    batch_messages = []
+    for saved_count in range(0, len(values), importer.batch_size):
+        batch = values[saved_count : saved_count + importer.batch_size]
         try:
             with transaction.atomic():
-                batch_messages.append(importer.save_rows(context, values[start : start + importer.batch_size]))
+                message = importer.save_rows(context, batch)
         except ApplicationError as error:
-            if not start:
+            if saved_count == 0:
                 raise
-            progress_text = (
-                f"Imported {start} of {importer.format_count(len(values))}. Run the import again to add the rest."
-            )
-            raise ApplicationError(f"{error.message} {progress_text}", code=error.code, added=start) from error
-    return max(batch_messages, key=len)  # some batches return a fuller message
+            total = importer.format_count(len(values))
+            progress_text = f"Imported {saved_count} of {total}. Run the import again to add the rest."
+            raise ApplicationError(f"{error.message} {progress_text}", code=error.code, added=saved_count) from error
+        batch_messages.append(message)
+    return max(batch_messages, key=len, default="")  # the longest message is the most complete one
 
 
 def _parse_content(importer: Importer, text: str) -> Table:
@@ -148,6 +151,7 @@ def _check_rows(importer: Importer, context: ImportContext, table: Table) -> lis
 
 
 def _check_row(row: Row, parse_row: RowParser, first_line_by_key: dict[Hashable, int]) -> CheckedRow:
+    """Parse a row and skip it if an earlier row has the same key. Adds a new key to `first_line_by_key`."""
     if row.skip_reason:
         return CheckedRow(row, ImportEntry.for_skipped_row(row, row.skip_reason))
     if row.error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from datetime import MAXYEAR, date, datetime
 from itertools import islice
@@ -28,33 +29,43 @@ def expand_rule(rule: str, start: date, earliest: date, latest: date) -> list[da
     """Return the occurrences from `earliest` to `latest`, inclusive. Raises ParseError for an unsupported rule."""
     raw_parts = rule.upper().removesuffix(";").split(";")
     parts = dict(part.split("=") for part in raw_parts if RULE_PART_RE.fullmatch(part))
-    if len(parts) != len(raw_parts) or not _is_supported(parts, start):
+    has_invalid_or_repeated_part = len(parts) != len(raw_parts)
+    if has_invalid_or_repeated_part or not _is_supported(parts, start):
         raise ParseError(f"Unsupported recurrence rule “{excerpt(rule)}”. Add each date as a separate event.")
     if "UNTIL" in parts:
-        latest = min(latest, parse_date(parts["UNTIL"][:8]))
+        until = parse_date(parts["UNTIL"][: len("YYYYMMDD")])
+        latest = min(latest, until)
     interval = int(parts.get("INTERVAL", 1))
     count = int(parts["COUNT"]) if "COUNT" in parts else None
     if parts["FREQ"] == "YEARLY":
         years = range(start.year, latest.year + 1, interval)
-        if count is None:
-            past_count = len(range(start.year, earliest.year, interval))
-            years = years[past_count:]
+        if count is None:  # past years can be skipped unless their occurrences must be counted
+            years = _skip_below(years, earliest.year)
         days = (day for day in _iter_yearly_days(parts, start, years) if day >= start)
         return [day for day in islice(days, count) if earliest <= day <= latest]
     # A fixed step needs no iteration. dateutil would visit every occurrence since `start`, which may be in the year 1.
     step = interval * DAYS_PER_PERIOD[parts["FREQ"]]
-    ordinals = range(start.toordinal(), latest.toordinal() + 1, step)[:count]
-    past_count = len(range(start.toordinal(), earliest.toordinal(), step))
-    return [date.fromordinal(ordinal) for ordinal in ordinals[past_count:]]
+    ordinals = range(start.toordinal(), latest.toordinal() + 1, step)
+    if count is not None:
+        ordinals = ordinals[:count]
+    return [date.fromordinal(ordinal) for ordinal in _skip_below(ordinals, earliest.toordinal())]
+
+
+def _skip_below(numbers: range, minimum: int) -> range:
+    """Drop the numbers below `minimum` from an ascending range, without iterating over them."""
+    return numbers[bisect_left(numbers, minimum) :]
 
 
 def _is_supported(parts: Mapping[str, str], start: date) -> bool:
+    """Return whether `expand_rule` can expand the RRULE with these name/value parts."""
     filters = {name: value for name, value in parts.items() if name.startswith("BY")}
     if parts.get("FREQ") == "YEARLY":
-        # Without BYMONTH, the other filters apply to the whole year instead of one month.
-        return (not filters or "BYMONTH" in filters) and ("COUNT" not in parts or start.year >= MIN_COUNTED_YEAR)
+        if filters and "BYMONTH" not in filters:
+            return False  # the filters would apply to the whole year instead of one month
+        return "COUNT" not in parts or start.year >= MIN_COUNTED_YEAR
     if parts.get("FREQ") == "WEEKLY":
-        return filters in ({}, {"BYDAY": WEEKDAYS[start.weekday()]})
+        start_weekday = WEEKDAYS[start.weekday()]
+        return not filters or filters == {"BYDAY": start_weekday}
     return "FREQ" in parts and not filters
 
 
@@ -67,7 +78,8 @@ def _iter_yearly_days(parts: Mapping[str, str], start: date, years: range) -> It
     filters = [f"{name}={value}" for name, value in parts.items() if name in DAY_FILTERS]
     if "BYDAY" not in parts and "BYMONTHDAY" not in parts:
         filters.append(f"BYMONTHDAY={start.day}")
-    single_month_rule = ";".join(["FREQ=MONTHLY", f"INTERVAL={12 * MAXYEAR}", *filters])
+    interval_months = 12 * MAXYEAR  # so long that the rule never reaches a second month
+    single_month_rule = ";".join(["FREQ=MONTHLY", f"INTERVAL={interval_months}", *filters])
     month = int(parts.get("BYMONTH", start.month))
     for year in years:
         for occurrence in rrulestr(single_month_rule, dtstart=datetime(year, month, 1)):

@@ -59,7 +59,11 @@ class AccountStatus:
 def parse_boolean(text: str) -> bool | None:
     """Return True or False for a yes/no cell, and None for anything else."""
     value = text.strip().casefold()
-    return value in TRUE_VALUES if value in TRUE_VALUES | FALSE_VALUES else None
+    if value in TRUE_VALUES:
+        return True
+    if value in FALSE_VALUES:
+        return False
+    return None
 
 
 def normalise_status(text: str, decisive_words: Collection[str]) -> str:
@@ -84,26 +88,33 @@ def is_null(cell: Cell) -> bool:
 
 def read_account_status(row: Row) -> AccountStatus:
     """Combine the cells of `ACCOUNT_STATUS_COLUMN`. One cell that marks the account as inactive skips the row."""
-    states = [(cell, _is_active(cell)) for cell in row.sources.get("status", ()) if not is_null(cell)]
-    if inactive_cell := next((cell for cell, is_active in states if is_active is False), None):
-        return AccountStatus(skip_reason=f"Not an active account: {inactive_cell.description}.")
-    warnings = tuple(
-        f"Unknown status: {cell.description}. The row is treated as active."
-        for cell, is_active in states
-        if is_active is None
-    )
+    cells = [cell for cell in row.sources.get("status", ()) if not is_null(cell)]
+    if not cells:
+        return AccountStatus()
+    warnings = []
+    for cell in cells:
+        is_active = _is_active(cell)
+        if is_active is None:
+            warnings.append(f"Unknown status: {cell.description}. The row is treated as active.")
+        elif not is_active:
+            return AccountStatus(skip_reason=f"Not an active account: {cell.description}.")
     if warnings:
-        return AccountStatus("unknown", warnings=warnings)
-    return AccountStatus("active" if states else "")
+        return AccountStatus("unknown", warnings=tuple(warnings))
+    return AccountStatus("active")
 
 
 def _is_active(cell: Cell) -> bool | None:
     """Return whether the cell marks the account as active, or None if its value is unknown."""
-    if (status := normalise_status(cell.text, DISABLED_STATES)) in ACTIVE_STATUSES | INACTIVE_STATUSES:
-        return status in ACTIVE_STATUSES
+    status = normalise_status(cell.text, DISABLED_STATES)
+    if status in ACTIVE_STATUSES:
+        return True
+    if status in INACTIVE_STATUSES:
+        return False
+
     flag = parse_boolean(cell.text)
     if normalise_heading(cell.heading) not in _DISABLED_KEYS:
         return flag
+    # Under a heading such as “Suspended”, “yes” means that the account is inactive.
     if starts_with_date(cell.text):  # such as the time of deletion
         return False
     return None if flag is None else not flag

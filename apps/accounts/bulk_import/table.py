@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import codecs
 import csv
 import io
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import NamedTuple
 
 from apps.accounts.bulk_import.columns import Column, count_known_columns, get_cell, select_positions
@@ -108,9 +110,10 @@ def decode_content(content: bytes) -> DecodedText:
         raise ParseError(f"The data exceeds the {MAX_SIZE_KB} KB limit. Split it into smaller imports.")
     if content.startswith(WORKBOOK_SIGNATURES):
         raise ParseError(SAVE_AS_CSV_MESSAGE)
+    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     note = ""
     try:
-        text = content.decode("utf-16" if content.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig")
+        text = content.decode("utf-16" if is_utf16 else "utf-8-sig")
     except UnicodeDecodeError:
         text = content.decode("cp1252", "replace")
         note = "The file is not valid UTF-8 and was read as Windows-1252. Check that names are displayed correctly."
@@ -129,9 +132,11 @@ def parse_table(
     identified, or if there are more than `max_rows` rows.
     """
     separators: Sequence[str] = SEPARATORS
-    if declaration := DECLARED_SEPARATOR_RE.match(text):
+    if declaration := DECLARED_SEPARATOR_RE.match(text):  # Excel's leading “sep=;” line
         separators = [declaration["separator"]]
-        text = "\n" * declaration[0].count("\n") + text[declaration.end() :]  # preserves the line numbers
+        blank_lines = "\n" * declaration.group().count("\n")
+        text = blank_lines + text[declaration.end() :]  # blanking the declaration preserves the line numbers
+
     candidates = [_parse_rows(text, separator) for separator in separators]
     # The right separator is the one that yields the most recognised headings.
     best = max(candidates, key=lambda candidate: _find_header_row(candidate.rows, columns).known_heading_count)
@@ -151,12 +156,13 @@ def require_max_rows(count: int, max_rows: int) -> None:
 
 
 def _parse_rows(text: str, separator: str) -> SplitText:
+    """Split CSV text into non-empty rows. On a quoting error, return the rows before it along with the error."""
     reader = csv.reader(io.StringIO(text, newline=""), delimiter=separator, strict=True, skipinitialspace=True)
     rows: list[RawRow] = []
     line_number = 1
     try:
-        for cells in reader:
-            cells = [unescape_cell(cell.strip()) for cell in cells]
+        for raw_cells in reader:
+            cells = [unescape_cell(cell.strip()) for cell in raw_cells]
             if any(cells):
                 rows.append(RawRow(line_number, cells))
             line_number = reader.line_num + 1
@@ -167,49 +173,76 @@ def _parse_rows(text: str, separator: str) -> SplitText:
 
 
 def _find_header_row(rows: list[RawRow], columns: Sequence[Column]) -> HeaderMatch:
+    """Find the leading row that names the most columns."""
     # Qualifiers do not count, because their headings are also common values, such as “Active”.
     main_columns = [column for column in columns if not column.qualifier]
-    scores = [count_known_columns(cells[:MAX_COLUMNS], main_columns) for _, cells in rows[:MAX_HEADER_SEARCH_ROWS]]
-    return HeaderMatch(scores.index(max(scores)), max(scores)) if scores else HeaderMatch(0, 0)
+    best = HeaderMatch(row_index=0, known_heading_count=0)
+    for index, row in enumerate(rows[:MAX_HEADER_SEARCH_ROWS]):
+        count = count_known_columns(row.cells[:MAX_COLUMNS], main_columns)
+        if count > best.known_heading_count:
+            best = HeaderMatch(index, count)
+    return best
 
 
 def _parse_with_header(all_rows: list[RawRow], header_index: int, columns: Sequence[Column], max_rows: int) -> Table:
+    """Parse the rows below the header, skipping repetitions of it. Raises ParseError."""
     header = all_rows[header_index].cells
     body = [row for row in all_rows[header_index + 1 :] if row.cells != header]
     require_max_rows(len(body), max_rows)
     if len(_strip_trailing_blanks(header)) > MAX_COLUMNS:
         raise ParseError(f"The table has more than {MAX_COLUMNS} columns. Remove the ones that are not needed.")
-    positions = select_positions(header, [cells for _, cells in body if not _is_total_row(cells)], columns)
+
+    data_rows = [row.cells for row in body if not _is_total_row(row.cells)]
+    positions = select_positions(header, data_rows, columns)
     headings = [normalise_whitespace(cell) for cell in header]
-    if missing := [column.title for column in columns if column.required and column.name not in positions]:
+    missing = [column.title for column in columns if column.required and column.name not in positions]
+    if missing:
         present_headings = ", ".join(f"“{excerpt(heading)}”" for heading in headings if heading)
         raise ParseError(f"Missing required columns: {', '.join(missing)}. Columns found: {present_headings}.")
-    used_positions = {position for selected in positions.values() for position in selected}
+
+    notes = _describe_ignored_content(headings, positions, rows_above_header=all_rows[:header_index])
+    rows = tuple(_build_row(row.line_number, row.cells, headings, positions) for row in body)
+    headings_by_column = {}
+    for name, column_positions in positions.items():
+        headings_by_column[name] = [headings[position] for position in column_positions]
+    return Table(rows, notes, headings_by_column)
+
+
+def _describe_ignored_content(
+    headings: Sequence[str], positions: Mapping[str, Sequence[int]], rows_above_header: Sequence[RawRow]
+) -> tuple[str, ...]:
+    """Return notes that tell the user which columns and lines are not imported."""
     notes = []
-    if ignored := [heading for position, heading in enumerate(headings) if heading and position not in used_positions]:
-        notes.append(f"Ignored columns: {', '.join(map(excerpt, ignored))}.")
-    if preamble := [f"“{excerpt(' '.join(cells))}”" for _, cells in all_rows[:header_index]]:
-        notes.append(f"Ignored lines above the header: {', '.join(preamble)}.")
-    return Table(
-        tuple(_build_row(line_number, cells, headings, positions) for line_number, cells in body),
-        tuple(notes),
-        {name: [headings[position] for position in selected] for name, selected in positions.items()},
-    )
+    used_positions = set(chain.from_iterable(positions.values()))
+    ignored = [heading for position, heading in enumerate(headings) if heading and position not in used_positions]
+    if ignored:
+        ignored_headings = ", ".join(excerpt(heading) for heading in ignored)
+        notes.append(f"Ignored columns: {ignored_headings}.")
+    if rows_above_header:
+        lines = [" ".join(row.cells) for row in rows_above_header]
+        quoted_lines = ", ".join(f"“{excerpt(line)}”" for line in lines)
+        notes.append(f"Ignored lines above the header: {quoted_lines}.")
+    return tuple(notes)
 
 
 def _build_row(
     line_number: int, cells: Sequence[str], headings: Sequence[str], positions: Mapping[str, Sequence[int]]
 ) -> Row:
-    sources = {
-        name: [Cell(headings[position], get_cell(cells, position)) for position in selected]
-        for name, selected in positions.items()
-    }
-    values = {name: next((cell.text for cell in selected if cell.text), "") for name, selected in sources.items()}
-    main_value = next(iter(values.values()), "")
-    if _is_total_row(cells) or _is_total_label(main_value):
-        return Row(line_number, {"total": ", ".join(filter(None, cells))}, skip_reason="Looks like a total row.")
+    """Assign the cells to columns. A column with several positions takes its first non-empty cell."""
+    sources = {}
+    values = {}
+    for name, column_positions in positions.items():
+        sources[name] = [Cell(headings[position], get_cell(cells, position)) for position in column_positions]
+        values[name] = next((cell.text for cell in sources[name] if cell.text), "")
+
+    first_column_value = next(iter(values.values()), "")
+    if _is_total_row(cells) or _is_total_label(first_column_value):
+        row_text = ", ".join(cell for cell in cells if cell)
+        return Row(line_number, {"total": row_text}, skip_reason="Looks like a total row.")
+
     error = ""
-    if any(cells[len(headings) :]):
+    extra_cells = cells[len(headings) :]
+    if any(extra_cells):
         error = "This row has more cells than there are columns. Quote any value that contains the separator."
     return Row(line_number, values, error, sources=sources)
 
@@ -217,9 +250,16 @@ def _build_row(
 def _is_total_row(cells: Sequence[str]) -> bool:
     """Return whether the row is a label such as “Total” followed only by amounts."""
     label, *amounts = filter(None, cells)
-    return _is_total_label(label) and all(
-        "@" not in cell and (any(map(str.isdigit, cell)) or not any(map(str.isalpha, cell))) for cell in amounts
-    )
+    return _is_total_label(label) and all(_is_amount(cell) for cell in amounts)
+
+
+def _is_amount(cell: str) -> bool:
+    """Return whether the cell is a quantity, such as “12 users”, or a placeholder, such as “-”."""
+    if "@" in cell:  # an email address
+        return False
+    has_digit = any(char.isdigit() for char in cell)
+    has_letter = any(char.isalpha() for char in cell)
+    return has_digit or not has_letter
 
 
 def _is_total_label(cell: str) -> bool:
@@ -229,29 +269,35 @@ def _is_total_label(cell: str) -> bool:
 def _parse_headerless(
     parsed_candidates: Sequence[list[RawRow]], columns: Sequence[Column], default_columns: Sequence[str], max_rows: int
 ) -> Table:
-    """Parse a table that has no header and fits `default_columns`. A single wider row is transposed."""
-    candidates = [
-        [RawRow(line_number, _strip_trailing_blanks(cells)) for line_number, cells in rows]
-        for rows in parsed_candidates
-    ]
-    single_row = next(
-        (rows[0] for rows in candidates if len(rows) == 1 and len(rows[0].cells) > len(default_columns)), None
-    )
-    if default_columns and single_row:
-        candidates = [[RawRow(single_row.line_number, [cell]) for cell in single_row.cells if cell]]
-    # There is one candidate per separator. Use the one with the most columns that still fits `default_columns`.
-    widths = [max((len(cells) for _, cells in rows), default=0) for rows in candidates]
-    widest = max((width for width in widths if width <= len(default_columns)), default=0)
-    rows = candidates[widths.index(widest)] if widest else []
+    """Parse a table that has no header and fits `default_columns`. There is one candidate per possible separator."""
+    rows = _select_headerless_rows(parsed_candidates, max_width=len(default_columns))
     if not rows or _has_unsplit_columns(rows):
         titles = ", ".join(column.title for column in columns if not column.qualifier)
         raise ParseError(f"No header row found. Add a first row with the column names: {titles}.")
     positions = {name: [position] for position, name in enumerate(default_columns)}
     require_max_rows(len(rows), max_rows)
-    return Table(
-        tuple(_build_row(line_number, cells, default_columns, positions) for line_number, cells in rows),
-        (f"No header row found. Every line is read as: {', '.join(default_columns)}.",),
-    )
+    table_rows = tuple(_build_row(row.line_number, row.cells, default_columns, positions) for row in rows)
+    note = f"No header row found. Every line is read as: {', '.join(default_columns)}."
+    return Table(table_rows, notes=(note,))
+
+
+def _select_headerless_rows(candidates: Sequence[list[RawRow]], max_width: int) -> list[RawRow]:
+    """Return the candidate table with the most columns up to `max_width`, or no rows if none fits."""
+    if max_width == 0:
+        return []
+    best_rows: list[RawRow] = []
+    best_width = 0
+    for candidate in candidates:
+        rows = [RawRow(row.line_number, _strip_trailing_blanks(row.cells)) for row in candidate]
+        width = max((len(row.cells) for row in rows), default=0)
+        if len(rows) == 1 and width > max_width:
+            # A single wide row is a list of values, so each cell becomes a row.
+            line_number, cells = rows[0]
+            return [RawRow(line_number, [cell]) for cell in cells if cell]
+        if best_width < width <= max_width:
+            best_rows = rows
+            best_width = width
+    return best_rows
 
 
 def _has_unsplit_columns(rows: list[RawRow]) -> bool:

@@ -76,6 +76,7 @@ def read_timestamp(row: Row, name: str, *, date_order: str, default_zone: tzinfo
     else:
         date_cell = _append_meridiem(date_cell, row.get_cell("am/pm"))
     value, time_warning = _join_date_and_time(date_cell, time_cell, date_order)
+
     if value.year < MIN_YEAR:
         raise ParseError(f"“{excerpt(date_cell.text)}” is too far in the past.")
     if value.year > now.year + 1:  # checked first, because converting the year 9999 overflows
@@ -83,13 +84,18 @@ def read_timestamp(row: Row, name: str, *, date_order: str, default_zone: tzinfo
     if _ends_on_next_day(value, date_cell, time_cell, row.get_cell("start_time")):
         value += timedelta(days=1)
         time_warning = f"“{time_cell.heading}” is earlier than the start time. Using the following day."
+
     zone = value.tzinfo or _find_zone(row.get_cell("time_zone"), (time_cell, date_cell), value.year)
-    remark_warnings = [] if zone else _list_remark_warnings((date_cell, time_cell), default_zone)
-    zone = zone or default_zone
+    zone_warnings = []
+    if not zone:
+        zone = default_zone
+        zone_warnings = _list_remark_warnings((date_cell, time_cell), default_zone)
     instant, dst_warning = resolve_local_time(value.replace(tzinfo=None), zone, now)
     if instant > now.astimezone(UTC):
         raise ParseError(f"{instant.astimezone(zone):%Y-%m-%d %H:%M %Z} is in the future.")
-    return Timestamp(instant.astimezone(zone), tuple(filter(None, (time_warning, *remark_warnings, dst_warning))))
+
+    warnings = tuple(warning for warning in (time_warning, *zone_warnings, dst_warning) if warning)
+    return Timestamp(instant.astimezone(zone), warnings)
 
 
 def _append_meridiem(cell: Cell, meridiem_cell: Cell) -> Cell:
@@ -101,39 +107,52 @@ def _append_meridiem(cell: Cell, meridiem_cell: Cell) -> Cell:
 
 def _ends_on_next_day(value: datetime, date_cell: Cell, time_cell: Cell, start_cell: Cell) -> bool:
     """Return whether the row has a start date and runs past midnight, as in 23:45 to 00:10."""
-    has_both_times = is_time_of_day(start_cell.text) and is_time_of_day(time_cell.text)
-    if not has_both_times or _names_end(date_cell) or not _names_end(time_cell):
+    if not is_time_of_day(start_cell.text) or not is_time_of_day(time_cell.text):
         return False
-    return parse_timestamp(f"{value.date()} {start_cell.text}").time() > value.time()
+    is_start_date_with_end_time = not _has_end_heading(date_cell) and _has_end_heading(time_cell)
+    if not is_start_date_with_end_time:
+        return False
+    start = parse_timestamp(f"{value.date()} {start_cell.text}")
+    return start.time() > value.time()
 
 
-def _names_end(cell: Cell) -> bool:
+def _has_end_heading(cell: Cell) -> bool:
     return normalise_heading(cell.heading).startswith(("end", "finish", "completed"))
 
 
 def _join_date_and_time(date_cell: Cell, time_cell: Cell, date_order: str) -> JoinedTime:
-    value = parse_timestamp(date_cell.text, date_order)
-    has_time = value.time() != time()  # spreadsheets append midnight to dates
+    """Combine the two cells. If they contradict each other, use the date cell and warn. Raises ParseError."""
+    date_value = parse_timestamp(date_cell.text, date_order)
+    date_has_time = date_value.time() != time.min  # spreadsheets append midnight to dates
     if not time_cell.text:
-        is_time_missing = time_cell.heading and not has_time
-        return JoinedTime(value, "The row has no time. Using midnight." if is_time_missing else "")
+        has_time_column = bool(time_cell.heading)
+        if has_time_column and not date_has_time:
+            return JoinedTime(date_value, "The row has no time. Using midnight.")
+        return JoinedTime(date_value)
+
+    mismatch_warning = f"{time_cell.description}, which does not match “{date_cell.heading}” and is ignored."
     if starts_with_date(time_cell.text):
-        joined = parse_timestamp(time_cell.text, date_order)
+        time_value = parse_timestamp(time_cell.text, date_order)
     elif is_time_of_day(time_cell.text):
-        joined = parse_timestamp(f"{value.date()} {time_cell.text}")
-    elif has_time:
-        joined = None
+        time_value = parse_timestamp(f"{date_value.date()} {time_cell.text}")
+    elif date_has_time:
+        return JoinedTime(date_value, mismatch_warning)
     else:
         raise ParseError(f"Invalid time: {time_cell.description}. Use the format 17:45.")
-    if joined is not None and not has_time and joined.date() == value.date():
-        return JoinedTime(joined.replace(tzinfo=joined.tzinfo or value.tzinfo))
-    if joined is not None and f"{joined:%F %R}" == f"{value:%F %R}":
-        return JoinedTime(value.replace(tzinfo=value.tzinfo or joined.tzinfo))
-    return JoinedTime(value, f"{time_cell.description}, which does not match “{date_cell.heading}” and is ignored.")
+
+    if time_value.date() != date_value.date():
+        return JoinedTime(date_value, mismatch_warning)
+    if not date_has_time:
+        return JoinedTime(time_value.replace(tzinfo=time_value.tzinfo or date_value.tzinfo))
+    if time_value.hour == date_value.hour and time_value.minute == date_value.minute:
+        return JoinedTime(date_value.replace(tzinfo=date_value.tzinfo or time_value.tzinfo))
+    return JoinedTime(date_value, mismatch_warning)
 
 
 def _find_zone(zone_cell: Cell, timestamp_cells: tuple[Cell, ...], year: int) -> tzinfo | None:
-    candidates = [(zone_cell, zone_cell.text), *((cell, split_zone(cell.heading).zone) for cell in timestamp_cells)]
+    """Return the zone in `zone_cell`, or else the first zone named in a heading of `timestamp_cells`."""
+    candidates = [(zone_cell, zone_cell.text)]
+    candidates += [(cell, split_zone(cell.heading).zone) for cell in timestamp_cells]
     for cell, zone_text in candidates:
         if zone_text:
             try:
@@ -145,9 +164,9 @@ def _find_zone(zone_cell: Cell, timestamp_cells: tuple[Cell, ...], year: int) ->
 
 def _list_remark_warnings(cells: tuple[Cell, ...], default_zone: tzinfo) -> list[str]:
     """Return a warning for each remark in a heading that may mean a time zone, as in “Date (Berlin)”."""
-    return [
-        f"“{remark}” in “{cell.heading}” is not a known time zone. Using {default_zone}."
-        for cell in cells
-        for remark in REMARK_RE.findall(cell.heading)
-        if not FORMAT_REMARK_RE.search(remark)
-    ]
+    warnings = []
+    for cell in cells:
+        for remark in REMARK_RE.findall(cell.heading):
+            if not FORMAT_REMARK_RE.search(remark):
+                warnings.append(f"“{remark}” in “{cell.heading}” is not a known time zone. Using {default_zone}.")
+    return warnings

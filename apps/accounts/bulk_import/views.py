@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import cast
+from typing import NamedTuple, cast
 
 from django.contrib import messages
 from django.http import HttpResponse, QueryDict
@@ -11,7 +11,7 @@ from django.views.decorators.http import require_http_methods
 
 from apps.accounts.bulk_import.forms import ImportConfirmationForm, ImportForm
 from apps.accounts.bulk_import.importer import ImportContext, Importer
-from apps.accounts.bulk_import.preview import ImportPreview, apply_import, build_preview
+from apps.accounts.bulk_import.preview import CheckedRow, ImportPreview, apply_import, build_preview
 from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import csv_response
@@ -19,6 +19,16 @@ from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.core.forms import add_form_error
 
 MAX_PREVIEW_ROWS = 200  # per group; the text area shows all rows
+
+
+class PreviewGroup(NamedTuple):
+    """The preview rows that have the same outcome."""
+
+    title: str
+    css_class: str
+    visible_rows: list[CheckedRow]
+    hidden_count: int  # zero or negative if every row is visible
+    total_count: int
 
 
 @require_http_methods(["GET", "POST"])
@@ -31,15 +41,20 @@ def import_page(request: Request, kind: Importer) -> HttpResponse:
         return csv_response(f"{kind.slug}.csv", columns, kind.export_rows(import_context), downloaded_by=request.person)
     form_data = request.POST if request.method == "POST" else pop_pending_form(request, request.path)
     form = ImportForm(kind, request.person, form_data, request.FILES or None, initial=request.GET.dict())
-    preview = None
-    if form.is_valid():
-        import_context = ImportContext(request.organisation, request.person, form.get_options())
-        preview = _try_build_preview(kind, import_context, form)
-        if preview and request.method == "POST" and ImportConfirmationForm(request.POST).confirms(preview):
-            if kind.needs_recent_sign_in:
-                require_recent_sign_in(request, next_url=request.path)
-            if _try_apply_import(request, preview, import_context, form):
-                return redirect(kind.list_url_name)
+    if not form.is_valid():
+        return _render_page(request, kind, form, preview=None)
+
+    import_context = ImportContext(request.organisation, request.person, form.get_options())
+    preview = _try_build_preview(kind, import_context, form)
+    if preview is None or request.method != "POST":
+        return _render_page(request, kind, form, preview)
+
+    if ImportConfirmationForm(request.POST).confirms(preview):
+        if kind.needs_recent_sign_in:
+            require_recent_sign_in(request, next_url=request.path)
+        imported = _try_apply_import(request, preview, import_context, form)
+        if imported:
+            return redirect(kind.list_url_name)
     return _render_page(request, kind, form, preview)
 
 
@@ -57,6 +72,7 @@ def _try_build_preview(importer: Importer, import_context: ImportContext, form: 
 def _try_apply_import(
     request: Request, preview: ImportPreview, import_context: ImportContext, form: ImportForm
 ) -> bool:
+    """Save the new rows and return True, or add the error to the form and return False."""
     try:
         follow_up = apply_import(preview, import_context)
     except ForbiddenError:
@@ -71,25 +87,30 @@ def _try_apply_import(
 def _render_page(request: Request, importer: Importer, form: ImportForm, preview: ImportPreview | None) -> HttpResponse:
     if preview:  # put the file's text in the form so that errors can be fixed there
         cast(QueryDict, form.data)["text"] = preview.text
-    preview_or_empty = preview or ImportPreview(importer, "", (), ())
-    warned_rows = preview_or_empty.warned_rows
-    sections = (
-        ("Invalid", "broken", preview_or_empty.invalid_rows),
-        ("New, with warnings", "person", warned_rows),
-        ("New", "", [row for row in preview_or_empty.new_rows if row.entry and not row.entry.warnings]),
-        ("Skipped", "", preview_or_empty.skipped_rows),
-    )
-    # Each group is (title, CSS class, rows shown, number of rows not shown, total).
-    groups = [
-        (title, tone, section_rows[:MAX_PREVIEW_ROWS], len(section_rows) - MAX_PREVIEW_ROWS, len(section_rows))
-        for title, tone, section_rows in sections
-        if section_rows
-    ]
+    new_count = len(preview.new_rows) if preview else 0
     context = {
         "importer": importer,
         "form": form,
         "preview": preview,
-        "groups": groups,
-        "new_count_label": importer.format_count(len(preview_or_empty.new_rows)),
+        "groups": _group_rows(preview) if preview else [],
+        "new_count_label": importer.format_count(new_count),
     }
-    return render(request, "accounts/list.html", context, status=422 if form.is_bound and form.errors else 200)
+    status = 422 if form.is_bound and form.errors else 200
+    return render(request, "accounts/list.html", context, status=status)
+
+
+def _group_rows(preview: ImportPreview) -> list[PreviewGroup]:
+    """Group the rows by outcome, omitting empty groups."""
+    rows_without_warnings = [row for row in preview.new_rows if row.entry and not row.entry.warnings]
+    groups = [
+        _build_group("Invalid", preview.invalid_rows, css_class="broken"),
+        _build_group("New, with warnings", preview.warned_rows, css_class="person"),
+        _build_group("New", rows_without_warnings),
+        _build_group("Skipped", preview.skipped_rows),
+    ]
+    return [group for group in groups if group.total_count]
+
+
+def _build_group(title: str, rows: list[CheckedRow], css_class: str = "") -> PreviewGroup:
+    hidden_count = len(rows) - MAX_PREVIEW_ROWS
+    return PreviewGroup(title, css_class, rows[:MAX_PREVIEW_ROWS], hidden_count, total_count=len(rows))

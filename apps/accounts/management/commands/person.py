@@ -48,10 +48,12 @@ class Command(BaseCommand):
     def handle(self, *args: str, **options: Any) -> None:
         """Dispatch to the subcommand."""
         organisation = get_organisation(options["organisation"])
-        if options["deed"] in ("mark-distinct", "apart"):
+        subcommand = options["deed"]
+        if subcommand in ("mark-distinct", "apart"):  # "apart" is the deprecated name
             self._mark_distinct(organisation, *options["emails"])
-        elif options["deed"] == "erase":
-            self._erase(_get_person(organisation, options["email"]), options["yes"])
+        elif subcommand == "erase":
+            person = _get_person(organisation, options["email"])
+            self._erase(person, skip_confirmation=options["yes"])
         else:
             self._create(organisation, options)
 
@@ -78,6 +80,7 @@ class Command(BaseCommand):
 
     def _create(self, organisation: Organisation, options: dict[str, Any]) -> None:
         """Add the person. If they have no password, print the link for setting one."""
+        # `--role` takes several values, so argparse reads an email that follows it as another role.
         email = options["email"] or _find_email_among_roles(options["roles"])
         roles = [role for role in options["roles"] if role != email]
         password = _read_password(email) if options["password_stdin"] else None

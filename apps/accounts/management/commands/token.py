@@ -53,7 +53,8 @@ def _get_active_person(email: str, slug: str | None) -> Person:
         people = people.filter(organisation=get_organisation(slug))
     matches = list(people.order_by("organisation__slug"))
     if not matches:
-        raise CommandError(f"Active user {email} not found{f' in {slug}' if slug else ''}. No token was created.")
+        location = f" in {slug}" if slug else ""
+        raise CommandError(f"Active user {email} not found{location}. No token was created.")
     if len(matches) > 1:
         slugs = ", ".join(person.organisation.slug for person in matches)
         raise CommandError(f"{email} belongs to multiple organisations. Specify one with --organisation: {slugs}.")
