@@ -91,24 +91,28 @@ def select_incidents(selection: Selection) -> QuerySet[Incident]:
         .order_by("approved_at")
         .values("revision__playbook__slug")
     )
+    # An incident that was entered after it ended counts in the month in which it ended, and has no detection time.
+    was_declared_while_open = Q(counted_at=F("declared_at"))
     incidents: QuerySet[Any] = (
         Incident.objects.unmerged()
         .filter(organisation=selection.organisation)
         .alias(
-            # An incident that was entered after it ended counts in the month in which it ended, and was not detected.
             counted_at=Least("declared_at", "resolved_at"),
-            time_to_detect=Case(When(Q(counted_at=F("declared_at")), then=F("declared_at") - F("started_at"))),
+            time_to_detect=Case(When(was_declared_while_open, then=F("declared_at") - F("started_at"))),
             time_to_close=F("resolved_at") - F("started_at"),
         )
     )
-    incidents = (
-        incidents.filter(pk=selection.incident)
-        if selection.incident
-        else _filter_by_selection(incidents, selection, "counted_at")
-    )
+
+    if selection.incident:
+        incidents = incidents.filter(pk=selection.incident)
+    else:
+        incidents = _filter_by_selection(incidents, selection, "counted_at")
     incidents = incidents.alias(playbook=Subquery(playbook_slugs[:1]))
-    incidents = incidents.filter(severity=selection.severity) if selection.severity else incidents
-    return incidents.filter(playbook=selection.playbook) if selection.playbook else incidents
+    if selection.severity:
+        incidents = incidents.filter(severity=selection.severity)
+    if selection.playbook:
+        incidents = incidents.filter(playbook=selection.playbook)
+    return incidents
 
 
 def select_runs(selection: Selection) -> QuerySet[Rollback]:
@@ -116,12 +120,17 @@ def select_runs(selection: Selection) -> QuerySet[Rollback]:
 
     A member of a coordinated rollback has its group's times and outcome. Callers count each group once.
     """
+    # `decided_at`, which is aliased below, is when the outer run or its group was approved.
     earlier_runs = _get_approved_rollbacks().filter(
         Q(group=None) | Q(group__approved_at__lt=OuterRef("decided_at")),
         incident=OuterRef("incident"),
         approved_at__lt=OuterRef("decided_at"),
     )
     failed_follow_ups = FollowUpStage.objects.filter(state=StageState.FAILED)
+    follow_up_failed = Case(
+        When(group=None, then=Exists(failed_follow_ups.filter(rollback=OuterRef("pk")))),
+        default=Exists(failed_follow_ups.filter(rollback__group=OuterRef("group"))),
+    )
     ended_at = Case(When(group=None, then="finished_at"), default="group__finished_at")
     runs: QuerySet[Rollback] = (
         _get_approved_rollbacks()
@@ -131,20 +140,19 @@ def select_runs(selection: Selection) -> QuerySet[Rollback]:
             time_to_decide=F("decided_at") - F("incident__declared_at"),
             time_to_recover=ended_at - F("decided_at"),
             has_earlier_run=Exists(earlier_runs),
-            follow_up_failed=Case(
-                When(group=None, then=Exists(failed_follow_ups.filter(rollback=OuterRef("pk")))),
-                default=Exists(failed_follow_ups.filter(rollback__group=OuterRef("group"))),
-            ),
+            follow_up_failed=follow_up_failed,
         )
     )
-    date_field = "incident__declared_at"
-    runs = (
-        runs.filter(incident=selection.incident)
-        if selection.incident
-        else _filter_by_selection(runs, selection, date_field)
-    )
-    runs = runs.filter(incident__severity=selection.severity) if selection.severity else runs
-    return runs.filter(revision__playbook__slug=selection.playbook) if selection.playbook else runs
+
+    if selection.incident:
+        runs = runs.filter(incident=selection.incident)
+    else:
+        runs = _filter_by_selection(runs, selection, "incident__declared_at")
+    if selection.severity:
+        runs = runs.filter(incident__severity=selection.severity)
+    if selection.playbook:
+        runs = runs.filter(revision__playbook__slug=selection.playbook)
+    return runs
 
 
 SUCCEEDED = Q(outcome=RollbackState.SUCCEEDED)
@@ -179,53 +187,71 @@ def aggregate_metrics(selection: Selection, *groupings: str) -> dict[str, dict[G
         grouping: defaultdict(dict) for grouping in (OVERALL, *groupings)
     }
     for get_rows in (select_incidents, select_runs):
+        is_incident = get_rows is select_incidents
         sources = {name: source for name, source in METRIC_SOURCES.items() if source.get_rows is get_rows}
-        group_keys = {
-            grouping: _get_group_expression(selection, grouping, is_incident=get_rows is select_incidents)
-            for grouping in groupings
+        value_columns = [_build_value_expression(source) for source in sources.values()]
+        group_columns = {
+            grouping: _get_group_expression(selection, grouping, is_incident=is_incident) for grouping in groupings
         }
-        queryset = _alias_data_loss(select_runs(selection)) if get_rows is select_runs else get_rows(selection)
-        values = map(_build_value_expression, sources.values())
-        case_id = Coalesce("group_id", "pk", output_field=UUIDField()) if get_rows is select_runs else F("pk")
-        rows = list(queryset.order_by().values_list(*values, *group_keys.values(), case_id))
-        groups = {
-            grouping: _group_by_column(rows, len(sources) + index) for index, grouping in enumerate(group_keys)
-        } | {OVERALL: {OVERALL: rows}}
-        for grouping, rows_by_group in groups.items():
-            for group, group_rows in rows_by_group.items():
-                cases = {row[-1]: row for row in group_rows}.values()  # one row per coordinated rollback
-                # Transpose rows to columns. The group key columns come last, so the outer zip drops them.
-                columns = zip(sources.items(), zip(*cases, strict=True), strict=False)
-                stats[grouping][group] |= {name: _compute_stats(source, column) for (name, source), column in columns}
+        queryset = get_rows(selection) if is_incident else _alias_data_loss(select_runs(selection))
+        case_id = F("pk") if is_incident else Coalesce("group_id", "pk", output_field=UUIDField())
+        # Each row has one value per metric, then one key per grouping, then the case ID.
+        rows = list(queryset.order_by().values_list(*value_columns, *group_columns.values(), case_id))
+
+        stats[OVERALL][OVERALL] |= _compute_group_stats(sources, rows)
+        for column, grouping in enumerate(group_columns, start=len(value_columns)):
+            for group, group_rows in _group_by_column(rows, column).items():
+                stats[grouping][group] |= _compute_group_stats(sources, group_rows)
+    return stats
+
+
+def _compute_group_stats(sources: dict[str, MetricSource], rows: Sequence[Sequence[object]]) -> dict[str, MetricStats]:
+    """Return the stats by metric name. Each row starts with one value per source, and ends with its case ID."""
+    if not rows:
+        return {}
+    rows_by_case_id = {row[-1]: row for row in rows}  # the members of a coordinated rollback count as one case
+    stats = {}
+    for column, (name, source) in enumerate(sources.items()):
+        values = [row[column] for row in rows_by_case_id.values()]
+        stats[name] = _compute_stats(source, values)
     return stats
 
 
 def select_cases(selection: Selection, metric: Metric, missed_target: float | None = None) -> QuerySet[Any]:
-    """Return the rows behind a metric, annotated with `took` or `good`.
+    """Return the incidents or runs behind a metric. With `missed_target`, return only those that miss that target.
 
-    With `missed_target`, return only the cases that miss that target.
+    A ratio's rows are annotated with `good`, whether they count towards it. Other rows have their value in `took`.
     """
     source = METRIC_SOURCES[metric.name]
     rows = source.get_rows(selection).filter(source.case_filter)
-    rows = _alias_data_loss(rows) if metric is LOSS_RATE else rows
+    if metric is LOSS_RATE:
+        rows = _alias_data_loss(rows)
     if source.get_rows is select_runs:  # a coordinated rollback is listed once, as its first selected member
         earlier_members = select_runs(selection).filter(group=OuterRef("group"), number__lt=OuterRef("number"))
         rows = rows.filter(Q(group=None) | ~Exists(earlier_members)).select_related("incident__service", "group")
     else:
         rows = rows.select_related("service")
-    if source.match_filter is not None:
+
+    if source.match_filter is not None:  # the metric is a ratio
         rows = rows.annotate(good=ExpressionWrapper(source.match_filter, BooleanField()))
-        return rows if missed_target is None else rows.filter(good=not metric.higher_is_better)
+        if missed_target is None:
+            return rows
+        # If a higher ratio is better, the misses are the rows that do not count towards it, and vice versa.
+        return rows.filter(good=not metric.higher_is_better)
+
     rows = rows.annotate(took=F(source.value_field))
-    threshold = timedelta(minutes=missed_target or 0) if source.output_field is DurationField else missed_target
-    return rows if missed_target is None else rows.filter(took__gt=threshold)
+    if missed_target is None:
+        return rows
+    threshold = timedelta(minutes=missed_target) if source.output_field is DurationField else missed_target
+    return rows.filter(took__gt=threshold)
 
 
 def _alias_data_loss(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
-    """Add the boolean alias `any_data_lost`, which for a member covers all selected members of its group."""
+    """Add the alias `any_data_lost`: whether the run, or any of `runs` in the same group, lost data."""
     runs = alias_lost_data(runs)
     lossy_groups = runs.filter(Q(lost_data=True), group__isnull=False).values("group")
-    return runs.alias(any_data_lost=Case(When(Q(lost_data=True) | Q(group__in=lossy_groups), then=True), default=False))
+    has_loss = Q(lost_data=True) | Q(group__in=lossy_groups)
+    return runs.alias(any_data_lost=Case(When(has_loss, then=True), default=False))
 
 
 def _get_approved_rollbacks() -> QuerySet[Rollback]:
@@ -234,10 +260,10 @@ def _get_approved_rollbacks() -> QuerySet[Rollback]:
 
 def _filter_by_selection(rows: QuerySet[Row], selection: Selection, date_field: str) -> QuerySet[Row]:
     start, end = selection.bounds
-    rows = filter_by_visibility(rows, selection.visibility).filter(
-        **{f"{date_field}__gte": start, f"{date_field}__lt": end}
-    )
-    rows = rows.filter(service__slug__or_former=selection.service) if selection.service else rows
+    period_lookups = {f"{date_field}__gte": start, f"{date_field}__lt": end}
+    rows = filter_by_visibility(rows, selection.visibility).filter(**period_lookups)
+    if selection.service:
+        rows = rows.filter(service__slug__or_former=selection.service)
     is_practice = non_production_filter("environment__")
     return rows.filter(is_practice) if selection.practice else rows.exclude(is_practice)
 
@@ -275,13 +301,16 @@ def _build_value_expression(source: MetricSource) -> Case:
 def _compute_stats(source: MetricSource, outcomes: Iterable[Any]) -> MetricStats:
     """Aggregate one metric's values. None marks a row that is not a case of this metric."""
     sorted_values = sorted(outcome for outcome in outcomes if outcome is not None)
-    if source.match_filter is not None or not sorted_values:
-        return MetricStats(len(sorted_values), matching=sum(sorted_values))
+    if not sorted_values:
+        return MetricStats()
+    if source.match_filter is not None:  # a ratio, whose values are booleans
+        return MetricStats(len(sorted_values), matching=sorted_values.count(True))
     return MetricStats(len(sorted_values), median=_percentile(sorted_values, 0.5), p90=_percentile(sorted_values, 0.9))
 
 
 def _percentile(sorted_values: Sequence[Value], fraction: float) -> Value:
     """Return the percentile at `fraction` (0 to 1), with linear interpolation."""
     rank = fraction * (len(sorted_values) - 1)
-    lower, upper = sorted_values[floor(rank)], sorted_values[ceil(rank)]
+    lower = sorted_values[floor(rank)]
+    upper = sorted_values[ceil(rank)]
     return lower + (upper - lower) * (rank - floor(rank))

@@ -93,7 +93,7 @@ def get_metrics(request: Request, filters: Query[GroupedMetricFilters]) -> Metri
 def list_metric_samples(
     request: Request, name: str, filters: Query[MetricSampleListing]
 ) -> rest_api.Page[MetricSampleResponse]:
-    """Newest first."""
+    """Lists the incidents or rollbacks from which the metric is computed, newest first."""
     metric = _get_metric_or_404(name)
     selection = _parse_selection(request, filters)
     target = get_effective_targets(request.organisation, selection.playbook)[metric.name]

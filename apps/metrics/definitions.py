@@ -39,14 +39,17 @@ class Metric:
         return value >= target if self.higher_is_better else value <= target
 
     def format_value(self, value: float | None) -> str:
-        """Format a value for display."""
+        """Format a percentage, or a duration in minutes, for display."""
         if value is None:
             return "–"
         if not self.is_duration:
             return f"{value:g}%"
-        if 0 < value * 60 < 1:
+        seconds = value * 60
+        if 0 < seconds < 1:
             return "under 1s"
-        return format_duration(round(value) * 60 if value >= ROUND_TO_MINUTES_FROM else value * 60)
+        if value >= ROUND_TO_MINUTES_FROM:
+            seconds = round(value) * 60
+        return format_duration(seconds)
 
 
 TIME_TO_DETECTION = Metric(

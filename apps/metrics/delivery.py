@@ -68,12 +68,14 @@ class Failure:
 
     def get_recovery_time(self, deployed_at: datetime, *, is_live: bool) -> timedelta | None:
         """Return the time from the start of the failure until recovery, or None if it has not recovered."""
-        started_at = max(deployed_at, min((incident.started_at for incident in self.incidents), default=deployed_at))
-        resolved_at = [incident.resolved_at for incident in self.incidents if incident.resolved_at]
+        first_incident_at = min((incident.started_at for incident in self.incidents), default=deployed_at)
+        started_at = max(deployed_at, first_incident_at)  # a release cannot fail before it is deployed
+        resolution_times = [incident.resolved_at for incident in self.incidents if incident.resolved_at]
+        are_all_resolved = len(resolution_times) == len(self.incidents)
         if self.rolled_back_at and not is_live:
             recovered_at = max(self.rolled_back_at)
-        elif resolved_at and len(resolved_at) == len(self.incidents):
-            recovered_at = max(resolved_at)
+        elif self.incidents and are_all_resolved:
+            recovered_at = max(resolution_times)
         else:
             return None
         return recovered_at - started_at if recovered_at >= started_at else None
@@ -85,25 +87,36 @@ def build_delivery_metrics(selection: Selection) -> list[DeliveryMetrics]:
         return []
     # Environments and releases are passed on as lists. As nested subqueries, Postgres repeated them for every row when
     # its statistics were out of date.
-    environments = list(_select_environments(selection).values_list("pk", "service", "live__release", "archived_at"))
-    active = [(service_id, release_id) for _, service_id, release_id, archived_at in environments if not archived_at]
-    production = Deployment.objects.filter(environment__in=[row[0] for row in environments])
+    environment_ids = []
+    active_service_ids = set()
+    live_release_ids = set()
+    environments = _select_environments(selection).values_list("pk", "service", "live__release", "archived_at")
+    for environment_id, service_id, live_release_id, archived_at in environments:
+        environment_ids.append(environment_id)
+        if not archived_at:
+            active_service_ids.add(service_id)
+            live_release_ids.add(live_release_id)
+
+    production = Deployment.objects.filter(environment__in=environment_ids)
     counted = list(_select_counted(production, selection).values_list("service", "release", "deployed_at"))
-    counts = Counter(service_id for service_id, _, _ in counted)
+    deployment_counts = Counter(service_id for service_id, _, _ in counted)
+    release_ids = {release_id for _, release_id, _ in counted if release_id is not None}
     tracked_since = _get_tracking_starts(production)
-    failures = _collect_failures(production.filter(release__in={row[1] for row in counted} - {None}))
-    live_release_ids = {release_id for _, release_id in active}
+    failures = _collect_failures(production.filter(release__in=release_ids))
+
+    # One entry per failed release of a service. It is None if the release has not recovered.
     recovery_times: dict[UUID, list[timedelta | None]] = defaultdict(list)
     for service_id, release_id, deployed_at in counted:
         if failure := failures.get(release_id):
             recovery_time = failure.get_recovery_time(deployed_at, is_live=release_id in live_release_ids)
             recovery_times[service_id].append(recovery_time)
-    services = Service.objects.filter(pk__in={*counts, *(service_id for service_id, _ in active)})
+
+    services = Service.objects.filter(pk__in={*deployment_counts, *active_service_ids})
     rows = [
         DeliveryMetrics(
             service,
             tracked_days=_count_tracked_days(selection, tracked_since.get(service.pk)),
-            deployments=counts.get(service.pk, 0),
+            deployments=deployment_counts[service.pk],
             failures=len(recovery_times[service.pk]),
             recovery_times=[duration for duration in recovery_times[service.pk] if duration is not None],
         )
@@ -119,18 +132,24 @@ def _select_environments(selection: Selection) -> QuerySet[Environment]:
 
 
 def _select_counted(production: QuerySet[Deployment], selection: Selection) -> QuerySet[Deployment]:
-    """Return each release's first production deployment, if it is in the period and was not a first discovery."""
-    is_backdated = Q(discovered=False, deployed_at__lt=F("created_at") - MAX_CLOCK_SKEW)  # imported history
-    deployed = production.filter(Q(served_at__isnull=False) | ~Q(rolled_back_by="") | is_backdated)
-    is_earlier = Q(deployed_at__lt=OuterRef("deployed_at")) | Q(
-        deployed_at=OuterRef("deployed_at"), pk__lt=OuterRef("pk")
-    )
+    """Return the first production deployment of each release, if it is in the selected period.
+
+    A discovered deployment that was already live when tracking began is not counted.
+    """
+    was_served = Q(served_at__isnull=False)
+    was_rolled_back = ~Q(rolled_back_by="")
+    is_imported_history = Q(discovered=False, deployed_at__lt=F("created_at") - MAX_CLOCK_SKEW)
+    deployed = production.filter(was_served | was_rolled_back | is_imported_history)
+
+    is_earlier = Q(deployed_at__lt=OuterRef("deployed_at"))
+    wins_tie = Q(deployed_at=OuterRef("deployed_at"), pk__lt=OuterRef("pk"))
+    earlier_deployments = deployed.filter(is_earlier | wins_tie, release=OuterRef("release"))
     predates_tracking = Q(already_live_at__isnull=False) | Q(deployed_at__lt=F("environment__created_at"))
     start, end = selection.bounds
     return (
         deployed.filter(deployed_at__gte=start, deployed_at__lt=end)
         .exclude(Q(discovered=True) & predates_tracking)
-        .exclude(Exists(deployed.filter(is_earlier, release=OuterRef("release"))))
+        .exclude(Exists(earlier_deployments))
         .order_by()
     )
 
@@ -151,21 +170,21 @@ def _count_tracked_days(selection: Selection, tracked_since: datetime | None) ->
 
 def _collect_failures(deployments: QuerySet[Deployment]) -> Mapping[UUID, Failure]:
     """Map each release of these deployments that was rolled back, or caused an incident, to its failure."""
-    failures: dict[UUID, Failure] = defaultdict(Failure)
-    runs = Rollback.objects.filter(kind="rollback", first_call_at__isnull=False, previous__in=deployments).exclude(
-        target__release=F("previous__release")
-    )
-    run_rows = list(
-        runs.values_list("previous__release", Coalesce("incident__merged_into", "incident"), "state", "finished_at")
-    )
+    started_runs = Rollback.objects.filter(kind="rollback", first_call_at__isnull=False, previous__in=deployments)
+    runs = started_runs.exclude(target__release=F("previous__release"))  # those did not replace the release
+    surviving_incident = Coalesce("incident__merged_into", "incident")
+    run_rows = list(runs.values_list("previous__release", surviving_incident, "state", "finished_at"))
+    run_incident_ids = {incident_id for _, incident_id, _, _ in run_rows}
     incidents = (
-        Incident.objects.filter(Q(suspect__in=deployments) | Q(pk__in={row[1] for row in run_rows}))
+        Incident.objects.filter(Q(suspect__in=deployments) | Q(pk__in=run_incident_ids))
         .filter(merged_into=None, drill=None)
-        .exclude(detection__confirmed=False)
+        .exclude(detection__confirmed=False)  # false alarms
         .annotate(suspect_release_id=F("suspect__release"))
         .only("started_at", "resolved_at")
         .in_bulk()
     )
+
+    failures: dict[UUID, Failure] = defaultdict(Failure)
     for incident in incidents.values():
         if incident.suspect_release_id:
             failures[incident.suspect_release_id].incidents.append(incident)
@@ -175,16 +194,22 @@ def _collect_failures(deployments: QuerySet[Deployment]) -> Mapping[UUID, Failur
             if state == RollbackState.SUCCEEDED and finished_at:
                 failures[release_id].rolled_back_at.append(finished_at)
     for release_id, rolled_back_at in _select_external_rollbacks(deployments).values_list("release", "rolled_back_at"):
-        failures[release_id].rolled_back_at += [rolled_back_at] if rolled_back_at else []
+        failure = failures[release_id]  # creates the entry, even if the time of the rollback is unknown
+        if rolled_back_at:
+            failure.rolled_back_at.append(rolled_back_at)
     return dict(failures)
 
 
 def _select_external_rollbacks(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
-    """Return those that were live when they were rolled back outside the portal, not those skipped by that rollback."""
+    """Return the deployments that were live when they were rolled back outside the portal.
+
+    A rollback also marks the earlier deployments that it skips over. Only the latest marked one was live.
+    """
     later_in_same_rollback = Deployment.objects.filter(
         environment=OuterRef("environment"),
         rolled_back_by=OuterRef("rolled_back_by"),
         deployed_at__gt=OuterRef("deployed_at"),
     )
-    runs = Rollback.objects.filter(kind="rollback", first_call_at__isnull=False, previous=OuterRef("pk"))
-    return filter_service_wide_rollbacks(deployments).exclude(Exists(later_in_same_rollback)).exclude(Exists(runs))
+    portal_runs = Rollback.objects.filter(kind="rollback", first_call_at__isnull=False, previous=OuterRef("pk"))
+    rolled_back = filter_service_wide_rollbacks(deployments)
+    return rolled_back.exclude(Exists(later_in_same_rollback)).exclude(Exists(portal_runs))

@@ -44,24 +44,32 @@ def get_case_ordering(metric: Metric) -> str:
 
 
 def build_case(row: Any, metric: Metric, target: MetricTarget) -> MetricCase:
-    """Convert a row from `aggregation.select_cases` for display and the API."""
+    """Convert an annotated incident or rollback from `aggregation.select_cases` for display and the API."""
     run = row if isinstance(row, Rollback) else None
+    incident = run.incident if run else row
     if run and run.group:
         url = run.group.get_absolute_url()
+    elif run:
+        url = reverse("rollbacks:detail", args=[run.pk])
     else:
-        url = reverse("rollbacks:detail", args=[run.pk]) if run else row.get_absolute_url()
+        url = incident.get_absolute_url()
+
     minutes = None
     if metric.is_ratio:
-        # `row.good` means that the row matches the ratio's condition, which for some metrics is a bad outcome.
-        alert_label = "False positive" if row.good else "True positive"
-        label = (run.group or run).get_state_display() if run else alert_label
-        meets_target = row.good is metric.higher_is_better
+        counts_towards_ratio = row.good  # for some metrics, this is the bad outcome
+        meets_target = counts_towards_ratio == metric.higher_is_better
+        if run:
+            label = (run.group or run).get_state_display()
+        else:  # the only ratio of incidents is the false positive rate
+            label = "False positive" if counts_towards_ratio else "True positive"
     elif metric.is_duration:
         minutes = round(row.took.total_seconds() / 60, 2)
-        label, meets_target = metric.format_value(minutes), metric.meets_target(minutes, target.value)
-    else:  # `row.took` is a percentage
-        label, meets_target = metric.format_value(row.took), metric.meets_target(row.took, target.value)
-    incident = run.incident if run else row
+        label = metric.format_value(minutes)
+        meets_target = metric.meets_target(minutes, target.value)
+    else:
+        percent = row.took
+        label = metric.format_value(percent)
+        meets_target = metric.meets_target(percent, target.value)
     return MetricCase(
         pk=row.pk, incident=incident, rollback=run, value=minutes, label=label, meets_target=meets_target, url=url
     )
@@ -85,13 +93,14 @@ def iter_csv_rows(metrics_report: Report) -> Iterator[dict[str, str]]:
 
 def iter_delivery_csv_rows(delivery: Iterable[DeliveryMetrics]) -> Iterator[dict[str, str]]:
     """Yield one CSV row per service and delivery metric. They have no targets."""
+    blank_row = dict.fromkeys(CSV_COLUMNS, "")
     for row in delivery:
         for title, unit, cases, value in (
             ("Deployment frequency", "per week", row.deployments, row.deployments_per_week),
             ("Change failure rate", "%", row.deployments, row.change_failure_percent),
             ("Recovery time", "min", len(row.recovery_times), row.recovery_minutes),
         ):
-            yield dict.fromkeys(CSV_COLUMNS, "") | {
+            yield blank_row | {
                 "group": row.service.slug,
                 "figure": title,
                 "unit": unit,

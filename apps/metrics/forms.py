@@ -38,17 +38,20 @@ class MetricFilterForm(forms.Form):
 
     def get_selection(self) -> Selection:
         """Return the selection. An invalid period falls back to the default and adds a form error."""
-        self.is_valid()
+        self.is_valid()  # fills `cleaned_data` with the valid fields
         filters = self.cleaned_data
-        organisation, visibility = self.person.organisation, get_internal_visibility(self.person)
+        organisation = self.person.organisation
+        visibility = get_internal_visibility(self.person)
         try:
             selection = build_selection(organisation, visibility, filters)
         except InvalidInputError as error:
             self.add_error("since", error.message)
             selection = build_selection(organisation, visibility, {**filters, "since": None, "until": None})
+
+        # Rebind the form so that it redisplays the period in use, and invalid input next to its error.
         invalid_values = {name: self.data.get(name) for name in ("service", "playbook") if name in self.errors}
         period = {"since": selection.since.isoformat(), "until": selection.until.isoformat()}
-        self.data = {**filters, **invalid_values, **period}  # values to redisplay
+        self.data = {**filters, **invalid_values, **period}
         return selection
 
 

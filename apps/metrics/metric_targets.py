@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -58,20 +57,23 @@ def set_targets(
     Idempotent. Raises `ForbiddenError` or `InvalidInputError`.
     """
     may_set_targets(by).raise_if_denied()
-    Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
-    before = get_effective_targets(organisation)
-    values = {
-        METRICS_BY_NAME[name].target_field: _validate_target(METRICS_BY_NAME[name], value)
-        for name, value in targets.items()
-    }
+    Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)  # serialises concurrent changes
+    old_targets = get_effective_targets(organisation)
+    values = {}
+    for name, value in targets.items():
+        metric = METRICS_BY_NAME[name]
+        values[metric.target_field] = _validate_target(metric, value)
     row, _ = Targets.objects.update_or_create(organisation=organisation, defaults=values)
-    after = get_effective_targets(organisation)
+
+    new_targets = get_effective_targets(organisation)
     changes = [
-        _describe_target(metric, after) for metric in METRICS if before[metric.name].value != after[metric.name].value
+        _describe_target(metric, new_targets)
+        for metric in METRICS
+        if old_targets[metric.name].value != new_targets[metric.name].value
     ]
     if changes:
         record_event(events.TARGETS_SET, row, by=by, what=", ".join(changes))
-    return after
+    return new_targets
 
 
 def _read_targets(targets: Targets | guidance.Targets | None, source: str) -> dict[str, MetricTarget]:
@@ -81,10 +83,13 @@ def _read_targets(targets: Targets | guidance.Targets | None, source: str) -> di
 
 
 def _validate_target(metric: Metric, value: float | None) -> float | None:
-    if value == metric.default_target == 0:
-        return None  # stored targets are positive
+    """Return the target to store, or None for the default. Raises `InvalidInputError` if it is out of range."""
+    if value is None:
+        return None
+    if value == 0 and metric.default_target == 0:
+        return None  # only positive targets can be stored, and zero is the default anyway
     maximum = MAX_TARGET_MINUTES if metric.is_duration else 100
-    if value is not None and not (math.isfinite(value) and 0 < value <= maximum):
+    if not 0 < value <= maximum:  # also rejects NaN
         unit = "minutes" if metric.is_duration else "percent"
         raise InvalidInputError(
             f"{metric.title} must be greater than 0 and at most {maximum} {unit}.", field=metric.name

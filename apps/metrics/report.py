@@ -46,7 +46,9 @@ class MetricResult:
             return NO_DATA
         if not self.metric.meets_target(self.value, self.target.value):
             return MISSED
-        return MET if self.p90 is None or self.metric.meets_target(self.p90, self.target.value) else NEAR
+        if self.p90 is None or self.metric.meets_target(self.p90, self.target.value):
+            return MET
+        return NEAR
 
     @property
     def value_label(self) -> str:
@@ -66,7 +68,7 @@ class MetricResult:
         case_count = self.stats.cases
         if not case_count:
             return "No data yet."
-        if self.p90 is None:
+        if self.p90 is None:  # a ratio has no percentiles
             return f"{self.stats.matching} of {case_count} {self.metric.match_label}."
         if not self.metric.is_duration and case_count == 1:
             return f"One incident, which affected {self.value_label} of users."
@@ -114,10 +116,11 @@ class Report:
     @property
     def trends(self) -> list[tuple[MetricResult, list[tuple[str, MetricResult]]]]:
         """Each overall metric with its monthly values."""
-        return [
-            (overall, [(row.short_label, row.metrics[index]) for row in self.months])
-            for index, overall in enumerate(self.overall)
-        ]
+        trends = []
+        for index, overall in enumerate(self.overall):  # every month lists the metrics in the same order
+            monthly_results = [(month.short_label, month.metrics[index]) for month in self.months]
+            trends.append((overall, monthly_results))
+        return trends
 
     @property
     def is_empty(self) -> bool:
@@ -128,13 +131,12 @@ class Report:
     def verdict(self) -> str:
         """A summary of which metrics meet their targets."""
         state_labels = {MET: "On target", NEAR: "Mostly on target", MISSED: "Off target"}
-        titles = {
-            state: [result.metric.title.lower() for result in self.overall if result.state == state]
-            for state in state_labels
-        }
-        return " ".join(
-            f"{label}: {join_names(titles[state], 'and')}." for state, label in state_labels.items() if titles[state]
-        )
+        sentences = []
+        for state, label in state_labels.items():
+            titles = [result.metric.title.lower() for result in self.overall if result.state == state]
+            if titles:
+                sentences.append(f"{label}: {join_names(titles, 'and')}.")
+        return " ".join(sentences)
 
 
 def to_number(quantity: timedelta | float) -> float:
@@ -148,7 +150,8 @@ def build_report(selection: Selection, grouping: str = MONTH) -> Report:
     stats = aggregate_metrics(selection, MONTH, grouping)
     months = [_build_row(month, f"{month:%b %Y}", stats[MONTH].get(month, {}), targets) for month in selection.months]
     rows = months if grouping == MONTH else _build_rows(stats[grouping], targets)
-    return Report(selection, _build_row("", "", stats[OVERALL][OVERALL], targets).metrics, months, rows)
+    overall_row = _build_row(group=OVERALL, label="", stats=stats[OVERALL][OVERALL], targets=targets)
+    return Report(selection, overall_row.metrics, months, rows)
 
 
 def get_incident_metrics(incident: Incident) -> list[MetricResult]:
@@ -157,7 +160,7 @@ def get_incident_metrics(incident: Incident) -> list[MetricResult]:
     run = incident.rollbacks.filter(kind="rollback", approved_at__isnull=False).order_by("approved_at").first()
     playbook_slug = run.revision.playbook.slug if run else ""
     selection = Selection(incident.organisation, FULL_VISIBILITY, day, day, incident=incident.pk)
-    stats = aggregate_metrics(selection)[OVERALL][OVERALL]
+    stats = aggregate_metrics(selection)[OVERALL][OVERALL]  # keyed by grouping, then by group
     targets = get_effective_targets(incident.organisation, playbook_slug)
     return _build_row(group=OVERALL, label="", stats=stats, targets=targets).metrics
 
@@ -165,6 +168,7 @@ def get_incident_metrics(incident: Incident) -> list[MetricResult]:
 def _build_rows(
     stats_by_group: Mapping[GroupKey, Mapping[str, MetricStats]], targets: Mapping[str, MetricTarget]
 ) -> list[ReportRow]:
+    """Return one row per group. When grouping by playbook, incidents without a rollback have an empty key."""
     return [
         _build_row(group, str(group) or "No rollback", stats_by_group[group], targets)
         for group in sorted(stats_by_group)

@@ -6,7 +6,7 @@ from typing import Any
 from uuid import UUID
 
 from django import forms
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 from django.http import QueryDict
 
 from apps.accounts.models import Person
@@ -74,18 +74,21 @@ class DeclareForm(forms.Form):
         severity_field = self.fields["severity"]
         assert isinstance(severity_field, forms.ChoiceField)
         severity_field.choices = terms.get_severity_choices(person.organisation_id)
+
         environment_picker = get_picker("environments", person, DECLARE)
         bind_pickers(self, environment=environment_picker, additional_environments=environment_picker)
         selected: Environment | None = environment_picker.resolve_instance(environment_id or "")
-        if selected is None and not self.is_bound:  # preselect only if there are few environments
-            choices = environment_picker.plain_choices or ()
-            selected = next((choice.instance for choice in choices if choice.instance.is_production), None)
+        if selected is None and not self.is_bound:
+            # Preselect the first production environment. `plain_choices` is only set if there are few environments.
+            environments = [choice.instance for choice in environment_picker.plain_choices or ()]
+            selected = next((environment for environment in environments if environment.is_production), None)
         self.fields["environment"].initial = selected
+
+        # Offer the components of the selected environment's service, or none.
+        service_id = selected.service_id if selected else None
         components_field = self.fields["parts"]
         assert isinstance(components_field, forms.ModelMultipleChoiceField)
-        components_field.queryset = ServiceComponent.objects.filter(
-            service=selected.service_id if selected else None, retired=False
-        )
+        components_field.queryset = ServiceComponent.objects.filter(service=service_id, retired=False)
 
     @property
     def required_fields(self) -> list[forms.BoundField]:
@@ -127,7 +130,7 @@ class TimelineFilterForm(forms.Form):
 
     def get_filter(self) -> TimelineFilter:
         """Return the filters, ignoring invalid values."""
-        self.is_valid()
+        self.is_valid()  # fills `cleaned_data` with the valid fields
         values = self.cleaned_data
         return TimelineFilter(values.get("group", ""), values.get("q", ""), values.get("by_people", False))
 
@@ -164,8 +167,10 @@ class EditIncidentForm(forms.Form):
     externally_visible = forms.BooleanField(label="Visible to customers", required=False)
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident) -> None:
-        super().__init__(data, initial={name: getattr(incident, name) for name in self.base_fields}, auto_id="right_%s")
-        if incident.resolved_at is None or (data and "resolved_at" not in data):  # resolved since the form was opened
+        initial = {name: getattr(incident, name) for name in self.base_fields}
+        super().__init__(data, initial=initial, auto_id="right_%s")
+        was_opened_before_resolution = bool(data and "resolved_at" not in data)
+        if incident.resolved_at is None or was_opened_before_resolution:
             del self.fields["resolved_at"]
 
     def get_changed_values(self) -> dict[str, object]:
@@ -207,28 +212,31 @@ class AffectedForm(forms.Form):
     )
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident, auto_id: str = "id_%s") -> None:
-        marked_ids = [(mark.component_id, mark.client_id) for mark in incident.affected.all()]
-        initial = {
-            "parts": [component_id for component_id, _ in marked_ids if component_id],
-            "clients": [client_id for _, client_id in marked_ids if client_id],
-        }
-        super().__init__(data, initial=initial, auto_id=auto_id)
+        marks = incident.affected.all()
+        component_ids = [mark.component_id for mark in marks if mark.component_id]
+        client_ids = [mark.client_id for mark in marks if mark.client_id]
+        super().__init__(data, initial={"parts": component_ids, "clients": client_ids}, auto_id=auto_id)
+
         services = scope.get_services(incident)
-        components = ServiceComponent.objects.filter(service__in=services).select_related("service")
-        for name, options in {
-            "parts": components.order_by("service__name", "position", "name"),
-            "clients": Client.objects.filter(organisation_id=incident.organisation_id),
-        }.items():
-            field = self.fields[name]
+        if len(services) > 1:
+            field = self.fields["parts"]
             assert isinstance(field, forms.ModelMultipleChoiceField)
-            field.queryset = options.filter(Q(retired=False) | Q(pk__in=initial[name]))
-            if not field.queryset:
-                del self.fields[name]
-            elif name == "parts" and len(services) > 1:
-                field.label_from_instance = lambda obj: f"{obj.service.name}: {obj.name}"  # type: ignore[method-assign]
-            # Reuse the rows loaded above; the default choices would query them again.
-            field.widget.choices = [(option.pk, field.label_from_instance(option)) for option in field.queryset]
+            field.label_from_instance = lambda obj: f"{obj.service.name}: {obj.name}"  # type: ignore[method-assign]
+        components = ServiceComponent.objects.filter(service__in=services).select_related("service")
+        self._set_options("parts", components.order_by("service__name", "position", "name"))
+        self._set_options("clients", Client.objects.filter(organisation_id=incident.organisation_id))
         self._add_impact_fields(incident)
+
+    def _set_options(self, name: str, options: QuerySet[ServiceComponent] | QuerySet[Client]) -> None:
+        """Offer the options that are active or already selected. Remove the field if there are none."""
+        field = self.fields[name]
+        assert isinstance(field, forms.ModelMultipleChoiceField)
+        field.queryset = options.filter(Q(retired=False) | Q(pk__in=self.initial[name]))
+        if not field.queryset:
+            del self.fields[name]
+            return
+        # Reuse the rows loaded above; the default choices would query them again.
+        field.widget.choices = [(option.pk, field.label_from_instance(option)) for option in field.queryset]
 
     def _add_impact_fields(self, incident: Incident) -> None:
         """Add an impact field for each component that is already marked, directly after the components."""
@@ -239,15 +247,16 @@ class AffectedForm(forms.Form):
                 initial=impact,
                 choices=[("", "Same as the service"), *ImpactLevel.choices],
             )
-        self.order_fields([name for name in self.fields if name != "clients"])
+        self.order_fields([name for name in self.fields if name != "clients"])  # the unlisted field goes last
 
     def get_impacts(self) -> dict[UUID, str]:
         """Return the submitted impacts of the selected components by ID."""
-        return {
-            component.pk: self.cleaned_data[name]
-            for component in self.cleaned_data.get("parts", ())
-            if (name := f"impact_{component.pk}") in self.fields and name in self.data
-        }
+        impacts = {}
+        for component in self.cleaned_data.get("parts", ()):
+            field_name = f"impact_{component.pk}"
+            if field_name in self.fields and field_name in self.data:
+                impacts[component.pk] = self.cleaned_data[field_name]
+        return impacts
 
 
 class CauseForm(forms.Form):

@@ -76,9 +76,8 @@ def update_privacy_risk(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     at_risk = clean_or_raise(PrivacyRiskForm(request.POST))["at_risk"]
     lifecycle.set_privacy_risk(incident, by=request.person, at_risk=at_risk)
-    return _redirect_with_success(
-        request, pk, f"Personal data or compliance marked as {'at risk' if at_risk else 'not at risk'}."
-    )
+    risk_label = "at risk" if at_risk else "not at risk"
+    return _redirect_with_success(request, pk, f"Personal data or compliance marked as {risk_label}.")
 
 
 @require_POST
@@ -88,7 +87,8 @@ def update_affected(request: Request, pk: UUID) -> HttpResponse:
     form = AffectedForm(request.POST, incident=incident)
     if not form.is_valid():
         raise InvalidInputError("Select components and clients from the list. Nothing was changed.", field="parts")
-    components, clients = form.cleaned_data.get("parts"), form.cleaned_data.get("clients")
+    components = form.cleaned_data.get("parts")
+    clients = form.cleaned_data.get("clients")
     affected.mark_affected(
         incident, by=request.person, components=components, clients=clients, impacts=form.get_impacts()
     )

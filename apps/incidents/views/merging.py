@@ -38,7 +38,8 @@ def merge_incident(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     is_post = request.method == "POST"
     may_lead(request.person, incident).raise_if_denied()
-    form = MergeForm(request.POST if is_post else request.GET or None, incident=incident, person=request.person)
+    preview_data = request.GET or None  # without a query string, the form is unbound
+    form = MergeForm(request.POST if is_post else preview_data, incident=incident, person=request.person)
     context: dict[str, object] = {"form": form}
     status = 422 if form.errors else 200
     if form.is_valid():
@@ -53,4 +54,6 @@ def merge_incident(request: Request, pk: UUID) -> HttpResponse:
         except ApplicationError as error:
             context["error"] = error
             status = error.status
-    return render_incident_page(request, "incidents/merge.html", incident, context, status=status if is_post else 200)
+    if not is_post:
+        status = 200  # a preview that shows an error is still a successful request
+    return render_incident_page(request, "incidents/merge.html", incident, context, status=status)

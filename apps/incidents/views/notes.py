@@ -30,7 +30,8 @@ def create_note(request: Request, pk: UUID) -> HttpResponse:
     form = NoteForm(request.POST)
     if form.is_valid():
         with capture_form_errors(form):
-            return redirect(submit_note(request, incident, form))
+            next_url = submit_note(request, incident, form)
+            return redirect(next_url)
     return render_incident_page(request, "incidents/note_not_saved.html", incident, {"form": form}, status=422)
 
 
@@ -64,9 +65,8 @@ def note_detail(request: Request, pk: UUID, note_id: UUID) -> HttpResponse:
 def download_attachment(request: Request, pk: UUID, attachment_id: UUID) -> HttpResponse:
     """Serve an attachment as a download. Uploaded content is never rendered inline."""
     incident = get_internal_incident(request, pk, allow_merged=True)
-    return build_download_response(
-        get_or_404(Attachment.objects.filter(note__incident=incident), request, pk=attachment_id)
-    )
+    attachment = get_or_404(Attachment.objects.filter(note__incident=incident), request, pk=attachment_id)
+    return build_download_response(attachment)
 
 
 def build_download_response(attachment: Attachment) -> HttpResponse:
@@ -79,7 +79,7 @@ def build_download_response(attachment: Attachment) -> HttpResponse:
 
 
 def read_uploads(uploads: list[UploadedFile]) -> list[notes.UploadedAttachment]:
-    """Read the uploaded files, only as far as needed to detect that one exceeds the size limit."""
+    """Read at most one file and one byte more than the limits, so that validation can detect an excess."""
     return [
         notes.UploadedAttachment(upload.name or "", upload.read(notes.MAX_FILE_BYTES + 1))
         for upload in uploads[: notes.MAX_FILES_PER_NOTE + 1]

@@ -56,6 +56,5 @@ def _render_settings_page(request: Request, severities_form: SeveritiesForm, cli
         "clients": incident_terms.list_clients(request.organisation.pk),
         "may_administer": may(request.person, ADMINISTER),
     }
-    return render(
-        request, "incidents/terms.html", context, status=422 if severities_form.errors or clients_form.errors else 200
-    )
+    has_errors = severities_form.errors or clients_form.errors
+    return render(request, "incidents/terms.html", context, status=422 if has_errors else 200)
