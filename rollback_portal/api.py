@@ -139,8 +139,11 @@ def declare_parameters(run: Callable[..., HttpResponse]) -> Callable[..., HttpRe
     """
     # django-ninja passes the bound method `Operation.run` to decorators in "view" mode.
     operation: Operation = run.__self__  # type: ignore[attr-defined]
-    query_models = [model for model in operation.models if model.__ninja_param_source__ == "query"]
-    query_names = {name for model in query_models for name in getattr(model, "__ninja_flatten_map__", {})}
+    query_names: set[str] = set()
+    for model in operation.models:
+        if model.__ninja_param_source__ == "query":
+            # The keys of this django-ninja attribute are the model's parameter names.
+            query_names.update(getattr(model, "__ninja_flatten_map__", {}))
     deprecated_names = _collect_deprecated_names(operation)
     deprecated_query_names = {deprecated_names[name] for name in query_names if name in deprecated_names}
     declared = frozenset(query_names | deprecated_query_names)
@@ -158,7 +161,9 @@ def _collect_deprecated_names(operation: Operation) -> dict[str, str]:
     """Return the deprecated names in the operation's body and query schemas, by standard name."""
     names: dict[str, str] = {}
     for parameter in operation.signature.params:
-        for model in get_args(parameter.annotation) or [parameter.annotation]:  # a body can be optional
+        # An optional body is annotated with a union, so check each of its members.
+        member_types = get_args(parameter.annotation) or [parameter.annotation]
+        for model in member_types:
             if isinstance(model, type) and issubclass(model, BaseModel):
                 names |= get_deprecated_names(model)
     return names
@@ -226,6 +231,7 @@ def handle_application_error(request: HttpRequest, error: ApplicationError) -> H
     """Return a problem response for an application error, and audit it if a permission was missing."""
     middleware.record_denial(request, error)
     if field := error.extra.get("field"):
+        # Name the field as the client did, which may be by a deprecated name.
         written_field = _get_field_names(request).as_written(field)
         error.extra = {**error.extra, "field": written_field}
         if error.message.startswith(f"{field}:"):
@@ -236,21 +242,28 @@ def handle_application_error(request: HttpRequest, error: ApplicationError) -> H
 @api.exception_handler(ValidationError)
 def handle_validation_error(request: HttpRequest, exc: ValidationError) -> HttpResponse:
     """Return 422 with the invalid fields. A malformed id in the path is a 404."""
-    if any(error["loc"][0] == "path" for error in exc.errors):
+    parameter_sources = (error["loc"][0] for error in exc.errors)
+    if "path" in parameter_sources:
         return rest_api.error_to_problem(NotFoundError("Resource not found."))
     field_names = _get_field_names(request)
-    field_errors = [
-        {"field": field_names.as_written(_format_field_path(error["loc"])), "message": error["msg"]}
-        for error in exc.errors
-    ]
-    field, message = field_errors[0]["field"], field_errors[0]["message"]
+    field_errors = []
+    for error in exc.errors:
+        field_path = _format_field_path(error["loc"])
+        field_errors.append({"field": field_names.as_written(field_path), "message": error["msg"]})
+
+    first_error = field_errors[0]
+    field = first_error["field"]
+    message = first_error["message"]
     detail = f"{field}: {message}" if field else message
     return rest_api.problem_response(422, "invalid", detail, field=field, errors=field_errors)
 
 
 def _format_field_path(location: tuple[str | int, ...]) -> str:
     """Return the dotted name: ("body", "<argument>", "settings", "token") → "settings.token"."""
-    parts = location[2:] if location[0] in {"body", "query"} and len(location) > 2 else location[1:]
+    source, *parts = location
+    starts_with_view_argument = source in {"body", "query"} and len(parts) > 1
+    if starts_with_view_argument:
+        parts = parts[1:]
     return ".".join(str(part) for part in parts)
 
 

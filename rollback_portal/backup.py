@@ -31,13 +31,12 @@ from rollback_portal.distribution import VERSION, format_command
 from rollback_portal.instance.terminal import RESOURCE_ERRNOS
 
 FORMAT_VERSION = 1
-MANIFEST_MEMBER, SECRETS_MEMBER, ANCHORS_MEMBER, ANCHOR_KEY_MEMBER, DUMP_MEMBER = (
-    "about.json",
-    "secrets",
-    "anchors",
-    "anchor-key",
-    "database.dump",
-)
+MANIFEST_MEMBER = "about.json"
+SECRETS_MEMBER = "secrets"
+ANCHORS_MEMBER = "anchors"
+ANCHOR_KEY_MEMBER = "anchor-key"
+DUMP_MEMBER = "database.dump"
+MAX_ERROR_OUTPUT_LENGTH = 600
 RESET_SCHEMA_SQL = "DROP SCHEMA public CASCADE; CREATE SCHEMA public"
 SCRIPT_HEADER_BYTES = 1024
 MAX_RESTORE_ATTEMPTS = 5  # a running portal can deadlock the restore, which then rolls back
@@ -58,22 +57,24 @@ def create(path: Path) -> Manifest:
     """Write a backup with mode 0600. The installation may be running. Raises CommandError."""
     if path.exists():
         raise CommandError(f"{path} already exists. No backup was written. Choose a different file name.")
-    manifest = Manifest(str(format_timestamp(database_now())), VERSION, settings.MODE)
-    secrets = f"SECRET_KEY={settings.SECRET_KEY}\nENCRYPTION_KEYS={','.join(settings.ENCRYPTION_KEYS)}\n"
+    created_at = str(format_timestamp(database_now()))
+    manifest = Manifest(created_at, VERSION, settings.MODE)
+    encryption_keys = ",".join(settings.ENCRYPTION_KEYS)
+    secrets = f"SECRET_KEY={settings.SECRET_KEY}\nENCRYPTION_KEYS={encryption_keys}\n"
+
     with _open_atomic_write(path) as output, tempfile.TemporaryDirectory(dir=path.parent) as temp_dir:
         dump = Path(temp_dir) / DUMP_MEMBER
         _run_postgres_tool(["pg_dump", "--format=custom", "--no-owner", "--no-privileges", f"--file={dump}"])
         with tarfile.open(fileobj=output, mode="w") as archive:
             _add_member(archive, MANIFEST_MEMBER, json.dumps(asdict(manifest)).encode())
             _add_member(archive, SECRETS_MEMBER, secrets.encode())
-            for name, source_path in (
-                (ANCHORS_MEMBER, settings.ANCHOR_FILE),
-                (ANCHOR_KEY_MEMBER, settings.ANCHOR_KEY_FILE),
-            ):
-                if source_path.exists():
-                    archive.add(source_path, name)
+            if settings.ANCHOR_FILE.exists():
+                archive.add(settings.ANCHOR_FILE, ANCHORS_MEMBER)
+            if settings.ANCHOR_KEY_FILE.exists():
+                archive.add(settings.ANCHOR_KEY_FILE, ANCHOR_KEY_MEMBER)
             archive.add(dump, DUMP_MEMBER)
-    with suppress(OSError):  # the backup is complete; only its reported age is off
+
+    with suppress(OSError):  # this file is only used to report the age of the last backup
         settings.LAST_BACKUP_FILE.write_text(f"{manifest.made_at}\n")
     return manifest
 
@@ -85,16 +86,19 @@ def restore(path: Path) -> Manifest:
         _require_encryption_keys(archive, path)
         connections.close_all()
         with tempfile.TemporaryDirectory() as temp_dir:
-            script, dump = Path(temp_dir) / "restore.sql", Path(temp_dir) / DUMP_MEMBER
+            script = Path(temp_dir) / "restore.sql"
+            dump = Path(temp_dir) / DUMP_MEMBER
             with _open_member(archive, DUMP_MEMBER, path) as member, dump.open("wb") as dump_file:
                 shutil.copyfileobj(member, dump_file)
             _run_postgres_tool(
                 ["pg_restore", "--no-owner", "--no-privileges", f"--file={script}", str(dump)], connect=False
             )
-            if major_version() < 17:
+            if major_version() < 17:  # the transaction_timeout setting is new in PostgreSQL 17
                 _disable_transaction_timeout(script)
             _replace_database(script)
-    if "owner" in settings.DATABASES:  # immediately, so a running portal can keep reading
+
+    # The dump has no privileges. Grant them now, as the table owner, so that a running portal can keep reading.
+    if "owner" in settings.DATABASES:
         grant_privileges("owner")
     return manifest
 
@@ -105,36 +109,39 @@ def _disable_transaction_timeout(script: Path) -> None:
     Only the header is edited, in place: the rest of the script is large and contains user data.
     """
     with script.open("r+b") as script_file:
-        offset = script_file.read(SCRIPT_HEADER_BYTES).find(b"\nSET transaction_timeout = 0;\n")
+        header = script_file.read(SCRIPT_HEADER_BYTES)
+        offset = header.find(b"\nSET transaction_timeout = 0;\n")
         if offset >= 0:
             script_file.seek(offset)
-            script_file.write(b"\n-- ")
+            script_file.write(b"\n-- ")  # overwrites "SET" with a comment marker of the same length
 
 
 def _replace_database(script: Path) -> None:
     """Drop the schema and run the SQL script in one transaction, retrying on deadlock."""
     command = ["psql", "--quiet", "--no-psqlrc", "--single-transaction", "--set=ON_ERROR_STOP=1", "--output=/dev/null"]
-    for attempts_left in reversed(range(MAX_RESTORE_ATTEMPTS)):
+    command += ["--set=VERBOSITY=verbose", f"--command={RESET_SCHEMA_SQL}", f"--file={script}"]
+    for attempt in range(1, MAX_RESTORE_ATTEMPTS + 1):
         try:
-            _run_postgres_tool(
-                [*command, "--set=VERBOSITY=verbose", f"--command={RESET_SCHEMA_SQL}", f"--file={script}"]
-            )
+            _run_postgres_tool(command)
             break
         except CommandError as error:
-            if DEADLOCK_SQLSTATE not in str(error) or not attempts_left:
+            is_deadlock = DEADLOCK_SQLSTATE in str(error)
+            if not is_deadlock or attempt == MAX_RESTORE_ATTEMPTS:
                 raise
 
 
 def _read_manifest(archive: tarfile.TarFile, path: Path) -> Manifest:
     """Return the backup's manifest. Raises CommandError if its version or mode is incompatible."""
-    manifest = Manifest(**json.loads(_read_member(archive, MANIFEST_MEMBER, path)))
+    manifest_json = _read_member(archive, MANIFEST_MEMBER, path)
+    manifest = Manifest(**json.loads(manifest_json))
     if manifest.format > FORMAT_VERSION or _parse_version(manifest.version) > _parse_version(VERSION):
         raise CommandError(
             f"{path} was created by version {manifest.version}, but this is version {VERSION}. Nothing was "
             f"changed. Restore the backup with version {manifest.version} or newer."
         )
-    if (manifest.mode == "demo") != (settings.MODE == "demo"):
-        source, target = ("demo", "regular") if manifest.mode == "demo" else ("regular", "demo")
+    source = "demo" if manifest.mode == "demo" else "regular"
+    target = "demo" if settings.MODE == "demo" else "regular"
+    if source != target:
         raise CommandError(
             f"Cannot restore {path}: it is a backup of a {source} installation, but this is a {target} installation. "
             "Nothing was changed. Restore it into a new data directory."
@@ -144,8 +151,10 @@ def _read_manifest(archive: tarfile.TarFile, path: Path) -> Manifest:
 
 def _require_encryption_keys(archive: tarfile.TarFile, path: Path) -> None:
     """Reject a backup whose credentials cannot be decrypted with this installation's keys."""
-    secrets = dict(line.split("=", 1) for line in _read_member(archive, SECRETS_MEMBER, path).decode().splitlines())
-    if set(secrets["ENCRYPTION_KEYS"].split(",")) <= set(settings.ENCRYPTION_KEYS):
+    secrets_text = _read_member(archive, SECRETS_MEMBER, path).decode()
+    secrets = dict(line.split("=", 1) for line in secrets_text.splitlines())
+    backup_keys = secrets["ENCRYPTION_KEYS"].split(",")
+    if all(key in settings.ENCRYPTION_KEYS for key in backup_keys):
         return
     raise CommandError(
         f"{path} was created with different ENCRYPTION_KEYS, so its credentials cannot be decrypted here. "
@@ -161,7 +170,9 @@ def _run_postgres_tool(command: Sequence[str], *, connect: bool = True) -> None:
     env: dict[str, str] = {}
     if connect:
         alias = "owner" if "owner" in settings.DATABASES else "default"
-        (_, *options), client_env = DatabaseClient.settings_to_cmd_args_env(settings.DATABASES[alias], options)
+        # Reuse the connection options that Django builds for psql.
+        psql_command, client_env = DatabaseClient.settings_to_cmd_args_env(settings.DATABASES[alias], options)
+        _psql_program, *options = psql_command
         env = client_env or {}
     try:
         process = subprocess.run([program, *options], env={**os.environ, **env}, capture_output=True, text=True)
@@ -175,7 +186,8 @@ def _run_postgres_tool(command: Sequence[str], *, connect: bool = True) -> None:
             "changed. Set DATABASE_OWNER_URL to connect as the table owner."
         )
     if process.returncode:
-        raise CommandError(f"{program} failed. Nothing was changed. Error output: {process.stderr.strip()[-600:]}")
+        stderr_tail = process.stderr.strip()[-MAX_ERROR_OUTPUT_LENGTH:]
+        raise CommandError(f"{program} failed. Nothing was changed. Error output: {stderr_tail}")
 
 
 @contextmanager
@@ -183,7 +195,8 @@ def _open_atomic_write(path: Path) -> Iterator[IO[bytes]]:
     """Yield a temporary file with mode 0600 that is renamed to `path` once complete."""
     temp_path = path.with_name(f"{path.name}.part")
     try:
-        with os.fdopen(os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as output:
+        descriptor = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        with os.fdopen(descriptor, "wb") as output:
             yield output
             output.flush()
             os.fsync(output.fileno())
@@ -196,6 +209,7 @@ def _open_atomic_write(path: Path) -> Iterator[IO[bytes]]:
 
 @contextmanager
 def _open_archive(path: Path) -> Iterator[tarfile.TarFile]:
+    """Open a backup. Errors while opening or extracting it, also in the caller's block, become CommandError."""
     try:
         with tarfile.open(path, "r:") as archive:
             yield archive
@@ -221,7 +235,8 @@ def _read_member(archive: tarfile.TarFile, name: str, path: Path) -> bytes:
 
 def _add_member(archive: tarfile.TarFile, name: str, content: bytes) -> None:
     member = tarfile.TarInfo(name)
-    member.size, member.mode = len(content), 0o600
+    member.size = len(content)
+    member.mode = 0o600
     archive.addfile(member, io.BytesIO(content))
 
 

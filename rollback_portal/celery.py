@@ -47,6 +47,7 @@ def start_polling(**_: object) -> None:
     """Start polling Postgres, whether or not the broker is reachable, and start the provider listeners."""
     thread_watchdog.install()
     django.setup()
+    # These modules can only be imported once Django is set up.
     from apps.providers.connections.listeners import run_listeners
     from apps.rollbacks.engine.worker import Poller
     from rollback_portal import worker_watchdog
@@ -56,7 +57,8 @@ def start_polling(**_: object) -> None:
     poller = Poller()
     poller.start()
     worker_watchdog.start(poller)
-    threading.Thread(target=run_listeners, args=(stop_listeners,), daemon=True, name="lines").start()
+    listener_thread = threading.Thread(target=run_listeners, args=(stop_listeners,), daemon=True, name="lines")
+    listener_thread.start()
 
 
 @signals.worker_shutting_down.connect
@@ -64,7 +66,8 @@ def start_polling(**_: object) -> None:
 def stop_polling(**_: object) -> None:
     """Stop taking work, hand over runs in progress and stop the provider listeners.
 
-    A cold shutdown during a task skips the first signal, because Celery cannot cancel a task in a thread.
+    Connected to both signals because a cold shutdown during a task skips `worker_shutting_down`: Celery cannot cancel
+    a task in a thread.
     """
     stop_listeners.set()
     from apps.rollbacks.engine import worker

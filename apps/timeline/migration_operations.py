@@ -90,7 +90,7 @@ class UpdateModelState(Operation):
         self.operations = operations
 
     def state_forwards(self, app_label: str, state: ProjectState) -> None:
-        state.__dict__.pop("apps", None)
+        state.__dict__.pop("apps", None)  # without the cached registry, the operations do not re-render the models
         for operation in self.operations:
             operation.state_forwards(app_label, state)
 
@@ -129,7 +129,12 @@ class AddTenantConstraints(Operation):
     def database_forwards(
         self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
-        tenant_models = [model for label in self.app_labels for model in _list_tenant_models(label, to_state)]
+        tenant_models: list[type[models.Model]] = []
+        for label in self.app_labels:
+            tenant_models.extend(_list_tenant_models(label, to_state))
+
+        # The unique constraints come first because the foreign keys refer to them.
+        # "_wall" is the name suffix of the tenant isolation constraints.
         for model in tenant_models:
             table = model._meta.db_table
             _add_constraint_if_missing(schema_editor, table, f"{table}_wall", "UNIQUE (organisation_id, id)")
@@ -158,12 +163,14 @@ def _list_tenant_models(app_label: str, state: ProjectState) -> list[type[models
 
 def _is_tenant_model(model: type[models.Model]) -> bool:
     names = {field.name for field in model._meta.local_fields}
-    return {"id", "organisation"} <= names
+    return "id" in names and "organisation" in names
 
 
 def _build_constraint_name(model: type[models.Model], field: models.Field) -> str:
     # Based on the column, so that renaming a model field does not add a second constraint.
-    return f"{model._meta.db_table}_{str(field.column).removesuffix('_id')}_wall"[:63]
+    column = str(field.column).removesuffix("_id")
+    name = f"{model._meta.db_table}_{column}_wall"
+    return name[:63]  # Postgres's limit for an identifier
 
 
 def _build_foreign_key_sql(field: models.ForeignKey) -> str:
@@ -267,12 +274,13 @@ class RenameConstraints(Operation):
 
 
 def _rename_constraints(schema_editor: BaseDatabaseSchemaEditor, table: str, new_by_old: dict[str, str]) -> None:
+    """Rename each constraint or index of the table, skipping those that were already renamed."""
     constraints = _fetch_names(schema_editor, CONSTRAINT_NAMES_SQL, table)
     indexes = _fetch_names(schema_editor, INDEX_NAMES_SQL, table)
     for old, new in new_by_old.items():
         if old in constraints:
             schema_editor.execute(f"ALTER TABLE {table} RENAME CONSTRAINT {old} TO {new}")
-        elif new not in constraints | indexes:
+        elif new not in constraints and new not in indexes:
             schema_editor.execute(f"ALTER INDEX {old} RENAME TO {new}")
 
 

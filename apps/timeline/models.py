@@ -36,9 +36,11 @@ class ClampedDateTimeField(models.DateTimeField):  # type: ignore[type-arg]
 
     def select_format(self, compiler: SQLCompiler, sql: str, params: Any) -> tuple[str, Any]:
         """Clamp the column when it is selected. Filters and the audit log's verification see the stored value."""
-        if not sql.endswith(f'."{self.column}"'):
+        is_plain_column = sql.endswith(f'."{self.column}"')
+        if not is_plain_column:
             return sql, params
-        lower, upper = "'1970-01-01Z'", "'2200-01-01Z'"
+        lower = "'1970-01-01Z'"
+        upper = "'2200-01-01Z'"
         return f"CASE WHEN {sql} < {lower} THEN {lower} WHEN {sql} > {upper} THEN {upper} ELSE {sql} END", params
 
     def deconstruct(self) -> Any:

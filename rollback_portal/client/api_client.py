@@ -59,12 +59,16 @@ class PortalClient:
     """A client for one portal, authenticated with one token."""
 
     def __init__(self, url: str, token: str) -> None:
-        self.url, self._token = url.rstrip("/").removesuffix("/api/v1"), token
+        self.url = url.rstrip("/").removesuffix("/api/v1")
+        self._token = token
         self.timeout_seconds = REQUEST_TIMEOUT_SECONDS
         self._opener = urllib.request.build_opener(_NoRedirectHandler)
 
     def get(self, path: str, **query: object) -> Any:
-        """Return the JSON at `path`, following a merge. Raises RejectedError or UnavailableError."""
+        """Return the JSON at `path`. If that resource was merged into another, return the other one.
+
+        Raises RejectedError or UnavailableError.
+        """
         params = {name: value for name, value in query.items() if value is not None}
         target = f"{path}?{urlencode(params)}" if params else path
         try:
@@ -73,7 +77,8 @@ class PortalClient:
             if rejection.problem.get("status") != MOVED_STATUS:
                 raise
             # The portal names a path of its own API, so the token still goes only to the configured URL.
-            return self._request_json("GET", str(rejection.problem["location"]).removeprefix("/api/v1"))
+            new_path = str(rejection.problem["location"]).removeprefix("/api/v1")
+            return self._request_json("GET", new_path)
 
     def patch(self, path: str, body: Mapping[str, object]) -> Any:
         """PATCH a resource and return it. Raises RejectedError or UnavailableError."""
@@ -94,8 +99,14 @@ class PortalClient:
 
         Empty fields are omitted, except those named in `keep_empty`. None is always omitted.
         """
-        fields = {name: value for name, value in body.items() if value is not None}
-        payload = {name: value for name, value in fields.items() if name in keep_empty or value not in ("", [], {})}
+        payload = {}
+        for name, value in body.items():
+            if value is None:
+                continue
+            is_empty = value in ("", [], {})
+            if not is_empty or name in keep_empty:
+                payload[name] = value
+
         idempotency_key = str(uuid.uuid4())
         for delay in RETRY_DELAYS_SECONDS:
             try:
@@ -103,9 +114,12 @@ class PortalClient:
             except UnavailableError:
                 time.sleep(delay)
             except RejectedError as rejection:
-                if rejection.code != "in_flight":
+                is_still_processing = rejection.code == "in_flight"
+                if not is_still_processing:
                     raise
                 time.sleep(delay)
+
+        # The last attempt reports its error to the user.
         try:
             return self._request_json("POST", path, payload, idempotency_key)
         except UnavailableError as error:
@@ -135,10 +149,15 @@ class PortalClient:
         raise UnavailableError(f"{self.url} closed the event stream.")
 
     def _request_json(self, method: str, path: str, body: object = None, idempotency_key: str = "") -> Any:
-        headers = {} if body is None else {"Content-Type": "application/json"}
-        headers |= {"Idempotency-Key": idempotency_key} if idempotency_key else {}
-        encoded_body = None if body is None else json.dumps(body).encode()
-        with self._open(self._build_request(method, path, headers, encoded_body), self.timeout_seconds) as response:
+        headers = {}
+        encoded_body = None
+        if body is not None:
+            headers["Content-Type"] = "application/json"
+            encoded_body = json.dumps(body).encode()
+        if idempotency_key:
+            headers["Idempotency-Key"] = idempotency_key
+        request = self._build_request(method, path, headers, encoded_body)
+        with self._open(request, self.timeout_seconds) as response:
             try:
                 return json.load(response)
             except (OSError, http.client.HTTPException, ValueError):
@@ -150,9 +169,10 @@ class PortalClient:
         self, method: str, path: str, headers: dict[str, str], data: bytes | None = None
     ) -> urllib.request.Request:
         base_headers = {"Authorization": f"Bearer {self._token}", "User-Agent": f"rollback-portal/{VERSION}"}
+        quoted_path = quote(path, safe="/?&=%+")  # the path may end with an encoded query string
         # The URL's scheme was validated as http or https.
         return urllib.request.Request(  # noqa: S310
-            f"{self.url}/api/v1{quote(path, safe='/?&=%+')}", data, {**base_headers, **headers}, method=method
+            f"{self.url}/api/v1{quoted_path}", data, {**base_headers, **headers}, method=method
         )
 
     def _open(self, request: urllib.request.Request, timeout: float) -> http.client.HTTPResponse:
@@ -163,10 +183,11 @@ class PortalClient:
                 raise self._convert_http_error(error) from None
         except (OSError, http.client.HTTPException) as error:
             reason = getattr(error, "reason", error)
+            never_connected = isinstance(reason, ConnectionRefusedError | socket.gaierror)
             raise UnavailableError(
                 f"Could not reach {self.url} ({reason}). Check your network connection and PORTAL_URL, or run "
                 f"`{format_command('portal doctor')}` on the server.",
-                may_have_arrived=not isinstance(reason, ConnectionRefusedError | socket.gaierror),
+                may_have_arrived=not never_connected,
             ) from None
         return response
 
@@ -179,29 +200,31 @@ class PortalClient:
             )
         try:
             problem = json.load(error)
-            problem["detail"]  # raises unless this is one of the portal's error documents
+            detail = problem["detail"]  # raises unless this is one of the portal's error documents
         except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
             return UnavailableError(
                 f"{self.url} returned {error.code} {error.reason}. The response is not a Rollback Portal API response."
             )
         if error.code >= 500:
-            return UnavailableError(str(problem["detail"]))
-        token_advice = f"Create an API token at {self.url}/profile/ and set PORTAL_TOKEN."
-        return RejectedError(
-            problem, token_advice if problem.get("code") in {"unauthenticated", "scope_missing"} else ""
-        )
+            return UnavailableError(str(detail))
+        if problem.get("code") in {"unauthenticated", "scope_missing"}:
+            return RejectedError(problem, f"Create an API token at {self.url}/profile/ and set PORTAL_TOKEN.")
+        return RejectedError(problem)
 
 
 def from_environment() -> PortalClient:
     """Build a client from PORTAL_URL and PORTAL_TOKEN. Raises UsageError if either is missing or invalid."""
-    url, token = os.environ.get("PORTAL_URL", "").strip(), os.environ.get("PORTAL_TOKEN", "").strip()
+    url = os.environ.get("PORTAL_URL", "").strip()
+    token = os.environ.get("PORTAL_TOKEN", "").strip()
     if not url or not token:
-        missing = " and ".join(name for name, value in (("PORTAL_URL", url), ("PORTAL_TOKEN", token)) if not value)
+        variables = {"PORTAL_URL": url, "PORTAL_TOKEN": token}
+        missing = " and ".join(name for name, value in variables.items() if not value)
         raise UsageError(
             f"Set {missing}. PORTAL_URL is the portal's base URL, such as https://portal.example.com. Create "
             "an API token on your profile page."
         )
-    if urlsplit(url).scheme not in {"http", "https"} or not urlsplit(url).hostname:
+    parsed_url = urlsplit(url)
+    if parsed_url.scheme not in {"http", "https"} or not parsed_url.hostname:
         raise UsageError(f"Invalid PORTAL_URL {url}: expected a URL such as https://portal.example.com.")
     if not (token.isascii() and token.isprintable()):
         raise UsageError("PORTAL_TOKEN contains invalid characters. Copy the token again.")

@@ -97,13 +97,17 @@ COMMANDS: dict[str, Command[Any]] = {
 def main(arguments: Sequence[str]) -> int:
     """Run one subcommand and return its exit code."""
     args = _build_parser().parse_args(arguments)
-    command, program_name = COMMANDS[args.command], format_command(f"portal {args.command}")
+    command = COMMANDS[args.command]
+    program_name = format_command(f"portal {args.command}")
     for stream in (sys.stdout, sys.stderr):
         stream.reconfigure(errors="replace")  # type: ignore[union-attr]  # the terminal may lack a character
     try:
         result = command.run(from_environment(), args)
         if command.format_result:
-            print(json.dumps(result, ensure_ascii=False, indent=2) if args.json else command.format_result(result))
+            if args.json:
+                print(json.dumps(result, ensure_ascii=False, indent=2))
+            else:
+                print(command.format_result(result))
         return command.get_exit_code(result)
     except UsageError as usage_error:
         print_message(f"{program_name}: {usage_error}")
@@ -193,6 +197,7 @@ def _add_affect_arguments(affect: ArgumentParser) -> None:
 
 
 def _add_correction_arguments(declare: ArgumentParser, resolve: ArgumentParser, edit: ArgumentParser) -> None:
+    """Add the arguments of `resolve` and `edit`, and the start and end time options that `declare` shares."""
     resolve.add_argument("incident", nargs="?", metavar="INC-12", help="incident (default: the only open incident)")
     resolve.add_argument("--note", help="internal note on how it was resolved")
     resolve.add_argument(

@@ -27,7 +27,11 @@ def build_stages(args: Namespace, inputs: dict[str, str]) -> list[list[dict[str,
     if args.service or args.environment:
         raise UsageError("Use either --stage, or --service and --environment.")
     shared = {"playbook": args.playbook, "target": args.target, "inputs": inputs, "reason": args.reason or ""}
-    return [[{**shared, **_parse_member(text.strip())} for text in stage.split(",")] for stage in args.stage]
+    stages: list[list[dict[str, object]]] = []
+    for stage_option in args.stage:
+        members = [_parse_member(text.strip()) for text in stage_option.split(",")]
+        stages.append([{**shared, **member} for member in members])
+    return stages
 
 
 def _parse_member(text: str) -> dict[str, str]:
@@ -35,16 +39,18 @@ def _parse_member(text: str) -> dict[str, str]:
     service, _, environment = location.partition("/")
     if not service or not environment:
         raise UsageError(f"Invalid --stage entry “{text}”: expected SERVICE/ENVIRONMENT or SERVICE/ENVIRONMENT=TARGET.")
-    return {"service": service, "environment": environment, **({"target": target} if target else {})}
+    member = {"service": service, "environment": environment}
+    if target:
+        member["target"] = target
+    return member
 
 
 def format_proposal(group: RollbackGroup) -> str:
     """Return the group's status and the suggested next commands."""
     reference = group["reference"]
-    next_commands = (
-        f"Next: {format_command(f'portal watch {reference}')}. Approvers: "
-        f"{format_command(f'portal approve {reference}')}."
-    )
+    watch_command = format_command(f"portal watch {reference}")
+    approve_command = format_command(f"portal approve {reference}")
+    next_commands = f"Next: {watch_command}. Approvers: {approve_command}."
     return "\n".join([*list_status_lines(group), group["html_url"], next_commands])
 
 
@@ -54,15 +60,22 @@ def format_title(group: RollbackGroup) -> str:
 
 def format_status(group: RollbackGroup) -> str:
     """Return who must still approve, or the state and stage once approval is over."""
-    approvals, state = group["approvals"], group["state"]
+    approvals = group["approvals"]
+    state = group["state"]
+    # An entry such as "sre|owner" is one vote that either role may cast.
     missing = [role.replace("|", " or ") for role in approvals["missing"]]
     if approvals["needs_confirmation"]:
         missing.append("confirmation of the plans that need no approval")
     if missing:
-        return sanitise(f"waiting for {' and '.join(missing)}, expires {format_time(approvals['expires_at'])}")
+        waiting_for = " and ".join(missing)
+        expiry = format_time(approvals["expires_at"])
+        return sanitise(f"waiting for {waiting_for}, expires {expiry}")
+
     label = STATE_LABELS.get(state, state)
     is_in_progress = group["current_stage"] and not group["finished_at"]
-    return f"{label} (stage {group['current_stage']} of {len(group['stages'])})" if is_in_progress else label
+    if is_in_progress:
+        return f"{label} (stage {group['current_stage']} of {len(group['stages'])})"
+    return label
 
 
 def list_status_lines(group: RollbackGroup) -> list[str]:
@@ -85,7 +98,8 @@ def iter_review_lines(portal: PortalClient, group: RollbackGroup) -> Iterator[st
     previous_details: list[str] = []
     for stage in group["stages"]:
         for member in stage["members"]:
-            yield sanitise(f"{_format_member(stage, member)} (serving {format_live_release(member['serving'])})")
+            serving = format_live_release(member["serving"])
+            yield sanitise(f"{_format_member(stage, member)} (serving {serving})")
             run: Rollback = portal.get(f"/rollbacks/{member['id']}")
             details = [*iter_impact_lines(run), *iter_plan_lines(run)]
             if details == previous_details:

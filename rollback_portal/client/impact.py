@@ -15,13 +15,17 @@ def iter_impact_lines(rollback: Rollback) -> Iterator[str]:
     if code_changes := rollback.get("code_changes"):
         yield from map(sanitise, _iter_code_change_lines(code_changes))
     if dependents := rollback.get("dependent_services"):
-        yield sanitise(f"Dependent services: {', '.join(_format_dependent(dependent) for dependent in dependents)}")
+        dependent_names = ", ".join(_format_dependent(dependent) for dependent in dependents)
+        yield sanitise(f"Dependent services: {dependent_names}")
 
 
 def iter_plan_lines(rollback: Rollback) -> Iterator[str]:
     """Yield a rollback's steps, then its warnings."""
-    yield from (f"{step['position']:2}  {step['name']}" for step in rollback["steps"])
-    yield from (f"!   {finding['text']}" for finding in rollback.get("findings", ()) if finding["level"] != "ok")
+    for step in rollback["steps"]:
+        yield f"{step['position']:2}  {step['name']}"
+    for finding in rollback.get("findings", ()):
+        if finding["level"] != "ok":
+            yield f"!   {finding['text']}"
 
 
 def _iter_code_change_lines(code_changes: CodeChanges) -> Iterator[str]:
@@ -32,8 +36,9 @@ def _iter_code_change_lines(code_changes: CodeChanges) -> Iterator[str]:
             continue
         entries = commit_range["pull_requests"] or commit_range["commits"]
         for entry in entries[:MAX_LISTED_CHANGES]:
-            label = entry.get("reference") or entry["sha"][:7]
-            yield f"  {sign} {label}  {entry['title']} ({entry['author'] or 'unknown author'})"
+            label = entry.get("reference") or entry["sha"][:7]  # a pull request's reference or a commit's short hash
+            author = entry["author"] or "unknown author"
+            yield f"  {sign} {label}  {entry['title']} ({author})"
         if len(entries) > MAX_LISTED_CHANGES:
             yield f"  {sign} …"
         if commit_range["url"]:
