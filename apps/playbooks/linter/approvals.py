@@ -32,26 +32,31 @@ def iter_approval_rules(definition: Definition) -> Iterator[tuple[str, Approvals
 def iter_checklist_items(definition: Definition) -> Iterator[tuple[str, ChecklistItem]]:
     """Yield the path and item of every checklist and verification item."""
     for index, checklist in enumerate(definition.checklists):
-        yield from (
-            (f"checklists[{index}].items[{item_index}]", item) for item_index, item in enumerate(checklist.items)
-        )
+        for item_index, item in enumerate(checklist.items):
+            yield f"checklists[{index}].items[{item_index}]", item
     for index, stage in enumerate(definition.verification):
-        yield from ((f"verification[{index}].items[{item_index}]", item) for item_index, item in enumerate(stage.items))
+        for item_index, item in enumerate(stage.items):
+            yield f"verification[{index}].items[{item_index}]", item
 
 
 def _iter_role_references(definition: Definition) -> Iterator[tuple[str, str, str]]:
     """Yield `(path, role, field)` for every role that the playbook names."""
     for path, rule in iter_approval_rules(definition):
-        yield from ((path, role, "approvals") for role in rule.roles)
-        yield from ((path, role, "notify_afterwards") for role in rule.told_after)
-        yield from ((path, role, "escalation_policy") for level in rule.ladder for role in level.roles)
-    yield from (("reviewers", role, "reviewers") for role in definition.reviewers)
-    yield from ((path, item.role, "items") for path, item in iter_checklist_items(definition) if item.role)
-    yield from (
-        (f"contacts[{index}]", contact.role, "contacts")
-        for index, contact in enumerate(definition.contacts)
-        if contact.role
-    )
+        for role in rule.roles:
+            yield path, role, "approvals"
+        for role in rule.told_after:
+            yield path, role, "notify_afterwards"
+        for level in rule.ladder:
+            for role in level.roles:
+                yield path, role, "escalation_policy"
+    for role in definition.reviewers:
+        yield "reviewers", role, "reviewers"
+    for path, item in iter_checklist_items(definition):
+        if item.role:
+            yield path, item.role, "items"
+    for index, contact in enumerate(definition.contacts):
+        if contact.role:
+            yield f"contacts[{index}]", contact.role, "contacts"
 
 
 def check_approval_required(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -78,9 +83,11 @@ def check_approval_required(definition: Definition, catalogue: Catalogue) -> Ite
 
 def check_roles_exist(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn about unknown roles; a typo would leave no one to ask."""
+    if not catalogue.people_roles:
+        return
     reported: set[str] = set()
     for path, role, field in _iter_role_references(definition):
-        if catalogue.people_roles and role not in catalogue.people_roles | reported:
+        if role not in catalogue.people_roles and role not in reported:
             reported.add(role)
             message = f"Unknown role “{role}” in {field}."
             yield warning("unknown_role", path, message, "Correct the role slug or create the role.", subject=[role])
@@ -93,35 +100,37 @@ def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) 
         return
     reported: set[str] = set()
     for path, rule in iter_approval_rules(definition):
-        slot_roles = [
-            [role for role in slot if role in holders] for slot in expand_slots(build_rule(rule, "").required_approvers)
-        ]
-        if not all(slot_roles):
-            continue  # unknown roles are reported by check_roles_exist
-        candidates = [_get_role_holders(holders, slot) for slot in slot_roles]
-        if unfilled_slots := find_unfillable_slots(candidates):
-            role_list = join_names([f"“{role}”" for role in slot_roles[unfilled_slots[0]]], "or")
-            message = f"Not enough eligible approvers have the role {role_list}."
-            finding = warning(
-                "nobody_holds",
-                path,
-                message,
-                "Assign the role to an active user.",
-                subject=["approvers", slot_roles[unfilled_slots[0]]],
-            )
-        elif _depends_on_proposer(holders, candidates):
-            message = "If the incident commander is the requester, there are not enough eligible approvers."
-            finding = warning(
-                "only_the_requester",
-                path,
-                message,
-                "Allow another role to approve, or assign the role to a second user.",
-            )
-        else:
-            continue
-        if finding.message not in reported:
+        finding = _find_approver_shortage(path, rule, holders)
+        if finding and finding.message not in reported:
             reported.add(finding.message)
             yield finding
+
+
+def _find_approver_shortage(path: str, rule: Approvals, holders: RoleHolders) -> Finding | None:
+    """Return a warning if the rule's approver slots (one per required vote) cannot be filled by different users."""
+    slots = expand_slots(build_rule(rule, "").required_approvers)
+    roles_per_slot = []
+    for slot in slots:
+        known_roles = [role for role in slot if role in holders]
+        if not known_roles:
+            return None  # unknown roles are reported by check_roles_exist
+        roles_per_slot.append(known_roles)
+
+    candidates = [_get_role_holders(holders, roles) for roles in roles_per_slot]
+    if unfilled_indexes := find_unfillable_slots(candidates):
+        unfilled_roles = roles_per_slot[unfilled_indexes[0]]
+        message = f"Not enough eligible approvers have the role {_format_roles(unfilled_roles)}."
+        advice = "Assign the role to an active user."
+        return warning("nobody_holds", path, message, advice, subject=["approvers", unfilled_roles])
+    if _depends_on_proposer(holders, candidates):
+        message = "If the incident commander is the requester, there are not enough eligible approvers."
+        advice = "Allow another role to approve, or assign the role to a second user."
+        return warning("only_the_requester", path, message, advice)
+    return None
+
+
+def _format_roles(roles: Sequence[str]) -> str:
+    return join_names([f"“{role}”" for role in roles], "or")
 
 
 def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -130,30 +139,28 @@ def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> 
     if role_permissions is None:
         return
     for path, rule in iter_approval_rules(definition):
-        step_match = STEP_PATH_RE.match(path)
-        approved_part = replace(definition, steps=(definition.steps[int(step_match[1])],)) if step_match else definition
-        situation = Situation(
-            "rollback.start", scopes=(ANY_PRODUCTION_SCOPE,), impacts=get_playbook_impacts(approved_part, catalogue)
-        )
-        required_permission = situation.elevated_permission or APPROVE
-        for roles in expand_slots(build_rule(rule, "").required_approvers):
-            if (
-                all(role in role_permissions and required_permission not in role_permissions[role] for role in roles)
-                and roles
-            ):
-                role_list = join_names([f"“{role}”" for role in roles], "or")
+        permission = _get_required_permission(definition, path, catalogue)
+        unauthorised_roles = {role for role, granted in role_permissions.items() if permission not in granted}
+        slots = expand_slots(build_rule(rule, "").required_approvers)
+        for roles in slots:
+            if roles and all(role in unauthorised_roles for role in roles):
                 message = (
-                    f"Required approver {role_list} lacks permission to {PERMISSION_LABELS[required_permission]}, "
+                    f"Required approver {_format_roles(roles)} lacks permission to {PERMISSION_LABELS[permission]}, "
                     "so this playbook cannot run in production."
                 )
-                yield warning(
-                    "may_not_approve",
-                    path,
-                    message,
-                    "Use a role that has this permission, or grant it to this role.",
-                    subject=[roles, required_permission],
-                )
+                advice = "Use a role that has this permission, or grant it to this role."
+                yield warning("may_not_approve", path, message, advice, subject=[roles, permission])
                 break
+
+
+def _get_required_permission(definition: Definition, rule_path: str, catalogue: Catalogue) -> str:
+    """Return the permission that approvers need in production. A step's own approval rule covers only that step."""
+    if step_match := STEP_PATH_RE.match(rule_path):
+        step_index = int(step_match[1])
+        definition = replace(definition, steps=(definition.steps[step_index],))
+    impacts = get_playbook_impacts(definition, catalogue)
+    situation = Situation("rollback.start", scopes=(ANY_PRODUCTION_SCOPE,), impacts=impacts)
+    return situation.elevated_permission or APPROVE
 
 
 def _get_role_holders(holders: RoleHolders, roles: Sequence[str]) -> list[str]:
@@ -163,10 +170,13 @@ def _get_role_holders(holders: RoleHolders, roles: Sequence[str]) -> list[str]:
 def _depends_on_proposer(holders: RoleHolders, candidates: Sequence[Sequence[str]]) -> bool:
     """Return True if the approver slots cannot be filled, whichever incident commander is the requester."""
     proposers = holders.get(PROPOSER_ROLE, frozenset())
-    return bool(proposers and candidates) and all(
-        find_unfillable_slots([[person for person in slot if person != proposer] for slot in candidates])
-        for proposer in proposers
-    )
+    if not proposers or not candidates:
+        return False
+    for proposer in proposers:
+        other_candidates = [[person for person in slot if person != proposer] for slot in candidates]
+        if not find_unfillable_slots(other_candidates):
+            return False
+    return True
 
 
 def check_notified_roles_have_holders(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -176,10 +186,11 @@ def check_notified_roles_have_holders(definition: Definition, catalogue: Catalog
         return
     for path, rule in iter_approval_rules(definition):
         recipients: list[tuple[Sequence[str], int | None]] = [(level.roles, level.minutes) for level in rule.ladder]
-        for roles, minutes in [*recipients, (rule.told_after, None)]:
+        recipients.append((rule.told_after, None))  # the notify_afterwards roles have no escalation delay
+        for roles, minutes in recipients:
             known_roles = [role for role in roles if role in holders]
             if known_roles and not _get_role_holders(holders, known_roles):
-                role_list = join_names([f"“{role}”" for role in known_roles], "or")
+                role_list = _format_roles(known_roles)
                 field = "notify_afterwards" if minutes is None else f"the escalation level at {minutes} min"
                 yield warning(
                     "nobody_holds",
@@ -193,20 +204,17 @@ def check_notified_roles_have_holders(definition: Definition, catalogue: Catalog
 def check_reviewers_distinct(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn unless each reviewer role can be filled by a different person."""
     holders = catalogue.context.holders
-    roles = [role for role in definition.reviewers if holders and role in holders]
-    if holders is None or not roles:
+    if holders is None:
         return
+    roles = [role for role in definition.reviewers if role in holders]
+    if not roles:
+        return
+    candidates = [_get_role_holders(holders, [role]) for role in roles]
     vacant_roles = [role for role in roles if not holders[role]]
     if vacant_roles:
-        role_list = join_names([f"“{role}”" for role in vacant_roles], "or")
-        yield warning(
-            "nobody_holds",
-            "reviewers",
-            f"No user has the reviewer role {role_list}.",
-            "Assign the role to a user.",
-            subject=[*vacant_roles],
-        )
-    elif find_unfillable_slots([_get_role_holders(holders, [role]) for role in roles]):
+        message = f"No user has the reviewer role {_format_roles(vacant_roles)}."
+        yield warning("nobody_holds", "reviewers", message, "Assign the role to a user.", subject=vacant_roles)
+    elif find_unfillable_slots(candidates):
         message = f"The {len(roles)} reviewer roles cannot be filled by {len(roles)} different users."
         yield warning(
             "same_reviewer", "reviewers", message, "Use a role that is held by a different user.", subject=[*roles]

@@ -28,9 +28,11 @@ def iter_checks(definition: Definition) -> Iterator[tuple[str, str, Check]]:
 def check_provider_checks_exist(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report provider checks that no provider in that role implements."""
     known_uses = {use for use, _ in catalogue.checks_by_use}
+    if not known_uses and not catalogue.actions_by_use:
+        return  # an empty catalogue gives nothing to validate against
     for path, subject, check in iter_checks(definition):
         use, role = check.use, check.role
-        if not use or catalogue.get_checks(use) or not (known_uses or catalogue.actions_by_use):
+        if not use or catalogue.get_checks(use):
             continue
         role_checks = sorted(known_use for known_use in known_uses if known_use.startswith(f"{role}."))
         advice = (
@@ -48,20 +50,18 @@ def check_provider_parameters(definition: Definition, catalogue: Catalogue) -> I
         provider_checks = catalogue.get_checks(check.use)
         reasons = [_get_parameter_error(check, provider_check) for provider_check in provider_checks]
         if provider_checks and all(reasons):
-            accepted_names = (
-                ", ".join(parameter.name for parameter in provider_checks[0].check.list_parameters()) or "none"
-            )
+            parameters = provider_checks[0].check.list_parameters()
+            accepted_names = ", ".join(parameter.name for parameter in parameters) or "none"
             message = f"{subject} has invalid parameters: {reasons[0]}"
             yield error("wrong_check", path, message, f"Parameters of {check.use}: {accepted_names}.")
 
 
 def check_row_count_position(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report row count checks that are not after a change in the run. The baseline is taken before the first change."""
-    row_count_uses = {
-        use
-        for use, provider_checks in catalogue.checks_by_use
-        if any(provider_check.check.counts for provider_check in provider_checks)
-    }
+    row_count_uses = set()
+    for use, provider_checks in catalogue.checks_by_use:
+        if any(provider_check.check.counts for provider_check in provider_checks):
+            row_count_uses.add(use)
     change_indexes = [index for index, step in enumerate(definition.steps) if not isinstance(step, CheckStep)]
     for path, subject, check in iter_checks(definition):
         if check.use not in row_count_uses:
@@ -69,7 +69,9 @@ def check_row_count_position(definition: Definition, catalogue: Catalogue) -> It
         if not path.startswith("steps"):
             message = f"{subject} compares row counts with a baseline that is not available after the run."
             yield error("wrong_check", path, message, "Move this check to the steps of the run.")
-        elif not change_indexes or int(path.removeprefix("steps[").removesuffix("]")) < change_indexes[0]:
+            continue
+        step_index = int(path.removeprefix("steps[").removesuffix("]"))
+        if not change_indexes or step_index < change_indexes[0]:
             message = f"{subject} compares row counts before any change is made."
             yield error("wrong_check", path, message, "Move this check after the steps that make changes.")
 
@@ -78,7 +80,10 @@ def check_urls_allowed(definition: Definition, catalogue: Catalogue) -> Iterator
     """Report check URLs that are private or malformed (SSRF protection). DNS names are resolved at run time only."""
     policy = replace(egress_policy.get_environment_policy(), lookup=_refuse_dns_lookup)
     for path, subject, check in iter_checks(definition):
-        if not check.url or any(iter_nested_names(check.url)):
+        if not check.url:
+            continue
+        has_placeholders = any(iter_nested_names(check.url))
+        if has_placeholders:
             continue
         try:
             egress_policy.validate_url(check.url, policy, public_ports=PUBLIC_PORTS)
@@ -93,13 +98,18 @@ def _refuse_dns_lookup(host: str, seconds: float) -> Sequence[egress_policy.IPAd
 
 def _get_parameter_error(check: Check, provider_check: ProviderCheck) -> str:
     """Return the first parameter error, or "". Values with placeholders are validated later, when planning."""
-    if not any(iter_nested_names(check.parameters)):
-        return " ".join(provider_check.provider.validate_check(ActionCall(check.name, check.parameters))[:1])
+    has_placeholders = any(iter_nested_names(check.parameters))
+    if not has_placeholders:
+        errors = provider_check.provider.validate_check(ActionCall(check.name, check.parameters))
+        return errors[0] if errors else ""
+
     declared = {parameter.name: parameter for parameter in provider_check.check.list_parameters()}
     values = match_keys(check.parameters, declared)
     for name, parameter in declared.items():
         value = values.get(name)
-        if not any(iter_nested_names(value)) and (problem := parameter.get_error(value)):
+        if any(iter_nested_names(value)):
+            continue
+        if problem := parameter.get_error(value):
             return problem
     unknown_name = next((name for name in values if name not in declared), "")
     return f"{provider_check.check.title} has no parameter “{unknown_name}”." if unknown_name else ""

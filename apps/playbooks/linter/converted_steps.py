@@ -15,7 +15,8 @@ from apps.playbooks.linter.steps import enumerate_actions, enumerate_steps
 
 def check_rollback_not_repeated(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if two steps send the same rollback to one connection, with no other release change between them."""
-    previous_position, previous = 0, None
+    previous = None  # the last hosting step that changed the live release
+    previous_position = 0
     for position, step in enumerate_actions(definition):
         actions = [candidate.action for candidate in catalogue.get_actions(step.use)]
         moves_traffic = any(action.serves_traffic for action in actions)
@@ -26,11 +27,13 @@ def check_rollback_not_repeated(definition: Definition, catalogue: Catalogue) ->
                 "workloads, add them to the connection and remove this step, or give each its own service."
             )
             yield warning("repeated_rollback", f"steps[{position - 1}]", message, advice)
-        if step.role == "hosting" and (moves_traffic or any(action.changes_release for action in actions)):
+        changes_release = moves_traffic or any(action.changes_release for action in actions)
+        if step.role == "hosting" and changes_release:
             previous_position, previous = position, step
 
 
 def _is_same_call(step: ActionStep, other: ActionStep) -> bool:
+    """Return True if the steps send the same request, and the conditions of one imply those of the other."""
     conditions, other_conditions = set(step.only_if), set(other.only_if)
     run_together = conditions <= other_conditions or other_conditions <= conditions
     return run_together and step.use == other.use and step.parameters == other.parameters
@@ -43,7 +46,8 @@ def check_destructive_alternatives(definition: Definition, catalogue: Catalogue)
             continue
         are_converted = previous.replaces and step.replaces
         are_destructive = is_destructive(previous, catalogue) and is_destructive(step, catalogue)
-        if are_converted and are_destructive and previous.role == step.role and previous.only_if == step.only_if:
+        has_same_context = previous.role == step.role and previous.only_if == step.only_if
+        if are_converted and are_destructive and has_same_context:
             message = (
                 f"Steps {position - 1} and {position} are irreversible, and both run on the {step.role} connection."
             )
@@ -52,18 +56,22 @@ def check_destructive_alternatives(definition: Definition, catalogue: Catalogue)
 
 
 def check_command_provider_connected(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if a hosting action replaces the command of another provider than a service is connected to."""
+    """Warn if a hosting action was converted from one provider's command, but a service is hosted on another."""
     hosts = catalogue.get_hosts(definition)
     for position, step in enumerate_actions(definition):
         if step.role != "hosting" or not hosts:
             continue
-        declarations = (match.declaration for match in Script(step.replaces).matches.values())
-        providers = {other.provider.slug: other.provider.name for other in declarations if other.use == step.use}
-        other_hosts = sorted(hosts.difference(providers))
-        if providers and other_hosts:
-            names = {candidate.provider: candidate.name for candidate in catalogue.get_actions("hosting.rollback")}
-            host_names = " or ".join(names.get(host, host) for host in other_hosts)
-            provider_names = " or ".join(providers.values())
+        command_providers = {}
+        for match in Script(step.replaces).matches.values():
+            declaration = match.declaration
+            if declaration.use == step.use:
+                command_providers[declaration.provider.slug] = declaration.provider.name
+        other_hosts = sorted(hosts.difference(command_providers))
+        if command_providers and other_hosts:
+            rollback_actions = catalogue.get_actions("hosting.rollback")
+            display_names = {action.provider: action.name for action in rollback_actions}
+            host_names = " or ".join(display_names.get(host, host) for host in other_hosts)
+            provider_names = " or ".join(command_providers.values())
             message = f"Step {position} replaces a command for {provider_names}, but would act on {host_names}."
             advice = "Limit the playbook to the services that the command is for, or make the step manual again."
             yield warning("other_provider", f"steps[{position - 1}]", message, advice, subject=other_hosts)

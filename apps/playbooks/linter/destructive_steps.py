@@ -45,9 +45,12 @@ def is_data_restore(step: Step, catalogue: Catalogue) -> bool:
 def check_destructive_steps_approved(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a destructive step can run without approval at any severity."""
     unapproved_severities = get_unapproved_severities(definition)
+    if not unapproved_severities:
+        return
+    is_never_approved = len(unapproved_severities) == len(SEVERITIES)
+    scope = "" if is_never_approved else f" at {', '.join(unapproved_severities)}"
     for index, step in enumerate(definition.steps):
-        if unapproved_severities and step.approvals is None and is_destructive(step, catalogue):
-            scope = "" if len(unapproved_severities) == len(SEVERITIES) else f" at {', '.join(unapproved_severities)}"
+        if step.approvals is None and is_destructive(step, catalogue):
             message = f"Step {index + 1} is irreversible but requires no approval{scope}."
             advice = "Add approvals to this step, or require approval for that severity."
             yield warning("destroys_unasked", f"steps[{index}]", message, advice, subject=[*unapproved_severities])
@@ -64,19 +67,15 @@ def check_backup_before_overwrite(definition: Definition, catalogue: Catalogue) 
 
 
 def _needs_backup(step: Step, catalogue: Catalogue) -> bool:
+    """Return True if the step can never be undone, or restores data without a preview of the data loss."""
     if not isinstance(step, ActionStep):
         return is_data_restore(step, catalogue)
-    provider_actions = [
-        provider_action
-        for provider_action in catalogue.get_actions(step.use)
-        if provider_action.action.risk is Risk.DESTRUCTIVE
-    ]
-    lacks_preview = is_data_restore(step, catalogue) and not all(
-        provider_action.reports_loss for provider_action in provider_actions
-    )
-    return lacks_preview or any(
-        provider_action.action.reversibility is Reversibility.NEVER for provider_action in provider_actions
-    )
+    candidates = catalogue.get_actions(step.use)
+    destructive = [candidate for candidate in candidates if candidate.action.risk is Risk.DESTRUCTIVE]
+    has_loss_preview = all(candidate.reports_loss for candidate in destructive)
+    if is_data_restore(step, catalogue) and not has_loss_preview:
+        return True
+    return any(candidate.action.reversibility is Reversibility.NEVER for candidate in destructive)
 
 
 def _is_backup_step(step: Step) -> bool:
@@ -87,17 +86,21 @@ def _is_backup_step(step: Step) -> bool:
 
 def check_rollback_verified(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if no verification follows a step that moves traffic or restores data."""
-    last_verification = max(
-        (index for index, step in enumerate(definition.steps) if _is_verification_step(step)), default=-1
-    )
+    verification_indexes = [index for index, step in enumerate(definition.steps) if _is_verification_step(step)]
+    last_verification = max(verification_indexes, default=-1)
     for index, step in enumerate(definition.steps):
-        moves_traffic = isinstance(step, ActionStep) and (
-            step.use == "hosting.rollback"
-            or any(provider_action.action.serves_traffic for provider_action in catalogue.get_actions(step.use))
-        )
-        if (moves_traffic or is_data_restore(step, catalogue)) and last_verification <= index:
+        needs_verification = _moves_traffic(step, catalogue) or is_data_restore(step, catalogue)
+        if needs_verification and last_verification <= index:
             message = f"No check verifies the service after step {index + 1}."
             yield warning("not_verified", f"steps[{index}]", message, "Add a check after this step.")
+
+
+def _moves_traffic(step: Step, catalogue: Catalogue) -> bool:
+    if not isinstance(step, ActionStep):
+        return False
+    if step.use == "hosting.rollback":
+        return True
+    return any(provider_action.action.serves_traffic for provider_action in catalogue.get_actions(step.use))
 
 
 def _is_verification_step(step: Step) -> bool:
@@ -111,11 +114,11 @@ def check_no_force_push(definition: Definition, catalogue: Catalogue) -> Iterato
     """
     has_revert = any(isinstance(step, ActionStep) and "revert" in step.action for step in definition.steps)
     for index, step in enumerate(definition.steps):
-        is_automated = (
-            isinstance(step, ActionStep) and step.use == "code.reset_branch" and not (has_revert or step.only_if)
-        )
-        manual_match = isinstance(step, HumanStep) and FORCE_PUSH_RE.search(step.instructions)
-        if is_automated or manual_match:
+        is_reset = isinstance(step, ActionStep) and step.use == "code.reset_branch"
+        if is_reset and (has_revert or step.only_if):
+            continue
+        is_manual_force_push = isinstance(step, HumanStep) and FORCE_PUSH_RE.search(step.instructions)
+        if is_reset or is_manual_force_push:
             message = f"Step {index + 1} force-pushes the branch, which discards its newer commits."
             advice = "Use code.revert_pull_request to undo the change without losing later commits."
             yield warning("forced_push", f"steps[{index}]", message, advice)

@@ -51,9 +51,11 @@ class Finding:
         """Return a copy with its step, line, column and key set. `document` is the serialized playbook."""
         line, column = source_map.locate(self.path)
         step_match = STEP_PATH_RE.match(self.path)
+        step_number = int(step_match[1]) + 1 if step_match else None
         fingerprint = [self.code, self.subject, resolve_path(document, self.path)]
-        key = hashlib.sha256(json.dumps(fingerprint, sort_keys=True).encode()).hexdigest()[:16]
-        return replace(self, step=int(step_match[1]) + 1 if step_match else None, line=line, column=column, key=key)
+        encoded = json.dumps(fingerprint, sort_keys=True).encode()
+        key = hashlib.sha256(encoded).hexdigest()[:16]
+        return replace(self, step=step_number, line=line, column=column, key=key)
 
 
 def resolve_path(document: object, path: str) -> object:

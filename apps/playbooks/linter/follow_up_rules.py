@@ -27,9 +27,8 @@ RESTORE_POINT_RE = re.compile(
 
 def check_verification_after_restore(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if verification after a restore expects data written later than the restore point."""
-    restore_index = next(
-        (index for index, step in enumerate(definition.steps) if is_data_restore(step, catalogue)), None
-    )
+    restore_indexes = (index for index, step in enumerate(definition.steps) if is_data_restore(step, catalogue))
+    restore_index = next(restore_indexes, None)
     if restore_index is None:
         return
     for path, text in _iter_verification_texts(definition, restore_index):
@@ -42,15 +41,15 @@ def check_verification_after_restore(definition: Definition, catalogue: Catalogu
 
 def _iter_verification_texts(definition: Definition, after_index: int) -> Iterator[tuple[str, str]]:
     """Yield the path and text of each check, manual step and checklist item that follows a step."""
-    for index, step in enumerate(definition.steps[after_index + 1 :], start=after_index + 1):
-        if isinstance(step, CheckStep | HumanStep):
-            yield f"steps[{index}]", f"{step.name}. {getattr(step, 'instructions', '')}"
+    for index, step in enumerate(definition.steps):
+        if index > after_index and isinstance(step, CheckStep | HumanStep):
+            instructions = getattr(step, "instructions", "")
+            yield f"steps[{index}]", f"{step.name}. {instructions}"
     for index, stage in enumerate(definition.verification):
-        yield from (
-            (f"verification[{index}].checks[{check_index}]", check_step.name)
-            for check_index, check_step in enumerate(stage.checks)
-        )
-    yield from ((path, item.text) for path, item in iter_checklist_items(definition))
+        for check_index, check_step in enumerate(stage.checks):
+            yield f"verification[{index}].checks[{check_index}]", check_step.name
+    for path, item in iter_checklist_items(definition):
+        yield path, item.text
 
 
 def check_referenced_playbooks(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -60,14 +59,15 @@ def check_referenced_playbooks(definition: Definition, catalogue: Catalogue) -> 
         if slug == definition.slug:
             message = "fallback_playbook refers to this playbook itself."
             yield warning("leads_nowhere", path, message, "Choose a different fallback playbook.", subject=["self"])
-        elif playbooks is not None and playbooks.get(slug) is None:
-            message = f"Playbook “{slug}” {'is not published' if slug in playbooks else 'was not found'}."
-            advice = (
-                "Publish that playbook first." if slug in playbooks else "Correct the slug or create that playbook."
-            )
-            yield warning(
-                "leads_nowhere", path, message, advice, subject=["unpublished" if slug in playbooks else "missing"]
-            )
+        elif playbooks is None:
+            continue  # the other playbooks are not available to this lint run
+        elif slug not in playbooks:
+            message = f"Playbook “{slug}” was not found."
+            advice = "Correct the slug or create that playbook."
+            yield warning("leads_nowhere", path, message, advice, subject=["missing"])
+        elif playbooks[slug] is None:
+            message = f"Playbook “{slug}” is not published."
+            yield warning("leads_nowhere", path, message, "Publish that playbook first.", subject=["unpublished"])
 
 
 def check_proven_by_references(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:

@@ -113,12 +113,13 @@ class LintReport:
 
 
 def build_report(definition: Definition, catalogue: Catalogue) -> LintReport:
-    """Run every rule against the playbook."""
+    """Run every rule against the playbook. Findings are sorted with errors first, then by position in the source."""
     findings: list[Finding] = []
     passed_count = 0
     for rule in RULES:
         violations = list(rule(definition, catalogue))
-        passed_count += not violations
+        if not violations:
+            passed_count += 1
         findings.extend(violations)
     serialized = to_document(definition) if findings else {}
     findings = [finding.with_location(definition.source_map, serialized) for finding in findings]

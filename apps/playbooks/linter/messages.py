@@ -69,7 +69,8 @@ def _iter_step_messages(definition: Definition) -> Iterator[tuple[int, str, str]
     for index, step in enumerate(definition.steps):
         if isinstance(step, ActionStep) and step.is_message:
             parameters = {name: value for name, value in step.parameters.items() if isinstance(value, str)}
-            yield from ((index, path, text) for path, text in iter_strings(parameters, f"steps[{index}].with"))
+            for path, text in iter_strings(parameters, f"steps[{index}].with"):
+                yield index, path, text
 
 
 def _parse_promised_minutes(text: str) -> int | None:
@@ -77,7 +78,9 @@ def _parse_promised_minutes(text: str) -> int | None:
     match = NEXT_UPDATE_RE.search(text)
     if match is None:
         return None
-    return int(match[1]) * (60 if match[2].lower() == "h" else 1)
+    amount, unit = match.groups()
+    minutes_per_unit = 60 if unit.lower() == "h" else 1
+    return int(amount) * minutes_per_unit
 
 
 def check_update_cadence(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -117,8 +120,10 @@ def check_commitments_have_follow_up(definition: Definition, catalogue: Catalogu
 def check_data_loss_claims(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a message claims that no data was lost although the playbook can lose data."""
     loss_reason = _find_loss_reason(definition, catalogue)
+    if loss_reason is None:
+        return
     for path, text in iter_message_texts(definition):
-        if loss_reason and (match := NO_DATA_LOSS_RE.search(text)):
+        if match := NO_DATA_LOSS_RE.search(text):
             message = f"“{match[0]}” may be inaccurate: {loss_reason.text}."
             yield warning(
                 "denies_loss",
@@ -150,15 +155,16 @@ def _find_loss_reason(definition: Definition, catalogue: Catalogue) -> _LossReas
 def check_resolution_after_verification(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a step announces that the incident is resolved before the last check has run."""
     check_indexes = [index for index, step in enumerate(definition.steps) if isinstance(step, CheckStep)]
+    if not check_indexes:
+        return
+    last_check_index = check_indexes[-1]
     for index, path, text in _iter_step_messages(definition):
         match = RESOLVED_RE.search(text)
-        if (
-            match
-            and check_indexes
-            and check_indexes[-1] > index
-            and not CONDITIONAL_PREFIX_RE.search(text[: match.start()])
-        ):
-            message = f"Step {index + 1} announces “{match[0]}” before the check in step {check_indexes[-1] + 1}."
+        if match is None or index >= last_check_index:
+            continue
+        is_conditional = CONDITIONAL_PREFIX_RE.search(text[: match.start()])  # such as "once it is resolved"
+        if not is_conditional:
+            message = f"Step {index + 1} announces “{match[0]}” before the check in step {last_check_index + 1}."
             yield warning("over_too_early", path, message, "Move this step after the last check.")
 
 
@@ -220,44 +226,62 @@ def iter_strings(value: object, path: str = "") -> Iterator[tuple[str, str]]:
 def iter_readable_texts(definition: Definition) -> Iterator[tuple[str, str]]:
     """Yield the path and text of all human-readable strings. Check expectations are data and are skipped."""
     serialized = to_document(definition)
-    stage_checks = (
-        check_step for stage in serialized.get("verification", ()) for check_step in stage.get("checks", ())
-    )
-    for step in (*serialized["steps"], *stage_checks):
+    steps = list(serialized["steps"])
+    for stage in serialized.get("verification", ()):
+        steps.extend(stage.get("checks", ()))
+    for step in steps:
         step.pop("check", None)
     return iter_strings(serialized)
 
 
 def check_unfilled_blanks(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report leftover blanks such as <PLACEHOLDER>, [Phone] or TBD, except in instructions and background text."""
-    automated_steps = [step for step in to_document(definition)["steps"] if "human" not in step]
-    automated_names = set(iter_nested_names([[step.get("with"), step.get("check")] for step in automated_steps]))
-    for path, text in iter_readable_texts(definition):
-        is_operator_input = path.startswith("inputs.") and path.rpartition(".")[0] not in automated_names
-        if is_operator_input or OPERATOR_TEXT_PATH_RE.match(path):
-            continue
-        if path != "summary" and (match := UNRESOLVED_RE.search(text)):
-            message = f"“{match[0]}” has not been filled in."
+    for path, text in _iter_final_texts(definition):
+        unresolved = UNRESOLVED_RE.search(text)
+        if unresolved and path != "summary":
+            message = f"“{unresolved[0]}” has not been filled in."
             yield error("unresolved_placeholder", path, message, "Replace it with the actual value.")
-        elif blanks := dict.fromkeys(blank_match[0] for blank_match in BLANK_RE.finditer(text)):
-            blank_list = ", ".join(f"“{blank}”" for blank in blanks)
-            message = f"{blank_list} {'looks like a blank' if len(blanks) == 1 else 'look like blanks'} to fill in."
+            continue
+        unique_blanks = dict.fromkeys(match[0] for match in BLANK_RE.finditer(text))
+        if unique_blanks:
+            blank_list = ", ".join(f"“{blank}”" for blank in unique_blanks)
+            verdict = "looks like a blank" if len(unique_blanks) == 1 else "look like blanks"
+            message = f"{blank_list} {verdict} to fill in."
             advice = "Enter the actual value, or use a placeholder such as {incident.title}."
             yield warning("looks_unresolved", path, message, advice)
+
+
+def _iter_final_texts(definition: Definition) -> Iterator[tuple[str, str]]:
+    """Yield the path and text of every string, except those whose blanks the operator fills in during an incident."""
+    automated_steps = [step for step in to_document(definition)["steps"] if "human" not in step]
+    automated_arguments = [[step.get("with"), step.get("check")] for step in automated_steps]
+    automated_placeholders = set(iter_nested_names(automated_arguments))
+    for path, text in iter_readable_texts(definition):
+        parent_path, _, _ = path.rpartition(".")
+        is_operator_input = path.startswith("inputs.") and parent_path not in automated_placeholders
+        if not is_operator_input and not OPERATOR_TEXT_PATH_RE.match(path):
+            yield path, text
 
 
 def check_double_braces(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn about `{{name}}` where it is more likely a habit from another template language than an escape."""
     input_names = {declaration.name for declaration in definition.inputs}
     for path, text in iter_readable_texts(definition):
-        for match in iter_escapes(text) if TEMPLATE_PATH_RE.match(path) else ():
+        if not TEMPLATE_PATH_RE.match(path):
+            continue
+        for match in iter_escapes(text):
+            preceding_text = text[: match.start()]
+            if preceding_text.endswith(("{", "$", "%")):
+                continue  # deliberate syntax, such as ${{ name }}
             name = match["escaped"].strip()
             is_placeholder = not get_name_error(name, input_names)
-            if text.endswith(("{", "$", "%"), 0, match.start()) or not (is_placeholder or name != match["escaped"]):
+            has_padding = name != match["escaped"]
+            if is_placeholder:
+                advice = f"Write {{{name}}} to insert the value."
+            elif has_padding:
+                advice = f"Write {{{match[0]}}} to keep both."
+            else:
                 continue
             message = f"“{match[0]}” is not a placeholder and will appear as literal text in single braces."
-            advice = (
-                f"Write {{{name}}} to insert the value." if is_placeholder else f"Write {{{match[0]}}} to keep both."
-            )
             yield warning("double_braces", path, message, advice)
             break

@@ -43,27 +43,26 @@ def iter_peer_playbooks(definition: Definition, catalogue: Catalogue) -> Iterato
 
 
 def check_thresholds_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if a peer playbook with the same reach uses a different threshold or window for a signal."""
+    """Warn if a peer playbook with the same rollback scope uses a different threshold or window for a signal."""
     peer_triggers: dict[str, list[tuple[Trigger, Definition]]] = {}
     for peer in iter_peer_playbooks(definition, catalogue):
         if definition.triggers and _get_reach(peer) is _get_reach(definition):
             for peer_trigger in peer.triggers:
-                peer_triggers.setdefault(_normalise_signal(peer_trigger), []).append((peer_trigger, peer))
+                signal = _normalise_signal(peer_trigger)
+                peer_triggers.setdefault(signal, []).append((peer_trigger, peer))
+
     for index, trigger in enumerate(definition.triggers):
         candidates = peer_triggers.get(_normalise_signal(trigger), [])
-        for conflicting, peer in (candidate for candidate in candidates if _thresholds_conflict(trigger, candidate[0])):
+        for peer_trigger, peer in candidates:
+            if not _thresholds_conflict(trigger, peer_trigger):
+                continue
             message = (
                 f"The threshold is {_format_threshold(trigger)} here, "
-                f"but {_format_threshold(conflicting)} in “{peer.name}”."
+                f"but {_format_threshold(peer_trigger)} in “{peer.name}”."
             )
             advice = "Use the same threshold, or set “level” to mark one as a warning."
-            yield warning(
-                "limits_disagree",
-                f"triggers[{index}]",
-                message,
-                advice,
-                subject=[peer.slug, _get_threshold(conflicting)],
-            )
+            subject = [peer.slug, _get_threshold(peer_trigger)]
+            yield warning("limits_disagree", f"triggers[{index}]", message, advice, subject=subject)
             break
 
 
@@ -95,7 +94,8 @@ def _format_threshold(trigger: Trigger) -> str:
         f"above {trigger.above:g}" if trigger.above is not None else f"{trigger.above_usual_percent}% above baseline"
     )
     duration = f" for {trigger.for_minutes} min" if trigger.for_minutes else ""
-    return threshold + duration + (f" within {trigger.within_minutes} min" if trigger.within_minutes else "")
+    window = f" within {trigger.within_minutes} min" if trigger.within_minutes else ""
+    return threshold + duration + window
 
 
 def check_approvals_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -103,28 +103,40 @@ def check_approvals_consistent(definition: Definition, catalogue: Catalogue) -> 
     for peer in iter_peer_playbooks(definition, catalogue):
         if _uses_default_approvals(definition) or _uses_default_approvals(peer):
             continue
-        same_actions = _get_risky_actions(definition, catalogue) == _get_risky_actions(peer, catalogue) != set()
+        risky_actions = _get_risky_actions(definition, catalogue)
+        has_same_actions = bool(risky_actions) and risky_actions == _get_risky_actions(peer, catalogue)
         for severity in SEVERITIES:
-            own_rule, peer_rule = definition.approvals_for(severity), peer.approvals_for(severity)
-            shared_case = (
-                _find_shared_case(definition, peer, severity)
-                if own_rule.needs_no_approval != peer_rule.needs_no_approval
-                else None
-            )
-            if shared_case or (same_actions and not _have_same_approvers(own_rule, peer_rule)):
-                context = f"For “{shared_case.issue}”" if shared_case else "For the same steps"
-                message = (
-                    f"{context} at {severity}, {_format_approvers(own_rule)} here, "
-                    f"but {_format_approvers(peer_rule)} in “{peer.name}”."
-                )
-                advice = "Require the same approvers in both playbooks, or retire one."
-                path = (
-                    f"approvals.by_severity.{severity}" if severity in definition.approvals_by_severity else "approvals"
-                )
-                approvers = [(rule.all_of, rule.any_of, rule.needed) for rule in (own_rule, peer_rule)]
-                subject = [peer.slug, severity, shared_case.issue if shared_case else None, approvers]
-                yield warning("approvals_disagree", path, message, advice, subject=subject)
+            if finding := _compare_approvals(definition, peer, severity, has_same_actions=has_same_actions):
+                yield finding
                 break
+
+
+def _compare_approvals(
+    definition: Definition, peer: Definition, severity: str, *, has_same_actions: bool
+) -> Finding | None:
+    """Return a warning if the playbooks need different approvals for the same decision case or the same actions."""
+    own_rule = definition.approvals_for(severity)
+    peer_rule = peer.approvals_for(severity)
+    shared_case = None
+    if own_rule.needs_no_approval != peer_rule.needs_no_approval:
+        shared_case = _find_shared_case(definition, peer, severity)
+
+    if shared_case:
+        context = f"For “{shared_case.issue}”"
+    elif has_same_actions and not _have_same_approvers(own_rule, peer_rule):
+        context = "For the same steps"
+    else:
+        return None
+
+    message = (
+        f"{context} at {severity}, {_format_approvers(own_rule)} here, "
+        f"but {_format_approvers(peer_rule)} in “{peer.name}”."
+    )
+    advice = "Require the same approvers in both playbooks, or retire one."
+    path = f"approvals.by_severity.{severity}" if severity in definition.approvals_by_severity else "approvals"
+    approvers = [(rule.all_of, rule.any_of, rule.needed) for rule in (own_rule, peer_rule)]
+    issue = shared_case.issue if shared_case else None
+    return warning("approvals_disagree", path, message, advice, subject=[peer.slug, severity, issue, approvers])
 
 
 def _uses_default_approvals(definition: Definition) -> bool:
@@ -146,17 +158,12 @@ def _find_shared_case(definition: Definition, peer: Definition, severity: str) -
     """Return a decision rule of this playbook whose case also selects `peer` at that severity, or None."""
     own_rules = [rule for rule in definition.decisions if rule.severity == severity and rule.choose == "this"]
     peer_rules = [rule for rule in peer.decisions if rule.severity == severity and rule.choose == "this"]
-    return next(
-        (
-            own_rule
-            for own_rule in own_rules
-            if any(
-                set(own_rule.wrong) & set(peer_rule.wrong) and rules_overlap(own_rule, peer_rule)
-                for peer_rule in peer_rules
-            )
-        ),
-        None,
-    )
+    for own_rule in own_rules:
+        for peer_rule in peer_rules:
+            shared_symptoms = set(own_rule.wrong) & set(peer_rule.wrong)
+            if shared_symptoms and rules_overlap(own_rule, peer_rule):
+                return own_rule
+    return None
 
 
 def _have_same_approvers(rule: Approvals, other: Approvals) -> bool:
@@ -168,7 +175,9 @@ def _format_approvers(rule: Approvals) -> str:
     if rule.needs_no_approval:
         return "no approval is required"
     quorum = "" if rule.all_of or rule.needed == 1 else f"{rule.needed} of "
-    return f"{quorum}{(' and ' if rule.all_of else ' or ').join(rule.roles)} must approve"
+    separator = " and " if rule.all_of else " or "
+    roles = separator.join(rule.roles)
+    return f"{quorum}{roles} must approve"
 
 
 def check_cadence_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -193,18 +202,27 @@ def check_deadlines_consistent(definition: Definition, catalogue: Catalogue) -> 
     first_by_task: dict[str, tuple[ChecklistItem, Definition]] = {}
     for peer in iter_peer_playbooks(definition, catalogue):
         for _, item in iter_checklist_items(peer):
-            if _format_deadline(item) and (task := _identify_task(item.text)):
+            if not _format_deadline(item):
+                continue
+            if task := _identify_task(item.text):
                 first_by_task.setdefault(task, (item, peer))
+
     for path, item in iter_checklist_items(definition):
-        task, deadline = _identify_task(item.text), _format_deadline(item)
-        if task and deadline:
-            other_item, playbook = first_by_task.setdefault(task, (item, definition))
-            if (other_deadline := _format_deadline(other_item)) != deadline:
-                source = "an earlier item" if playbook is definition else f"“{playbook.name}”"
-                message = f"The {task} is due within {deadline} here, but within {other_deadline} in {source}."
-                advice = "Use the same deadline, or clarify how the tasks differ."
-                subject = [playbook.slug, other_item.due_business_days, other_item.due_minutes]
-                yield warning("deadlines_disagree", path, message, advice, subject=subject)
+        task = _identify_task(item.text)
+        deadline = _format_deadline(item)
+        if not task or not deadline:
+            continue
+        if task not in first_by_task:
+            first_by_task[task] = (item, definition)
+            continue
+        other_item, playbook = first_by_task[task]
+        other_deadline = _format_deadline(other_item)
+        if other_deadline != deadline:
+            source = "an earlier item" if playbook is definition else f"“{playbook.name}”"
+            message = f"The {task} is due within {deadline} here, but within {other_deadline} in {source}."
+            advice = "Use the same deadline, or clarify how the tasks differ."
+            subject = [playbook.slug, other_item.due_business_days, other_item.due_minutes]
+            yield warning("deadlines_disagree", path, message, advice, subject=subject)
 
 
 @lru_cache(maxsize=4096)  # runs for every playbook's items on each keystroke in the editor
@@ -218,7 +236,9 @@ def _identify_task(text: str) -> str:
 def _format_deadline(item: ChecklistItem) -> str:
     """Return the item's deadline as text, or "" if it has none."""
     if item.due_business_days:
-        return f"{item.due_business_days} business day{'s' if item.due_business_days > 1 else ''}"
+        unit = "business days" if item.due_business_days > 1 else "business day"
+        return f"{item.due_business_days} {unit}"
     if not item.due_minutes:
         return ""
-    return f"{item.due_minutes} min" if item.due_minutes % 60 else f"{item.due_minutes // 60} h"
+    is_whole_hours = item.due_minutes % 60 == 0
+    return f"{item.due_minutes // 60} h" if is_whole_hours else f"{item.due_minutes} min"

@@ -35,13 +35,13 @@ def check_actions_exist(definition: Definition, catalogue: Catalogue) -> Iterato
     for position, step in enumerate_actions(definition):
         if known_uses and not catalogue.get_actions(step.use):
             role_actions = sorted(use for use in known_uses if use.startswith(f"{step.role}."))
-            advice = (
-                f"Available {step.role} actions: {', '.join(role_actions)}."
-                if role_actions
-                else f"No provider supports {step.role} actions."
-            )
-            if suggestions := get_close_matches(step.use, known_uses, 1, MIN_SUGGESTION_SIMILARITY):
+            suggestions = get_close_matches(step.use, known_uses, n=1, cutoff=MIN_SUGGESTION_SIMILARITY)
+            if suggestions:
                 advice = f"Did you mean {suggestions[0]}?"
+            elif role_actions:
+                advice = f"Available {step.role} actions: {', '.join(role_actions)}."
+            else:
+                advice = f"No provider supports {step.role} actions."
             message = f"Step {position} uses unknown action {step.use}."
             yield error("unknown_action", f"steps[{position - 1}].use", message, advice)
 
@@ -89,13 +89,15 @@ def check_prefix_not_wildcard(definition: Definition, catalogue: Catalogue) -> I
 def check_losses_declared(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a destructive step declares no loss for approvers to accept."""
     for position, step in enumerate_actions(definition):
-        undeclared = [
+        if step.losses or definition.losses:
+            continue
+        # A provider can describe the loss itself, as fixed text (`lost`) or in a preview (`reports_loss`).
+        undescribed_actions = [
             provider_action.action
             for provider_action in catalogue.get_actions(step.use)
-            if not (provider_action.action.lost or provider_action.reports_loss)
+            if not provider_action.action.lost and not provider_action.reports_loss
         ]
-        destructive = any(action.risk is Risk.DESTRUCTIVE for action in undeclared)
-        if destructive and not step.losses and not definition.losses:
+        if any(action.risk is Risk.DESTRUCTIVE for action in undescribed_actions):
             message = f"Step {position} is irreversible but declares no data loss."
             yield warning(
                 "loss_not_named",
@@ -127,12 +129,11 @@ def check_failed_checks_halt(definition: Definition, catalogue: Catalogue) -> It
 def check_compensation_possible(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a step uses `compensate` but its action has no inverse."""
     for position, step in enumerate_actions(definition):
+        if step.on_failure is not OnFailure.COMPENSATE:
+            continue
         provider_actions = catalogue.get_actions(step.use)
-        if (
-            step.on_failure is OnFailure.COMPENSATE
-            and provider_actions
-            and not any(provider_action.action.inverse for provider_action in provider_actions)
-        ):
+        has_inverse = any(provider_action.action.inverse for provider_action in provider_actions)
+        if provider_actions and not has_inverse:
             message = f"Step {position} has on_failure: compensate, but {step.use} cannot be undone."
             yield warning(
                 "no_inverse",
@@ -145,21 +146,18 @@ def check_compensation_possible(definition: Definition, catalogue: Catalogue) ->
 def check_no_volatile_placeholders(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report run-time placeholders in step parameters, because approvers must see the exact values."""
     for position, step in enumerate_steps(definition):
-        if measured_names := MEASURED_PLACEHOLDERS.intersection(iter_nested_names(getattr(step, "parameters", {}))):
-            message = f"Step {position} uses {{{min(measured_names)}}}, which is only available in message templates."
-            yield error(
-                "moving_value", f"steps[{position - 1}]", message, "Use this placeholder only under “messages”."
-            )
-        elif send_time_names := SEND_TIME_PLACEHOLDERS.intersection(iter_nested_names(_get_approved_parameters(step))):
-            message = (
-                f"Step {position} uses {{{min(send_time_names)}}}, which is only available when a message is sent."
-            )
-            yield error(
-                "moving_value",
-                f"steps[{position - 1}]",
-                message,
-                "Use this placeholder only in chat, paging, mail, phone or status steps.",
-            )
+        path = f"steps[{position - 1}]"
+        all_names = iter_nested_names(getattr(step, "parameters", {}))
+        approved_names = iter_nested_names(_get_approved_parameters(step))
+        if measured_names := MEASURED_PLACEHOLDERS.intersection(all_names):
+            first_name = min(measured_names)
+            message = f"Step {position} uses {{{first_name}}}, which is only available in message templates."
+            yield error("moving_value", path, message, "Use this placeholder only under “messages”.")
+        elif send_time_names := SEND_TIME_PLACEHOLDERS.intersection(approved_names):
+            first_name = min(send_time_names)
+            message = f"Step {position} uses {{{first_name}}}, which is only available when a message is sent."
+            advice = "Use this placeholder only in chat, paging, mail, phone or status steps."
+            yield error("moving_value", path, message, advice)
 
 
 def _get_approved_parameters(step: Step) -> Mapping[str, object]:
@@ -209,8 +207,12 @@ def check_toggles_turned_on(definition: Definition, catalogue: Catalogue) -> Ite
 def check_toggle_conditions(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a plan could include the `turns_on` step but skip the matching `turns_off` step."""
     for index, step in enumerate(definition.steps):
-        off_steps = _find_off_steps(definition, step.turns_on, index) if step.turns_on else []
-        if off_steps and not any(set(off_step.only_if) <= set(step.only_if) for _, off_step in off_steps):
+        if not step.turns_on:
+            continue
+        off_steps = _find_off_steps(definition, step.turns_on, index)
+        # An off step is certain to run if it has no conditions beyond those of the on step.
+        always_turns_off = any(set(candidate.only_if).issubset(step.only_if) for _, candidate in off_steps)
+        if off_steps and not always_turns_off:
             off_index, off_step = off_steps[0]
             extra_condition = next(condition for condition in off_step.only_if if condition not in step.only_if)
             message = (
@@ -230,9 +232,9 @@ def check_site_reopened(definition: Definition, catalogue: Catalogue) -> Iterato
     """Warn if a step enables maintenance mode or pauses the site and no later step reverses it."""
     last_index_by_use = {step.use: index for index, step in enumerate(definition.steps) if isinstance(step, ActionStep)}
     for index, step in enumerate(definition.steps):
-        reopening_action = (
-            REOPENING_ACTIONS.get(step.use, "") if isinstance(step, ActionStep) and not step.turns_on else ""
-        )
+        if not isinstance(step, ActionStep) or step.turns_on:
+            continue  # check_toggles_turned_off covers steps with turns_on
+        reopening_action = REOPENING_ACTIONS.get(step.use)
         if reopening_action and last_index_by_use.get(reopening_action, -1) < index:
             message = f"Step {index + 1} takes the site offline, but no later step brings it back online."
             yield warning("stays_on", f"steps[{index}]", message, f"Add a step with use: {reopening_action}.")
