@@ -37,19 +37,19 @@ CHECKS = (HEALTH, PROJECT_ACTIVE, BACKUPS, RESTORE_WINDOW, *migration_tables.MIG
 
 def validate_services(call: ActionCall) -> str:
     """Return an error message if the call names an unknown service, otherwise an empty string."""
-    unknown_names = [name for name in call.parameters.get("services") or () if name not in KNOWN_SERVICES]
-    return (
-        f"Unknown Supabase service: {', '.join(map(sanitise_text, unknown_names))}. Valid services: "
-        f"{', '.join(KNOWN_SERVICES)}."
-        if unknown_names
-        else ""
-    )
+    names = call.parameters.get("services") or ()
+    unknown_names = [sanitise_text(name) for name in names if name not in KNOWN_SERVICES]
+    if not unknown_names:
+        return ""
+    return f"Unknown Supabase service: {', '.join(unknown_names)}. Valid services: {', '.join(KNOWN_SERVICES)}."
 
 
 def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     """Run the check that the call names. Raises ProviderError."""
     if call.action == HEALTH.name:
-        return _check_health(access, tuple(dict.fromkeys(call.parameters.get("services") or DEFAULT_SERVICES)))
+        services = call.parameters.get("services") or DEFAULT_SERVICES
+        unique_services = tuple(dict.fromkeys(services))
+        return _check_health(access, unique_services)
     if call.action == PROJECT_ACTIVE.name:
         status = str(client.fetch_project(access)["status"])
         if status == "ACTIVE_HEALTHY":
@@ -59,32 +59,36 @@ def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
         return migration_tables.run_migration_check(
             lambda query: client.run_read_only_query(access, query), call.action, call.parameters
         )
+
     backup_catalog = client.fetch_backups(access)
     if call.action == RESTORE_WINDOW.name:
         target_time = limits.get_target_time(call.parameters)
         reasons = limits.validate_target_time(backup_catalog, target_time)
-        return _build_result(
-            not reasons, " ".join(reasons) or f"The project can be restored to {limits.format_timestamp(target_time)}."
-        )
+        if reasons:
+            return _build_result(False, " ".join(reasons))
+        return _build_result(True, f"The project can be restored to {limits.format_timestamp(target_time)}.")
     return _check_backups(backup_catalog, call.parameters.get("newer_than_hours"))
 
 
 def _check_health(access: ConnectionConfig, names: tuple[str, ...]) -> CheckResult:
     health_by_service = client.fetch_service_health(access, names)
-    lines = tuple(
-        (
-            "done" if status == "ACTIVE_HEALTHY" else "failed",
-            f"{name}: {sanitise_text(status)}{_format_error_suffix(error)}",
-        )
-        for name, (status, error) in health_by_service.items()
-    )
-    unhealthy = [name for name, (status, _) in health_by_service.items() if status != "ACTIVE_HEALTHY"]
-    text = (
-        f"Unhealthy services: {', '.join(unhealthy)}."
-        if unhealthy
-        else f"All {len(health_by_service)} services are healthy."
-    )
-    return CheckResult(not unhealthy, text, lines, as_of=datetime.now(UTC), is_transient=bool(unhealthy))
+    lines = []
+    unhealthy = []
+    for name, (status, error) in health_by_service.items():
+        line = f"{name}: {sanitise_text(status)}"
+        if error:
+            line += f" ({sanitise_text(error)})"
+        if status == "ACTIVE_HEALTHY":
+            lines.append(("done", line))
+        else:
+            lines.append(("failed", line))
+            unhealthy.append(name)
+
+    now = datetime.now(UTC)
+    if unhealthy:
+        text = f"Unhealthy services: {', '.join(unhealthy)}."
+        return CheckResult(False, text, tuple(lines), as_of=now, is_transient=True)
+    return CheckResult(True, f"All {len(health_by_service)} services are healthy.", tuple(lines), as_of=now)
 
 
 def _check_backups(backup_catalog: client.BackupCatalog, max_age_hours: float | None) -> CheckResult:
@@ -92,31 +96,31 @@ def _check_backups(backup_catalog: client.BackupCatalog, max_age_hours: float | 
     completed_backups = [backup for backup in backup_catalog.daily_backups if backup.status == "COMPLETED"]
     lines = []
     if backup_catalog.pitr_enabled and backup_catalog.earliest and backup_catalog.latest:
-        earliest, latest = map(limits.format_timestamp, (backup_catalog.earliest, backup_catalog.latest))
+        earliest = limits.format_timestamp(backup_catalog.earliest)
+        latest = limits.format_timestamp(backup_catalog.latest)
         lines.append(("done", f"restore window: {earliest} to {latest}"))
     for backup in completed_backups[:MAX_LISTED_BACKUPS]:
         kind_note = "" if backup.physical else ", logical"
-        lines.append(("done", f"{backup.number}: {_format_backup_time(backup)}{kind_note}"))
+        lines.append(("done", f"{backup.number}: {_format_backup_time(backup.created_at)}{kind_note}"))
     if not lines:
         return _build_result(False, "No restorable backups found in Supabase.")
+
     now = datetime.now(UTC)
-    latest_daily_at = completed_backups[0].created_at if completed_backups else None
-    latest_at = max(filter(None, (backup_catalog.latest, latest_daily_at)), default=None)
-    if max_age_hours is not None and (latest_at is None or now - latest_at > timedelta(hours=max_age_hours)):
-        latest_text = limits.format_timestamp(latest_at) if latest_at else "time unknown"
-        text = f"No backup from the last {max_age_hours:g} hours. Latest: {latest_text}."
-        return CheckResult(False, text, (("failed", text), *lines), as_of=now)
+    if max_age_hours is not None:
+        latest_daily_at = completed_backups[0].created_at if completed_backups else None
+        backup_times = [timestamp for timestamp in (backup_catalog.latest, latest_daily_at) if timestamp]
+        latest_at = max(backup_times, default=None)
+        if latest_at is None or now - latest_at > timedelta(hours=max_age_hours):
+            text = f"No backup from the last {max_age_hours:g} hours. Latest: {_format_backup_time(latest_at)}."
+            return CheckResult(False, text, (("failed", text), *lines), as_of=now)
+
     pitr_state = "on" if backup_catalog.pitr_enabled else "off"
     text = f"{len(completed_backups)} daily backups available. Point-in-time recovery is {pitr_state}."
     return CheckResult(True, text, tuple(lines), as_of=now)
 
 
-def _format_backup_time(backup: client.DailyBackup) -> str:
-    return limits.format_timestamp(backup.created_at) if backup.created_at else "time unknown"
-
-
-def _format_error_suffix(error: str) -> str:
-    return f" ({sanitise_text(error)})" if error else ""
+def _format_backup_time(timestamp: datetime | None) -> str:
+    return limits.format_timestamp(timestamp) if timestamp else "time unknown"
 
 
 def _build_result(passed: bool, text: str) -> CheckResult:

@@ -73,7 +73,8 @@ def post_card(
     """Post a card to a channel, or as a reply to `thread`. The evidence holds the message ID as `id`."""
     activity = cards.wrap_in_activity(card)
     if thread:
-        path, body = f"{_build_conversation_path(channel, thread)}/activities", activity
+        path = f"{_build_conversation_path(channel, thread)}/activities"
+        body = activity
     else:
         path = "/v3/conversations"
         body = {"isGroup": True, "channelData": {"channel": {"id": channel}}, "activity": activity}
@@ -81,16 +82,18 @@ def post_card(
     response = API.mutate(bot_access, attempt, "POST", path, body=body)
     if not response.ok:
         return _classify_error(bot_access, response, f"post the message in {sanitise_text(channel)}")
+
     payload = response.json()
     activity_id = dig(payload, "id") if thread else dig(payload, "activityId")
     if not isinstance(activity_id, str) or not activity_id:
         return ambiguous_outcome(
             f"{DISPLAY_NAME} returned {response.status}, but no message ID. {UNKNOWN_EFFECT_MESSAGE}", response
         )
-    evidence = {
-        "channel": sanitise_text(channel),
-        "id": f"{thread.partition('/')[0]}/{activity_id}" if thread else activity_id,
-    }
+
+    # The ID of a reply has the form "<thread's first message>/<activity>".
+    root_id, _, _ = thread.partition("/")
+    message_id = f"{root_id}/{activity_id}" if thread else activity_id
+    evidence = {"channel": sanitise_text(channel), "id": message_id}
     return Outcome(
         OutcomeKind.SUCCEEDED, f"Message posted in {DISPLAY_NAME}.", status=response.status, evidence=evidence
     )
@@ -101,7 +104,8 @@ def update_card(
 ) -> Outcome:
     """Replace the card of an existing message. Idempotent."""
     bot_access = _with_access_token(access)
-    path = f"{_build_conversation_path(channel, message_id)}/activities/{quote(message_id.rpartition('/')[2], safe='')}"
+    _, _, activity_id = message_id.rpartition("/")  # a reply's ID starts with its thread's ID
+    path = f"{_build_conversation_path(channel, message_id)}/activities/{quote(activity_id, safe='')}"
     response = API.mutate(bot_access, attempt, "PUT", path, body=cards.wrap_in_activity(card))
     if not response.ok:
         return _classify_error(bot_access, response, "update the message")
@@ -116,31 +120,30 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     channel = access.settings.get("channel", "").strip()
     try:
         bot_access = _with_access_token(access)
-        results = [Finding("ok", "The app authenticated successfully.", "sign-in")]
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in")]
+    return [Finding("ok", "The app authenticated successfully.", "sign-in"), _check_channel(bot_access, channel)]
+
+
+def _check_channel(bot_access: ConnectionConfig, channel: str) -> Finding:
+    """Check that the app is in the channel by listing the channel's members."""
     if not channel:
         text = "No channel is set. Enter the channel ID (19:…@thread.tacv2), which you can find in the channel's link."
-        return [*results, Finding("error", text, "channel")]
+        return Finding("error", text, "channel")
     try:
         response = API.read(bot_access, f"{_build_conversation_path(channel)}/pagedmembers", {"pageSize": 1})
         if not response.ok:
             raise API.build_read_error(bot_access, response, f"Channel {sanitise_text(channel)}")
     except ProviderError as error:
-        return [
-            *results,
-            Finding.from_error(error, "channel", "Add the app to the channel's team."),
-        ]
-    return [
-        *results,
-        Finding("ok", "The app is a member of the channel and can post, reply and edit its messages.", "channel"),
-    ]
+        return Finding.from_error(error, "channel", "Add the app to the channel's team.")
+    return Finding("ok", "The app is a member of the channel and can post, reply and edit its messages.", "channel")
 
 
 def _build_conversation_path(channel: str, message_id: str = "") -> str:
     """Return the path of a channel, or of a message's thread (the first segment of `message_id`)."""
-    thread = f";messageid={message_id.partition('/')[0]}" if message_id else ""
-    return f"/v3/conversations/{quote(channel + thread, safe='')}"
+    root_id, _, _ = message_id.partition("/")
+    conversation_id = f"{channel};messageid={root_id}" if message_id else channel
+    return f"/v3/conversations/{quote(conversation_id, safe='')}"
 
 
 def _classify_error(bot_access: ConnectionConfig, response: Response, operation: str) -> Outcome:
@@ -158,6 +161,16 @@ def _with_access_token(access: ConnectionConfig) -> ConnectionConfig:
     return replace(access, credentials={**access.credentials, "token": token})
 
 
+def _get_cloud(access: ConnectionConfig) -> Cloud:
+    """Return the Microsoft cloud that the connection's URL belongs to."""
+    host = urlsplit(access.base_url or SERVICE_URL).hostname or ""
+    for cloud in CLOUDS:
+        if host.endswith(cloud.host_suffixes):
+            return cloud
+    # Any other host is a gateway or simulator which, unlike Microsoft, also serves the login API.
+    return PUBLIC_CLOUD._replace(login_url=access.base_url.rstrip("/"))
+
+
 def _build_token_request(access: ConnectionConfig) -> TokenRequest:
     """Build the token request for the cloud that the connection's URL belongs to. Raises NotSentError."""
     app_id = str(access.credentials.get("app_id") or "").strip()
@@ -166,11 +179,9 @@ def _build_token_request(access: ConnectionConfig) -> TokenRequest:
         raise MisconfiguredError(
             f"The {DISPLAY_NAME} connection is missing “app_id”. Nothing was sent. Add the app ID to the connection."
         )
-    host = urlsplit(access.base_url or SERVICE_URL).hostname or ""
-    # Microsoft uses a separate login host; a gateway or simulator serves both APIs.
-    gateway = PUBLIC_CLOUD._replace(login_url=access.base_url.rstrip("/"))
-    cloud = next((cloud for cloud in CLOUDS if host.endswith(cloud.host_suffixes)), gateway)
-    tenant = str(access.credentials.get("tenant") or "").strip() or cloud.default_tenant
+    cloud = _get_cloud(access)
+    configured_tenant = str(access.credentials.get("tenant") or "").strip()
+    tenant = configured_tenant or cloud.default_tenant
     return TokenRequest(
         "Microsoft Entra ID",
         f"{cloud.login_url}/{quote(tenant, safe='')}/oauth2/v2.0/token",

@@ -38,8 +38,11 @@ def wrap_in_activity(card: dict[str, object]) -> dict[str, object]:
 def build_card(message: Message) -> dict[str, object]:
     """Build a message's card. Buttons are links only; a URL on the last line becomes a button."""
     text, _, last_line = message.text.rstrip().rpartition("\n")
-    if text and not message.buttons and URL_RE.fullmatch(last_line):
-        message = replace(message, text=text, buttons=(Button(OPEN_BUTTON_LABEL, "open", url=last_line),))
+    ends_with_link = bool(text and URL_RE.fullmatch(last_line))
+    if ends_with_link and not message.buttons:
+        link_button = Button(OPEN_BUTTON_LABEL, "open", url=last_line)
+        message = replace(message, text=text, buttons=(link_button,))
+
     mentions = _parse_mentions(message.mentions)
     buttons = [
         {"type": OPEN_URL_ACTION, "title": button.text, "url": button.url} for button in message.buttons if button.url
@@ -56,9 +59,10 @@ def build_card(message: Message) -> dict[str, object]:
 
 def build_truncated_card(message: Message) -> dict[str, object]:
     """Build a message's card, truncating the text to fit the Teams size limit."""
-    content, text = build_card(message), message.text
+    content = build_card(message)
+    text = message.text
     while get_size_bytes(content) > MAX_CARD_BYTES and text:
-        text = text[: len(text) * 3 // 4]
+        text = text[: len(text) * 3 // 4]  # drop the last quarter
         content = build_card(replace(message, text=f"{text}…"))
     return content
 
@@ -69,21 +73,31 @@ def get_size_bytes(content: dict[str, object]) -> int:
 
 
 def _iter_body_elements(message: Message, mentions: Sequence[tuple[str, str]]) -> Iterator[dict[str, object]]:
+    """Yield the card's title, mentions, non-blank text lines and facts."""
     if message.title:
         yield _build_text_block(message.title, size="Large", weight="Bolder")
     if mentions:
         mention_text = ", ".join(f"<at>{name}</at>" for _, name in mentions)
         yield {"type": TEXT_BLOCK, "text": mention_text, "wrap": True}
-    for number, line in enumerate(raw_line for raw_line in message.text.splitlines() if raw_line.strip()):
-        yield _build_text_block(line) | ({"spacing": "Small"} if number else {})
-    for number, fact in enumerate(message.facts):
-        name, colon, value = fact.partition(": ")  # split on ": " because times contain colons
-        if colon:
-            runs = [_build_text_run(f"{name.strip()}: ", weight="Bolder"), *_iter_text_runs(value.strip())]
-        else:
-            runs = list(_iter_text_runs(fact))
-        spacing = {"spacing": "Small"} if number else {}
-        yield {"type": "RichTextBlock", "inlines": runs, **spacing}
+    lines = [line for line in message.text.splitlines() if line.strip()]
+    yield from _reduce_spacing([_build_text_block(line) for line in lines])
+    yield from _reduce_spacing([_build_fact_block(fact) for fact in message.facts])
+
+
+def _reduce_spacing(blocks: list[dict[str, object]]) -> list[dict[str, object]]:
+    """Group the blocks visually by reducing the space above all but the first."""
+    for block in blocks[1:]:
+        block["spacing"] = "Small"
+    return blocks
+
+
+def _build_fact_block(fact: str) -> dict[str, object]:
+    """Build the block for a “Name: value” fact, with the name in bold."""
+    name, colon, value = fact.partition(": ")  # split on ": " because times contain colons
+    if not colon:
+        return _build_text_block(fact)
+    name_run = _build_text_run(f"{name.strip()}: ", weight="Bolder")
+    return {"type": "RichTextBlock", "inlines": [name_run, *_iter_text_runs(value.strip())]}
 
 
 def _build_text_block(line: str, **style: str) -> dict[str, object]:
@@ -92,14 +106,18 @@ def _build_text_block(line: str, **style: str) -> dict[str, object]:
 
 def _iter_text_runs(line: str, **style: str) -> Iterator[dict[str, Any]]:
     """Split a line into text runs. Each URL links to itself; everything else is plain text."""
+    if not line:
+        yield _build_text_run(" ", **style)
+        return
     end = 0
     for match in URL_RE.finditer(line):
         if leading_text := line[end : match.start()]:
             yield _build_text_run(leading_text, **style)
-        yield _build_text_run(match[0], **style) | {"selectAction": {"type": OPEN_URL_ACTION, "url": match[0]}}
+        url = match.group()
+        yield {**_build_text_run(url, **style), "selectAction": {"type": OPEN_URL_ACTION, "url": url}}
         end = match.end()
-    if end < len(line) or not line:
-        yield _build_text_run(line[end:] or " ", **style)
+    if trailing_text := line[end:]:
+        yield _build_text_run(trailing_text, **style)
 
 
 def _build_text_run(text: str, **style: str) -> dict[str, Any]:
@@ -110,11 +128,17 @@ def _parse_mentions(mentions: Sequence[str]) -> list[tuple[str, str]]:
     """Return (account, name) for each mention, skipping anything that is not a Microsoft account."""
     names_by_account: dict[str, str] = {}
     for mention in mentions:
-        name, account = parseaddr(mention) if "<" in mention else ("", mention.strip())
-        if ACCOUNT_RE.fullmatch(account):
-            names_by_account.setdefault(
-                account, " ".join(MARKUP_RE.sub(" ", name or account.partition("@")[0]).split()) or "you"
-            )
+        if "<" in mention:  # "Name <account>"
+            name, account = parseaddr(mention)
+        else:
+            name = ""
+            account = mention.strip()
+        if not ACCOUNT_RE.fullmatch(account):
+            continue
+        username, _, _domain = account.partition("@")
+        words = MARKUP_RE.sub(" ", name or username).split()
+        display_name = " ".join(words) or "you"
+        names_by_account.setdefault(account, display_name)
     return list(names_by_account.items())[:MAX_MENTIONS]
 
 

@@ -36,7 +36,7 @@ class TeamsChatMixin:
         return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
 
     def update_message(self, access: ConnectionConfig, name: str, message: Message, attempt: AttemptContext) -> Outcome:
-        """Replace the content of a message. Requires an app."""
+        """Replace the content of the message whose ID is `name`. Requires an app."""
         if not bot.is_configured(access):
             return rejected_outcome(WORKFLOW_POST_ONLY_MESSAGE)
         channel = resolve_channel(access, message.channel)
@@ -73,8 +73,6 @@ class TeamsChatMixin:
 
 def resolve_channel(access: ConnectionConfig, requested_channel: str = "") -> str:
     """Return the requested channel if it is a channel ID, otherwise the connection's channel."""
-    return (
-        requested_channel
-        if requested_channel.startswith(CHANNEL_ID_PREFIX)
-        else str(access.settings.get("channel") or "")
-    ).strip()
+    if requested_channel.startswith(CHANNEL_ID_PREFIX):
+        return requested_channel.strip()
+    return str(access.settings.get("channel") or "").strip()

@@ -158,18 +158,16 @@ class Teams(TeamsChatMixin, Provider):
         """Warn about actions that a workflow cannot perform, and about a channel given by name instead of ID."""
         uses_app = bot.is_configured(access)
         if call.action != POST.name and not uses_app:
-            return ResolvedParameters(
-                notes=(("warning", f"{access.name or self.name} will reject this step. {WORKFLOW_POST_ONLY_MESSAGE}"),)
-            )
+            warning = f"{access.name or self.name} will reject this step. {WORKFLOW_POST_ONLY_MESSAGE}"
+            return ResolvedParameters(notes=(("warning", warning),))
+
         requested_channel = str(call.parameters.get("channel") or "")
         actual_channel = resolve_channel(access, requested_channel if uses_app else "")
         if not requested_channel or requested_channel.lstrip("#") == actual_channel.lstrip("#"):
             return ResolvedParameters()
         reason = "An app requires a channel ID" if uses_app else "A workflow always posts to its configured channel"
-        warning = (
-            f"{reason}, so this message goes to {sanitise_text(actual_channel) or 'the default channel'} instead of "
-            f"{sanitise_text(requested_channel)}."
-        )
+        destination = sanitise_text(actual_channel) or "the default channel"
+        warning = f"{reason}, so this message goes to {destination} instead of {sanitise_text(requested_channel)}."
         return ResolvedParameters(notes=(("warning", warning),))
 
     def discover_resources(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
@@ -221,7 +219,9 @@ def _build_message(parameters: Mapping[str, Any]) -> Message:
 
 
 def _validate_card_content(parameters: Mapping[str, Any]) -> list[str]:
-    title, facts, link = (parameters.get(name) or "" for name in ("title", "facts", "link"))
+    title = parameters.get("title") or ""
+    facts = parameters.get("facts") or ()
+    link = parameters.get("link") or ""
     errors = []
     if len(title) > cards.MAX_TITLE_LENGTH:
         errors.append(f"The title must be at most {cards.MAX_TITLE_LENGTH} characters.")
@@ -229,10 +229,16 @@ def _validate_card_content(parameters: Mapping[str, Any]) -> list[str]:
         errors.append(
             f"“facts” is limited to {cards.MAX_FACTS} fields of up to {cards.MAX_FACT_LENGTH} characters each."
         )
-    if link and (
-        not link.startswith(("https://", "http://")) or len(link) > cards.MAX_LINK_LENGTH or not link.isprintable()
-    ):
+    if link and not _is_valid_link(link):
         errors.append("The link must be a single URL that starts with https:// or http://.")
-    if not errors and cards.get_size_bytes(cards.build_card(_build_message(parameters))) > cards.MAX_CARD_BYTES:
-        errors.append(f"The message is too long. Teams cards are limited to {cards.MAX_CARD_BYTES // 1024} KB.")
-    return errors
+    if errors:
+        return errors
+
+    card = cards.build_card(_build_message(parameters))
+    if cards.get_size_bytes(card) > cards.MAX_CARD_BYTES:
+        return [f"The message is too long. Teams cards are limited to {cards.MAX_CARD_BYTES // 1024} KB."]
+    return []
+
+
+def _is_valid_link(link: str) -> bool:
+    return link.startswith(("https://", "http://")) and len(link) <= cards.MAX_LINK_LENGTH and link.isprintable()

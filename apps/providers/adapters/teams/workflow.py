@@ -59,7 +59,8 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Check that the URL belongs to an enabled workflow. Posts nothing and never raises."""
     try:
         workflow_access, path = _split_webhook_url(access)
-        if (urlsplit(str(access.credentials["webhook_url"])).hostname or "").endswith(RETIRED_HOSTS):
+        host = urlsplit(str(access.credentials["webhook_url"])).hostname or ""
+        if host.endswith(RETIRED_HOSTS):
             text = (
                 "This is an Office 365 connector URL. Microsoft has retired these connectors. Create a "
                 "workflow instead."
@@ -68,12 +69,16 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         response = API.read(workflow_access, path, shown=REDACTED_URL_LABEL)
         if advice := _get_advice(response):
             raise AccessDeniedError(advice, cause=ErrorCause.from_status(response.status))
-        if not response.ok and _get_error_code(response) != METHOD_NOT_VALID_CODE and response.status != 405:
+        if not response.ok and not _is_method_rejected(response):  # a valid workflow URL rejects GET
             raise API.build_read_error(workflow_access, response, "The workflow")
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in")]
     text = "A workflow can post messages, but cannot edit them or reply in threads."
     return [Finding("ok", "The workflow URL is valid.", "sign-in"), Finding("ok", text, "rights")]
+
+
+def _is_method_rejected(response: Response) -> bool:
+    return _get_error_code(response) == METHOD_NOT_VALID_CODE or response.status == 405
 
 
 def _split_webhook_url(access: ConnectionConfig) -> tuple[ConnectionConfig, str]:
@@ -82,9 +87,12 @@ def _split_webhook_url(access: ConnectionConfig) -> tuple[ConnectionConfig, str]
     parts = urlsplit(webhook_url)
     if parts.scheme != "https" or not parts.hostname:
         raise AccessDeniedError("The workflow URL must be a full URL that starts with https://.")
+    base_url = access.base_url or f"https://{parts.netloc}"
+    path = f"{parts.path}?{parts.query}"
     signature = parse_qs(parts.query).get("sig", [""])[0]
-    secrets = {**access.credentials, "path": f"{parts.path}?{parts.query}", "signature": signature}
-    return replace(access, base_url=access.base_url or f"https://{parts.netloc}", credentials=secrets), secrets["path"]
+    # The path and signature are secret. As credentials, they are redacted from messages.
+    credentials = {**access.credentials, "path": path, "signature": signature}
+    return replace(access, base_url=base_url, credentials=credentials), path
 
 
 def _get_advice(response: Response) -> str:

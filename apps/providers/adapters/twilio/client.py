@@ -45,10 +45,10 @@ ADVICE_BY_ERROR_CODE = {
 
 
 def _build_auth_headers(access: ConnectionConfig) -> dict[str, str]:
-    basic_credentials = (
-        f"{access.settings.get('account_sid', '').strip()}:{require_credential(access, 'auth_token', DISPLAY_NAME)}"
-    )
-    return {"Authorization": f"Basic {base64.b64encode(basic_credentials.encode()).decode()}"}
+    account_sid = access.settings.get("account_sid", "").strip()
+    auth_token = require_credential(access, "auth_token", DISPLAY_NAME)
+    encoded_credentials = base64.b64encode(f"{account_sid}:{auth_token}".encode()).decode()
+    return {"Authorization": f"Basic {encoded_credentials}"}
 
 
 API = ApiClient(DISPLAY_NAME, "https://api.twilio.com", _build_auth_headers)
@@ -68,10 +68,17 @@ def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | N
     """Return the JSON body of a GET. Raises ProviderError."""
     response = API.read(access, path, query)
     if not response.ok:
-        advice = ADVICE_BY_ERROR_CODE.get(get_error_code(response) or 0, "")
         error = API.build_read_error(access, response, subject)
-        raise type(error)(f"{error} {advice}".strip(), cause=error.cause)
+        error_class = type(error)
+        raise error_class(append_advice(str(error), response), cause=error.cause)
     return response.json()
+
+
+def append_advice(message: str, response: Response) -> str:
+    """Return the message followed by any advice for the response's Twilio error code."""
+    code = get_error_code(response)
+    advice = ADVICE_BY_ERROR_CODE.get(code, "") if code else ""
+    return f"{message} {advice}".strip()
 
 
 def get_error_code(response: Response) -> int | None:

@@ -32,54 +32,45 @@ def _check_account(account_info: object) -> list[Finding]:
     if status != "active":
         return [Finding("error", f"The {DISPLAY_NAME} account is {sanitise_text(status)}.", "sign-in")]
     results = [Finding("ok", f"Authenticated with {sanitise_text(dig(account_info, 'friendly_name'))}.", "sign-in")]
-    return (
-        [*results, Finding("error", TRIAL_ACCOUNT_MESSAGE, "trial")]
-        if dig(account_info, "type") == "Trial"
-        else results
-    )
+    if dig(account_info, "type") == "Trial":
+        results.append(Finding("error", TRIAL_ACCOUNT_MESSAGE, "trial"))
+    return results
 
 
 def _check_sender(access: ConnectionConfig, account_path: str, sender: str) -> list[Finding]:
+    """Check that the sender is one of the account's numbers and can text and call. Raises ProviderError."""
     if sender.startswith("MG"):  # a Messaging Service SID
         text = "A Messaging Service can only send SMS. To also make voice calls, enter a phone number."
         return [Finding("warning", text, "sender"), _build_registration_warning(MESSAGING_SERVICE_REQUIREMENT)]
-    if not (number := normalise_phone_number(sender)):
+    number = normalise_phone_number(sender)
+    if not number:
         return [Finding("error", f"Invalid sender “{sanitise_text(sender)}”. {PHONE_NUMBER_FORMAT_HINT}", "sender")]
+
     payload = get_json(
         access, f"{account_path}/IncomingPhoneNumbers.json", "The account's phone numbers", {"PhoneNumber": number}
     )
-    account_number = next(
-        (
-            candidate
-            for candidate in dig(payload, "incoming_phone_numbers") or []
-            if dig(candidate, "phone_number") == number
-        ),
-        None,
-    )
-    if account_number is None:
-        return [
-            Finding(
-                "error",
-                f"{number} does not belong to this Twilio account. Choose one of the account's numbers.",
-                "sender",
-            )
-        ]
-    missing_capabilities = [
-        label
-        for capability, label in (("sms", "SMS"), ("voice", "voice calls"))
-        if not dig(account_number, "capabilities", capability)
-    ]
+    for account_number in dig(payload, "incoming_phone_numbers") or []:
+        if dig(account_number, "phone_number") == number:
+            return _check_capabilities(number, dig(account_number, "capabilities"))
+    text = f"{number} does not belong to this Twilio account. Choose one of the account's numbers."
+    return [Finding("error", text, "sender")]
+
+
+def _check_capabilities(number: str, capabilities: object) -> list[Finding]:
+    """Report whether the number supports SMS and voice, and warn that a +1 number must be registered for SMS."""
+    labels = {"sms": "SMS", "voice": "voice calls"}
+    missing_capabilities = [label for name, label in labels.items() if not dig(capabilities, name)]
     if missing_capabilities:
         findings = [Finding("warning", f"{number} does not support {' or '.join(missing_capabilities)}.", "sender")]
     else:
         findings = [Finding("ok", f"{number} supports SMS and voice calls.", "sender")]
-    if number.startswith("+1") and dig(account_number, "capabilities", "sms"):
+    if number.startswith("+1") and dig(capabilities, "sms"):
         is_toll_free = number.startswith(TOLL_FREE_PREFIXES)
         findings.append(_build_registration_warning(TOLL_FREE_REQUIREMENT if is_toll_free else LONG_CODE_REQUIREMENT))
     return findings
 
 
 def _build_registration_warning(requirement: str) -> Finding:
-    """Twilio accepts an unregistered sender's SMS and fails it later, so only a delivered one proves registration."""
+    """Warn that registration is unconfirmed: Twilio accepts an unregistered sender's SMS and fails it later."""
     text = f"{requirement} This check does not confirm that. Send a test notification to a US number."
     return Finding("warning", text, "registration")

@@ -8,11 +8,9 @@ from xml.sax.saxutils import escape
 
 from apps.providers.adapters.twilio import preflight, webhooks
 from apps.providers.adapters.twilio.client import (
-    ADVICE_BY_ERROR_CODE,
     API,
     DISPLAY_NAME,
     get_account_path,
-    get_error_code,
 )
 from rollback_portal.sdk.capabilities.inbound_events import MessageReceipt
 from rollback_portal.sdk.contract import (
@@ -45,6 +43,8 @@ from rollback_portal.sdk.outcomes import (
     sanitise_text,
 )
 from rollback_portal.sdk.shared.phone_numbers import PHONE_NUMBER_FORMAT_HINT, normalise_phone_number
+
+from .client import append_advice
 
 MAX_RECIPIENTS = 50
 MAX_TEXT_LENGTH, MAX_SPOKEN_LENGTH = 1600, 600  # Twilio's limit per text; a practical limit for speech
@@ -120,7 +120,9 @@ class Twilio(Provider):
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
         """Extend the base validation to reject invalid phone numbers and text that is too long."""
-        return super().validate_action(call) or _validate_recipients(call) + _validate_text_length(call)
+        if errors := super().validate_action(call):
+            return errors
+        return _validate_recipients(call) + _validate_text_length(call)
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Authenticate and check that the account and sender can text and call, without doing either."""
@@ -135,7 +137,7 @@ class Twilio(Provider):
 
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-        """Text or call one number."""
+        """Text or call one number. A step with several recipients runs once for each, named by `call.part`."""
         recipients = [call.part] if call.part else call.parameters["to"]
         if len(recipients) != 1:
             return rejected_outcome("Each request must have exactly one recipient. Nothing was sent.")
@@ -144,15 +146,16 @@ class Twilio(Provider):
         form = {"To": number, **_build_sender_fields(sender), **_build_content_fields(call)}
         if callback_url := call.parameters.get("status_callback_url"):
             form["StatusCallback"] = callback_url
-        path = f"{get_account_path(access)}/{'Calls' if call.action == CALL.name else 'Messages'}.json"
+
+        is_voice_call = call.action == CALL.name
+        resource = "Calls" if is_voice_call else "Messages"
+        path = f"{get_account_path(access)}/{resource}.json"
         response = API.mutate(access, attempt, "POST", path, form=form)
-        operation = f"{'call' if call.action == CALL.name else 'text'} {number}"
+
+        operation = f"call {number}" if is_voice_call else f"text {number}"
         if not response.ok:
             outcome = classify_error_response(response, operation, API.extract_error_text(access, response))
-            return replace(
-                outcome,
-                message=f"{outcome.message} {ADVICE_BY_ERROR_CODE.get(get_error_code(response) or 0, '')}".strip(),
-            )
+            return replace(outcome, message=append_advice(outcome.message, response))
         sid = dig(response.json(), "sid")
         if not isinstance(sid, str) or not sid:
             return ambiguous_outcome(
@@ -176,21 +179,17 @@ class Twilio(Provider):
         return ("SMS messages and calls cannot be recalled.",)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
-        """Return the console URL of the message or call log."""
+        """Return the console URL of the message or call log, or "" if the connection has a custom base URL."""
+        if access.base_url not in ("", self.default_base_url):
+            return ""
         log_name = "calls" if call.action == CALL.name else "messages"
-        return (
-            ""
-            if access.base_url not in ("", self.default_base_url)
-            else f"https://console.twilio.com/monitor/{log_name}"
-        )
+        return f"https://console.twilio.com/monitor/{log_name}"
 
 
 def _build_sender_fields(sender: str) -> dict[str, str]:
-    return (
-        {"MessagingServiceSid": sender}
-        if sender.startswith("MG")  # a Messaging Service SID
-        else {"From": normalise_phone_number(sender) or sender}
-    )
+    if sender.startswith("MG"):  # a Messaging Service SID
+        return {"MessagingServiceSid": sender}
+    return {"From": normalise_phone_number(sender) or sender}
 
 
 def _build_content_fields(call: ActionCall) -> dict[str, str]:
@@ -205,9 +204,9 @@ def _validate_recipients(call: ActionCall) -> list[str]:
     numbers = call.parameters["to"]
     if not numbers or len(numbers) > MAX_RECIPIENTS:
         return [f"“to” must contain 1 to {MAX_RECIPIENTS} phone numbers."]
-    invalid_numbers = [
-        number for number in [*numbers, *filter(None, [call.part])] if not normalise_phone_number(number)
-    ]
+    if call.part:  # the single recipient of this request
+        numbers = [*numbers, call.part]
+    invalid_numbers = [number for number in numbers if not normalise_phone_number(number)]
     return [
         f"Invalid phone number “{sanitise_text(number)}”. {PHONE_NUMBER_FORMAT_HINT}"
         for number in dict.fromkeys(invalid_numbers)

@@ -18,7 +18,8 @@ MAX_NAME_LENGTH = 20
 @ROUTES.add("POST", f"{BACKUPS_PATH}/restore-point")
 def create_restore_point(world: World, request: Request, ref: str) -> Response:
     """Create a named restore point, initially PENDING."""
-    project, name = require_project(world, request, ref), _parse_name(request)
+    project = require_project(world, request, ref)
+    name = _parse_name(request)
     _require_feature_enabled(world)
     require_active(world, project)
     if name in project["points"]:
@@ -27,7 +28,7 @@ def create_restore_point(world: World, request: Request, ref: str) -> Response:
     project["points"][name] = {
         "completes": world.now_ms() + int(settings["point_seconds"] * 1000),
         "history": list(project["history"]),
-        "status": settings["point_ends"],
+        "status": settings["point_ends"],  # reported once the restore point completes
     }
     request.record_effect("create_restore_point", project=ref, name=name)
     return json_response(201, _serialize_point(world, name, project["points"][name]))
@@ -38,7 +39,8 @@ def get_restore_point(world: World, request: Request, ref: str) -> Response:
     """Return the named restore point, or the latest one if no name is given."""
     project = require_project(world, request, ref)
     _require_feature_enabled(world)
-    name = request.query_param("name") or next(reversed(project["points"]), "")
+    latest_name = next(reversed(project["points"]), "")
+    name = request.query_param("name") or latest_name
     if name not in project["points"]:
         raise api_error(404, "Restore point not found")
     return json_response(200, _serialize_point(world, name, project["points"][name]))
@@ -47,13 +49,14 @@ def get_restore_point(world: World, request: Request, ref: str) -> Response:
 @ROUTES.add("POST", f"{BACKUPS_PATH}/undo")
 def restore_to_point(world: World, request: Request, ref: str) -> Response:
     """Start a restore to a restore point. An empty 201 means accepted, not finished."""
-    project, name = require_project(world, request, ref), _parse_name(request)
+    project = require_project(world, request, ref)
+    name = _parse_name(request)
     _require_feature_enabled(world)
     point = project["points"].get(name)
     if point is None:
         raise api_error(404, "Restore point not found")
     require_active(world, project)
-    start_restore(world, project, "point", point["completes"], point["history"])
+    start_restore(world, project, "point", target_ms=point["completes"], history=point["history"])
     request.record_effect("restore", project=ref, way="point", name=name)
     return empty_response(201)
 
@@ -71,6 +74,7 @@ def _parse_name(request: Request) -> str:
 
 
 def _serialize_point(world: World, name: str, point: dict[str, Any]) -> dict[str, object]:
+    """Serialize a restore point. The `completed_on` setting controls whether its completion time is included."""
     is_complete = point["completes"] <= world.now_ms()
     payload: dict[str, object] = {"name": name, "status": point["status"] if is_complete else "PENDING"}
     if world.settings("supabase")["completed_on"]:

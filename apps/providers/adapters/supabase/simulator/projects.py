@@ -34,8 +34,10 @@ def get_project(world: World, request: Request, ref: str) -> Response:
 def get_health(world: World, request: Request, ref: str) -> Response:
     """Return the health of the services in the required `services` parameter."""
     project = require_project(world, request, ref)
-    service_names = [name for value in request.query.get("services", []) for name in value.split(",")]
-    if not service_names or not set(service_names) <= set(SERVICES):
+    service_names = []
+    for value in request.query.get("services", []):
+        service_names.extend(value.split(","))
+    if not service_names or any(name not in SERVICES for name in service_names):
         raise api_error(400, f"services must be some of {', '.join(SERVICES)}")
     return json_response(200, [_get_service_health(world, project, name) for name in service_names])
 
@@ -77,7 +79,8 @@ def run_read_only_query(world: World, request: Request, ref: str) -> Response:
 
     These are the Postgres start time, the list of migration tables, the contents of those tables and the catalogue.
     """
-    project, sql = require_project(world, request, ref), str(request.json_object().get("query"))
+    project = require_project(world, request, ref)
+    sql = str(request.json_object().get("query"))
     if get_project_status(world, project) != "ACTIVE_HEALTHY":
         raise api_error(500, "Failed to run sql query: connection refused")
     if "pg_attribute" in sql:
@@ -85,19 +88,29 @@ def run_read_only_query(world: World, request: Request, ref: str) -> Response:
     if "information_schema.tables" in sql and "schema_migrations" in sql:
         return json_response(201, [{"table_schema": "supabase_migrations", "table_name": "schema_migrations"}])
     if 'FROM "supabase_migrations"."schema_migrations"' in sql:
-        migrations = [str(entry["migration"]).partition("_") for entry in project["history"] if entry.get("migration")]
-        rows = [{"version": version, "name": name} for version, _, name in migrations]
-        return json_response(201, [{"found_in": "schema_migrations", "held": row} for row in rows])
-    if "pg_postmaster_start_time" not in sql:
-        raise api_error(500, "Failed to run sql query: query not supported by the simulator")
-    job = project["restore"]
-    started_ms = job["ends"] if job and job["done"] else project["created"]
-    return json_response(201, [{"started": started_ms // 1000}])
+        # The query aliases the table's name as "found_in" and each row's content as "held".
+        rows = [{"found_in": "schema_migrations", "held": row} for row in _list_migration_rows(project)]
+        return json_response(201, rows)
+    if "pg_postmaster_start_time" in sql:
+        restore = project["restore"]  # a finished restore restarts Postgres
+        started_ms = restore["ends"] if restore and restore["done"] else project["created"]
+        return json_response(201, [{"started": started_ms // 1000}])
+    raise api_error(500, "Failed to run sql query: query not supported by the simulator")
+
+
+def _list_migration_rows(project: Project) -> list[dict[str, str]]:
+    """Return the rows of the project's `schema_migrations` table."""
+    rows = []
+    for entry in project["history"]:
+        if entry.get("migration"):
+            version, _, name = str(entry["migration"]).partition("_")
+            rows.append({"version": version, "name": name})
+    return rows
 
 
 def _list_catalogue_rows(project: Project) -> list[dict[str, str]]:
     """Return the catalogue of a database that has only the migration history table."""
-    versions = [str(entry["migration"]).partition("_")[0] for entry in project["history"] if entry.get("migration")]
+    versions = [row["version"] for row in _list_migration_rows(project)]
     history_path = ["supabase_migrations", "schema_migrations"]
     records = [
         ["schema", ["public"], "", {}],

@@ -62,16 +62,20 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
 
 
 def _build_project(organisation: Organisation, epoch: float) -> dict[str, object]:
+    """Build a project with one history entry per promoted release, daily backups and a recent restore point."""
     created_ms = int((epoch - PROJECT_AGE) * 1000)
     history = [{"at": created_ms, "text": "initial schema"}]
     for release in organisation.releases:
         if release.state == "PROMOTED":
             released_ms = int((epoch - release.age) * 1000)
             history.append({"at": released_ms, "text": release.version, "migration": release.migration})
-    backups = [
-        {"id": FIRST_BACKUP_ID + number, "at": int((epoch - (BACKUP_COUNT - number) * DAY + DAY / 2) * 1000)}
-        for number in range(BACKUP_COUNT)
-    ]
+
+    backups = []
+    for number in range(BACKUP_COUNT):
+        days_ago = BACKUP_COUNT - number
+        created_at = epoch - days_ago * DAY + DAY / 2  # the newest backup is half a day old
+        backups.append({"id": FIRST_BACKUP_ID + number, "at": int(created_at * 1000)})
+
     point = {"completes": int((epoch - 10 * MINUTE) * 1000), "history": history, "status": "AVAILABLE"}
     return {
         "ref": get_project_ref(organisation),

@@ -19,10 +19,12 @@ def issue_token(world: World, request: Request, tenant: str) -> Response:
     """Issue a token in exchange for valid client credentials and the scope of the tenant's cloud."""
     form = request.form()
     app = world.state("teams")["apps"].get(form.get("client_id", ""))
-    if app is None or form.get("client_secret") != app["secret"] or form.get("grant_type") != "client_credentials":
+    has_valid_secret = app is not None and form.get("client_secret") == app["secret"]
+    if not has_valid_secret or form.get("grant_type") != "client_credentials":
         text = "AADSTS7000215: Invalid client secret provided."
         return json_response(401, {"error": "invalid_client", "error_description": text, "error_codes": [7000215]})
-    if form.get("scope") != SCOPES[world.settings("teams").get("cloud", "public")]:
+    cloud = world.settings("teams").get("cloud", "public")
+    if form.get("scope") != SCOPES[cloud]:
         text = "AADSTS500011: The resource principal was not found in the tenant."
         return json_response(400, {"error": "invalid_resource", "error_description": text, "error_codes": [500011]})
     token_fields = {
@@ -37,8 +39,11 @@ def issue_token(world: World, request: Request, tenant: str) -> Response:
 def create_conversation(world: World, request: Request) -> Response:
     """Start a thread in a channel with its first message."""
     body = request.json_object()
-    channel = str(((body.get("channelData") or {}).get("channel") or {}).get("id"))
-    message = add_message(world, _require_channel(world, request, channel), _require_card(body.get("activity")))
+    channel_data = body.get("channelData") or {}
+    channel_info = channel_data.get("channel") or {}
+    channel = str(channel_info.get("id"))
+    _require_channel(world, request, channel)
+    message = add_message(world, channel, _require_card(body.get("activity")))
     request.record_effect("post", channel=channel, id=message["id"])
     return json_response(201, {"id": f"{channel};messageid={message['id']}", "activityId": message["id"]})
 
@@ -46,7 +51,8 @@ def create_conversation(world: World, request: Request) -> Response:
 @ROUTES.add("POST", "/v3/conversations/{conversation}/activities")
 def reply_to_thread(world: World, request: Request, conversation: str) -> Response:
     channel, _, thread = conversation.partition(";messageid=")
-    _require_message(world, _require_channel(world, request, channel), thread)
+    _require_channel(world, request, channel)
+    _require_message(world, channel, thread)
     message = add_message(world, channel, _require_card(request.json_object()), thread)
     request.record_effect("reply", channel=channel, id=message["id"])
     return json_response(201, {"id": message["id"]})
@@ -55,7 +61,8 @@ def reply_to_thread(world: World, request: Request, conversation: str) -> Respon
 @ROUTES.add("PUT", "/v3/conversations/{conversation}/activities/{activity}")
 def update_activity(world: World, request: Request, conversation: str, activity: str) -> Response:
     """Replace a message's card."""
-    channel = _require_channel(world, request, conversation.partition(";messageid=")[0])
+    channel, _, _thread = conversation.partition(";messageid=")
+    _require_channel(world, request, channel)
     message = _require_message(world, channel, activity)
     message.update(card=_require_card(request.json_object()), edited=True)
     request.record_effect("update", channel=channel, id=activity)
@@ -68,20 +75,17 @@ def list_members(world: World, request: Request, conversation: str) -> Response:
     return json_response(200, {"members": [{"id": "29:simulated", "name": "Mia Castellano", "userRole": "user"}]})
 
 
-def _require_channel(world: World, request: Request, channel: str) -> str:
-    """Return the channel ID if the authenticated app is a member; otherwise raise an API error."""
+def _require_channel(world: World, request: Request, channel: str) -> None:
+    """Raise an API error unless the request authenticates an app that is a member of the channel."""
     state = world.state("teams")
-    app = next(
-        (candidate for app_id, candidate in state["apps"].items() if request.bearer_token() == get_bot_token(app_id)),
-        None,
-    )
+    apps_by_token = {get_bot_token(app_id): app for app_id, app in state["apps"].items()}
+    app = apps_by_token.get(request.bearer_token())
     if app is None:
         raise _api_error(401, "Unauthorized", "Authorization has been denied for this request.")
     if channel not in state["channels"]:
         raise _api_error(404, "ConversationNotFound", "Conversation not found.")
     if channel != app["channel"]:
         raise _api_error(403, "BotNotInConversationRoster", "The bot is not part of the conversation roster.")
-    return channel
 
 
 def _require_message(world: World, channel: str, message_id: str) -> dict[str, Any]:

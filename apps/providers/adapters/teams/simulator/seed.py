@@ -42,7 +42,7 @@ def build_initial_state(epoch: float) -> State:
             }
             for organisation in ORGANISATIONS
         },
-        "last": 0,
+        "last": 0,  # the most recent message ID
     }
 
 

@@ -20,29 +20,29 @@ def channel_page(world: World, request: Request, organisation: str) -> Response:
             messages_html = "".join(_render_message(message) for message in reversed(channel["messages"]))
             title = f"{channel['name']} · Teams"
             body = f"<h1>{escape(title)}</h1><p>Simulated channel. Newest first.</p>"
-            return html_response(
-                render_document(
-                    title,
-                    body + (messages_html or "<p>No messages yet.</p>"),
-                    refresh_seconds=REFRESH_SECONDS,
-                )
-            )
+            body += messages_html or "<p>No messages yet.</p>"
+            return html_response(render_document(title, body, refresh_seconds=REFRESH_SECONDS))
     return html_response(render_document("Channel not found", "<h1>Channel not found</h1>"), 404)
 
 
 def _render_message(message: dict[str, Any]) -> str:
     card = message["card"]
     body = "".join(f"<p>{_render_text(element)}</p>" for element in card["body"])
-    buttons = " ".join(
-        f'<a href="{escape(action["url"])}">[{escape(action["title"])}]</a>' for action in card.get("actions") or []
-    )
-    labels = " ".join(["in a thread"] * bool(message["thread"]) + ["edited"] * message["edited"])
-    return f'<article data-id="{message["id"]}"><small>{labels}</small>{body}<p>{buttons}</p></article><hr>'
+    actions = card.get("actions") or []
+    buttons = " ".join(f'<a href="{escape(action["url"])}">[{escape(action["title"])}]</a>' for action in actions)
+    labels = []
+    if message["thread"]:
+        labels.append("in a thread")
+    if message["edited"]:
+        labels.append("edited")
+    caption = " ".join(labels)
+    return f'<article data-id="{message["id"]}"><small>{caption}</small>{body}<p>{buttons}</p></article><hr>'
 
 
 def _render_text(element: dict[str, Any]) -> str:
     runs = element.get("inlines") or [{"text": element.get("text", "")}]
-    return "".join(
-        f"<b>{escape(text_run['text'])}</b>" if text_run.get("weight") else escape(text_run["text"])
-        for text_run in runs
-    )
+    html = ""
+    for text_run in runs:
+        text = escape(text_run["text"])
+        html += f"<b>{text}</b>" if text_run.get("weight") else text
+    return html

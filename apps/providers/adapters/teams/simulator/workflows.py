@@ -27,8 +27,8 @@ def reject_get(world: World, request: Request, workflow: str) -> Response:
 @ROUTES.add("POST", INVOKE_PATH)
 def invoke_workflow(world: World, request: Request, workflow: str) -> Response:
     """Accept a message with a 202, even if its card is invalid and is never posted."""
-    workflow_config, body = _require_workflow(world, request, workflow), request.json_object()
-    if card := extract_card(body):
+    workflow_config = _require_workflow(world, request, workflow)
+    if card := extract_card(request.json_object()):
         message = add_message(world, workflow_config["channel"], card)
         request.record_effect("post", channel=workflow_config["channel"], id=message["id"])
     return Response(202)
@@ -36,28 +36,35 @@ def invoke_workflow(world: World, request: Request, workflow: str) -> Response:
 
 def extract_card(activity: Any) -> dict[str, object] | None:
     """Return the activity's card, or None if Teams could not render it."""
-    attachments = activity.get("attachments") if isinstance(activity, dict) else None
-    if activity.get("type") != "message" or not isinstance(attachments, list) or len(attachments) != 1:
+    if activity.get("type") != "message":
         return None
-    card = attachments[0].get("content")
-    is_adaptive_card = (
-        isinstance(card, dict)
-        and card.get("type") == "AdaptiveCard"
-        and attachments[0].get("contentType") == CARD_CONTENT_TYPE
-    )
-    if (
-        not is_adaptive_card
-        or len(json.dumps(json.dumps(card, ensure_ascii=False), ensure_ascii=False).encode()) > MAX_CARD_BYTES
-    ):
+    attachments = activity.get("attachments")
+    if not isinstance(attachments, list) or len(attachments) != 1:
         return None
-    return card if all(element.get("type") in SUPPORTED_ELEMENTS for element in card.get("body") or []) else None
+    attachment = attachments[0]
+    if attachment.get("contentType") != CARD_CONTENT_TYPE:
+        return None
+    card = attachment.get("content")
+    if not isinstance(card, dict) or card.get("type") != "AdaptiveCard":
+        return None
+
+    # Teams measures a card as a JSON string embedded in other JSON.
+    card_json = json.dumps(card, ensure_ascii=False)
+    embedded_json = json.dumps(card_json, ensure_ascii=False)
+    if len(embedded_json.encode()) > MAX_CARD_BYTES:
+        return None
+    elements = card.get("body") or []
+    if any(element.get("type") not in SUPPORTED_ELEMENTS for element in elements):
+        return None
+    return card
 
 
 def add_message(world: World, channel: str, card: dict[str, Any], thread: str = "") -> dict[str, object]:
     """Add a message to a channel. Its ID is its arrival time in milliseconds."""
     state = world.state("teams")
-    state["last"] = max(world.now_ms(), state["last"] + 1)
-    message = {"id": str(state["last"]), "card": card, "thread": thread, "edited": False}
+    message_id = max(world.now_ms(), state["last"] + 1)  # always greater than the last ID
+    state["last"] = message_id
+    message = {"id": str(message_id), "card": card, "thread": thread, "edited": False}
     state["channels"][channel]["messages"].append(message)
     return message
 
