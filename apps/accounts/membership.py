@@ -37,7 +37,8 @@ def accept(person_id: UUID, *, by: User) -> Person:
                 "invitation email. Nothing was changed.",
                 code="email_unverified",
             )
-        person.membership, person.active = Membership.ACCEPTED, True
+        person.membership = Membership.ACCEPTED
+        person.active = True
         person.save(update_fields=["membership", "active"])
         for role in person.roles.select_related("group"):
             grants.add_to_role_group(person, role)
@@ -62,9 +63,12 @@ def accept_sole_invitation(user: User) -> None:
     Call this when the user sets their first password or is first linked to the SSO provider.
     """
     with unrestricted():
-        people = list(Person.objects.filter(user=user)[:2])
-    if len(people) == 1 and people[0].is_invited and not user.is_email_unverified:
-        accept(people[0].pk, by=user)
+        people = list(Person.objects.filter(user=user)[:2])  # a second row is enough to rule it out
+    if len(people) != 1:
+        return
+    (person,) = people
+    if person.is_invited and not user.is_email_unverified:
+        accept(person.pk, by=user)
 
 
 def get_events(person: Person, kind: str) -> QuerySet[Event]:
@@ -75,12 +79,11 @@ def get_events(person: Person, kind: str) -> QuerySet[Event]:
 
 def describe_copied_link(person: Person) -> str:
     """Return a warning that names who copied the person's invite link, or "" if no one did."""
-    names = dict.fromkeys(get_events(person, INVITE_LINK_COPIED.name).values_list("actor_name", flat=True))
+    names = list(get_events(person, INVITE_LINK_COPIED.name).values_list("actor_name", flat=True))
     if not names:
         return ""
-    return (
-        f"{' and '.join(names)} copied the invite link for this account. Confirm with {person.name} that it is theirs."
-    )
+    unique_names = " and ".join(dict.fromkeys(names))
+    return f"{unique_names} copied the invite link for this account. Confirm with {person.name} that it is theirs."
 
 
 def _lock_invitation(person_id: UUID, user: User) -> Person:

@@ -28,7 +28,8 @@ def has_mfa(user: User | None) -> bool:
 
 def may_proceed(person: Person) -> PermissionResult:
     """Check that the person meets the organisation's MFA policy. Runs no query if MFA is not required."""
-    if person.organisation.mfa_required_since is None or not is_privileged(person) or has_mfa(person.user):
+    needs_mfa = person.organisation.mfa_required_since is not None and is_privileged(person)
+    if not needs_mfa or has_mfa(person.user):
         return ALLOWED
     return deny(
         f"{person.organisation.name} requires two-factor authentication for administrators and approvers. "
@@ -38,9 +39,13 @@ def may_proceed(person: Person) -> PermissionResult:
 
 def is_privileged(person: Person) -> bool:
     """Return whether a person can administer or approve, organisation-wide or in any scope."""
-    return bool(PRIVILEGED_PERMISSIONS & get_permissions(person)) or any(
-        any(get_scopes_with_permission(person, permission)) for permission in PRIVILEGED_PERMISSIONS
-    )
+    if PRIVILEGED_PERMISSIONS.intersection(get_permissions(person)):
+        return True
+    for permission in PRIVILEGED_PERMISSIONS:
+        scopes = get_scopes_with_permission(person, permission)
+        if any(scopes):
+            return True
+    return False
 
 
 @transaction.atomic
@@ -51,7 +56,8 @@ def set_required(organisation: Organisation, required: bool, *, by: Person) -> O
     """
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
     may(by, ADMINISTER, organisation).raise_if_denied()
-    if required == (organisation.mfa_required_since is not None):
+    is_currently_required = organisation.mfa_required_since is not None
+    if required == is_currently_required:
         return organisation
     if required and not has_mfa(by.user):
         raise ApplicationError("Set up two-factor authentication in your own profile first. Nothing was changed.")
@@ -62,8 +68,10 @@ def set_required(organisation: Organisation, required: bool, *, by: Person) -> O
         arguments={},
         affected_permissions=frozenset({APPROVE}),
     )
-    if not required and request_second_approval(change, by=by):
-        return organisation
+    if not required:
+        pending_change = request_second_approval(change, by=by)
+        if pending_change:
+            return organisation
     return _save_requirement(organisation, required, by)
 
 

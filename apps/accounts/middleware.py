@@ -41,9 +41,12 @@ class PersonMiddleware(MiddlewareMixin):
 
     def process_request(self, request: Request) -> HttpResponseBase | None:
         """Resolve the session's person. API requests are skipped: the API authenticates tokens itself."""
-        untyped_request: Any = request
-        untyped_request.person = untyped_request.organisation = None
-        untyped_request.organisations, untyped_request.people, untyped_request.invitations = [], [], []
+        untyped_request: Any = request  # the Request type does not allow None
+        untyped_request.person = None
+        untyped_request.organisation = None
+        untyped_request.organisations = []
+        untyped_request.people = []
+        untyped_request.invitations = []
         untyped_request.left_behind = False  # True if the user lost access to the session's organisation
         timezone.activate(timezone.get_default_timezone())
         if "\x00" in request.path:
@@ -55,15 +58,17 @@ class PersonMiddleware(MiddlewareMixin):
         request.invitations = [person for person in memberships if person.is_invited]
         if not people:
             return _redirect_to_invitations_or_sign_out(request)
-        request.people, request.organisations = people, [person.organisation for person in people]
-        _activate_person(request, _select_person(request, people))
+        request.people = people
+        request.organisations = [person.organisation for person in people]
+        selected_person = _select_person(request, people)
+        _activate_person(request, selected_person)
         return None
 
     def process_view(self, request: Request, view: object, args: object, kwargs: object) -> HttpResponseBase | None:
         """Switch to the organisation that a submitted form was opened in, or reject the form if that is impossible."""
         if request.person is None:
             return None
-        if request.left_behind:
+        if request.left_behind:  # the user lost access to the session's organisation
             messages.warning(
                 request,
                 f"You no longer have access to your previous organisation. Switched to {request.organisation.name}.",
@@ -100,8 +105,10 @@ class ApplicationErrorMiddleware(MiddlewareMixin):
             return reauthentication.redirect_to_reauthentication(request, exception)
         if isinstance(exception, ApplicationError):
             return render_error(request, exception)
-        if isinstance(exception, DatabaseError) and (conflict := translate_write_conflict(exception)):
-            return render_error(request, conflict)
+        if isinstance(exception, DatabaseError):
+            conflict = translate_write_conflict(exception)
+            if conflict:
+                return render_error(request, conflict)
         return None
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
@@ -119,6 +126,7 @@ class ApplicationErrorMiddleware(MiddlewareMixin):
 
 
 def _bind_stream_to_credential(request: HttpRequest, response: HttpResponseBase) -> None:
+    """Attach the request's token or session to a live stream, which revalidates it while it is open."""
     token = getattr(request, "token", None)
     if token is not None:
         stream.bind_credential(response, sessions.TOKEN_CREDENTIAL, str(token.pk))
@@ -128,7 +136,8 @@ def _bind_stream_to_credential(request: HttpRequest, response: HttpResponseBase)
 
 def get_person_time_zone(person: Person) -> ZoneInfo:
     """Return the person's display time zone, falling back to the organisation's and then to UTC."""
-    for name in (person.user.time_zone if person.user else "", person.organisation.time_zone):
+    user_zone = person.user.time_zone if person.user else ""
+    for name in (user_zone, person.organisation.time_zone):
         if name in get_zone_names():
             return ZoneInfo(name)
     return ZoneInfo("UTC")
@@ -142,7 +151,7 @@ def _list_memberships(user: User) -> list[Person]:
         .order_by("organisation__name")
     )
     for person in people:
-        person.user = user
+        person.user = user  # avoids a query per person
     return people
 
 
@@ -166,7 +175,8 @@ def remember_organisation(request: Request, organisation_id: UUID) -> None:
 
 def _activate_person(request: Request, person: Person) -> None:
     """Run the request as this person, in their time zone and under their organisation's row-level security."""
-    request.person, request.organisation = person, person.organisation
+    request.person = person
+    request.organisation = person.organisation
     timezone.activate(get_person_time_zone(person))
     row_security.set_tenant(person.organisation_id)
 
@@ -180,13 +190,17 @@ def _select_person(request: Request, people: list[Person]) -> Person:
     last_organisation_id = get_user(request).last_organisation_id
     people_by_organisation = {str(membership.organisation_id): membership for membership in people}
     oldest = min(people, key=lambda membership: membership.created_at)
+    # `left_behind` means that the user has lost access to the session's organisation.
     request.left_behind = session_organisation_id is not None and session_organisation_id not in people_by_organisation
     person = (
         people_by_organisation.get(str(session_organisation_id))
         or people_by_organisation.get(str(last_organisation_id))
         or oldest
     )
-    if str(person.organisation_id) != session_organisation_id and (session_organisation_id or len(people) > 1):
+
+    selection_changed = str(person.organisation_id) != session_organisation_id
+    is_only_option = len(people) == 1 and not session_organisation_id  # nothing to remember or overwrite
+    if selection_changed and not is_only_option:
         request.session[ORGANISATION_SESSION_KEY] = str(person.organisation_id)
     return person
 
@@ -195,10 +209,10 @@ def _to_full_page_redirect(request: HttpRequest, response: HttpResponseBase) -> 
     """Turn a redirect to the sign-in page into an HX-Redirect, so that htmx does not swap it into the page."""
     if not response["Location"].startswith(str(settings.LOGIN_URL)):
         return response
-    current_path = urlsplit(request.headers.get("HX-Current-URL", "")).path or reverse("incidents:home")
-    return HttpResponse(
-        status=204, headers={"HX-Redirect": f"{settings.LOGIN_URL}?{urlencode({'next': current_path})}"}
-    )
+    current_url = request.headers.get("HX-Current-URL", "")
+    next_path = urlsplit(current_url).path or reverse("incidents:home")
+    query = urlencode({"next": next_path})
+    return HttpResponse(status=204, headers={"HX-Redirect": f"{settings.LOGIN_URL}?{query}"})
 
 
 def _redirect_to_invitations_or_sign_out(request: Request) -> HttpResponseBase | None:
@@ -232,7 +246,8 @@ def render_error(request: HttpRequest, error: ApplicationError) -> HttpResponse:
         return redirect(error.extra["location"])
     if request.headers.get("HX-Request") == "true":
         response = render(request, "accounts/_error_banner.html", {"error": error}, status=error.status)
-        response["HX-Retarget"], response["HX-Reswap"] = ".messages", "beforeend"
+        response["HX-Retarget"] = ".messages"
+        response["HX-Reswap"] = "beforeend"
         return response
     template_status = error.status if error.status in ERROR_PAGE_STATUSES else 400
     context = {**error.extra, "reason": error.message, "next_url": _get_form_page_url(request)}
@@ -241,14 +256,16 @@ def render_error(request: HttpRequest, error: ApplicationError) -> HttpResponse:
 
 def translate_write_conflict(error: Exception) -> ApplicationError | None:
     """Return the ApplicationError for a database error caused by a concurrent write, or None for other errors."""
-    if isinstance(error.__cause__, UniqueViolation):
+    cause = error.__cause__
+    if isinstance(cause, UniqueViolation):
         return ApplicationError(
             "Your change was not saved because it conflicts with another change. Reload and try again."
         )
-    cause = error.__cause__
-    if isinstance(cause, psycopg.Error) and (cause.sqlstate or "").startswith("RG"):  # our own database rules
-        return ApplicationError(f"{cause.diag.message_primary} Nothing was changed. Reload and try again.")
-    if isinstance(error.__cause__, LockNotAvailable | DeadlockDetected):
+    if isinstance(cause, psycopg.Error):
+        sqlstate = cause.sqlstate or ""
+        if sqlstate.startswith("RG"):  # the custom SQLSTATE class that our own database rules raise
+            return ApplicationError(f"{cause.diag.message_primary} Nothing was changed. Reload and try again.")
+    if isinstance(cause, LockNotAvailable | DeadlockDetected):
         return ApplicationError(
             "Another change to this resource is in progress. Nothing was changed. Try again.", code="busy"
         )
@@ -268,7 +285,8 @@ def render_method_not_allowed(request: HttpRequest) -> HttpResponse:
 def record_denial(request: HttpRequest, error: ApplicationError) -> None:
     """Record in the audit log that an authenticated person was denied a write action."""
     person = getattr(request, "person", None)
-    if person is None or request.method in SAFE_METHODS or not isinstance(error, ForbiddenError):
+    is_denied_write = isinstance(error, ForbiddenError) and request.method not in SAFE_METHODS
+    if person is None or not is_denied_write:
         return
     with transaction.atomic():
         record_event(ACTION_DENIED, person, by=person, reason=error.message, path=request.path)
@@ -276,8 +294,8 @@ def record_denial(request: HttpRequest, error: ApplicationError) -> None:
 
 def _get_form_page_url(request: HttpRequest) -> str:
     """Return the URL of our page that submitted the form, or "" for a read-only request or a foreign referer."""
+    if request.method in SAFE_METHODS:
+        return ""
     referer = request.headers.get("Referer", "")
-    is_own_form = request.method not in SAFE_METHODS and referer.startswith(
-        settings.BASE_URL + reverse("incidents:home")
-    )
-    return referer if is_own_form else ""
+    site_url = settings.BASE_URL + reverse("incidents:home")
+    return referer if referer.startswith(site_url) else ""

@@ -96,7 +96,7 @@ class RotationResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, rotation: Any) -> Self:
-        """Needs the prefetches of `schedule.list_rotations`."""
+        """Serialise a rotation from `schedule.list_rotations`, which prefetches unexpired overrides as `covered`."""
         now = timezone.now()
         current = schedule.get_on_call(rotation, now)
         return cls(
@@ -128,9 +128,8 @@ def set_rotation(request: Request, duty: str, body: NewRotation) -> rest_api.Pag
     """
     rest_api.require_scope(request, rest_api.ADMIN)
     rotation_fields = body.model_dump(exclude={"people", "role"})
-    people = [
-        rest_api.resolve_reference(Person, request, "people", pk=person_id) for person_id in dict.fromkeys(body.people)
-    ]
+    unique_person_ids = dict.fromkeys(body.people)
+    people = [rest_api.resolve_reference(Person, request, "people", pk=person_id) for person_id in unique_person_ids]
     role = rest_api.resolve_reference(Role, request, "role", slug=body.role) if body.role else None
     actor = rest_api.get_actor(request)
     rotations.set_rotation(request.organisation, by=actor, duty=duty, people=people, role=role, **rotation_fields)

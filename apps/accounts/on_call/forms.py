@@ -56,6 +56,7 @@ class RotationForm(forms.Form):
         data: QueryDict | None = None,
     ) -> None:
         person_ids: list[UUID] = []
+        roles = Role.objects.filter(organisation=organisation).order_by("name")
         initial: dict[str, object] = {"time_zone": organisation.time_zone}
         if rotation:
             field_names = ("role", "days", "hands_over_at", "time_zone")
@@ -64,17 +65,23 @@ class RotationForm(forms.Form):
             shift = get_shift_at(get_shift_pattern(rotation), timezone.now())
             person_ids = _list_members_from(rotation, shift)
             initial["first_day"] = shift.starts_at.date()
-        roles = Role.objects.filter(organisation=organisation).order_by("name")
-        if rotation is None:
-            initial["role"] = next((role for role in roles if role.slug == DEFAULT_ROLE_BY_DUTY[duty]), None)
+        else:
+            default_slug = DEFAULT_ROLE_BY_DUTY[duty]
+            initial["role"] = next((role for role in roles if role.slug == default_slug), None)
         super().__init__(data, initial=initial, auto_id=f"{duty}_%s")
+
         cast(forms.ModelChoiceField, self.fields["role"]).queryset = roles
         days_field = cast(forms.TypedChoiceField, self.fields["days"])
         if rotation and rotation.days not in dict(SHIFT_LENGTH_CHOICES):
             days_field.choices = [*SHIFT_LENGTH_CHOICES, (rotation.days, f"Every {rotation.days} days")]
+        self._add_person_fields(person_ids, people_picker)
+
+    def _add_person_fields(self, person_ids: list[UUID], people_picker: Picker) -> None:
+        """Add a field for each member, and some empty ones, at the top of the form."""
         people_picker.preload(person_ids)
         for position in range(len(person_ids) + EXTRA_PERSON_FIELDS):
-            name, label = f"person_{position}", f"User {position + 1}"
+            name = f"person_{position}"
+            label = f"User {position + 1}"
             person_id = person_ids[position] if position < len(person_ids) else None
             self.fields[name] = PickerField(label=label, required=False, empty="No one", initial=person_id)
             bind_pickers(self, **{name: people_picker})
@@ -83,8 +90,13 @@ class RotationForm(forms.Form):
     def get_rotation_fields(self) -> dict[str, Any]:
         """Return the keyword arguments for `set_rotation`. A person selected twice is listed once."""
         fields = dict(self.cleaned_data)
-        selected_people = [fields.pop(name) for name in self.fields if name.startswith("person_")]
-        return {**fields, "people": list(dict.fromkeys(person for person in selected_people if person))}
+        people = []
+        for name in self.fields:
+            if name.startswith("person_"):
+                person = fields.pop(name)
+                if person and person not in people:
+                    people.append(person)
+        return {**fields, "people": people}
 
 
 def _list_members_from(rotation: Rotation, shift: Shift) -> list[UUID]:

@@ -50,7 +50,9 @@ CANCELLED_STATUSES = frozenset({"cancelled", "canceled", "declined", "rejected",
 CONFIRMED_STATUSES = frozenset({"", "confirmed", "approved", "active", "closed", "observed"})
 MIDNIGHT_RE = re.compile(r"0?0:00(?::00(?:\.0+)?)?z?|12(?::00){0,2} ?am", re.IGNORECASE)
 END_OF_DAY_RE = re.compile(r"23:59(?::\d\d)?|24:00|11:59(?::\d\d)? ?pm", re.IGNORECASE)
-DURATION_RE = re.compile(r"p?([1-9][0-9]{0,2})(?:[.,]0{1,2})? ?(?:d|days?|(w|weeks?))?", re.IGNORECASE)
+DURATION_RE = re.compile(
+    r"p?(?P<count>[1-9][0-9]{0,2})(?:[.,]0{1,2})? ?(?:d|days?|(?P<weeks>w|weeks?))?", re.IGNORECASE
+)
 
 
 class HolidayRow(NamedTuple):
@@ -75,6 +77,7 @@ def build_holiday_parser(context: ImportContext) -> RowParser:
         is_working_day = bool(read_flag(row, "worked"))
         if len(name) > 120 or not is_printable(name):
             raise ParseError("The name must be a single line of at most 120 characters.")
+
         new_days = [day for day in days if day >= today and day not in custom_days]
         if not new_days:
             skip_reason = "Date is in the past." if days[-1] < today else "Already in the calendar."
@@ -82,13 +85,12 @@ def build_holiday_parser(context: ImportContext) -> RowParser:
             skip_reason = f"Already a public holiday in {calendar.region}."
         else:
             skip_reason = ""
-        date_range = f"{days[0]} to {days[-1]}" if len(days) > 1 else str(days[0])
-        summary = f"{date_range} {name or 'Closed'}{' (working day)' if is_working_day else ''}"
+
         return ImportEntry(
-            (days[0], days[-1]),
-            summary,
-            [HolidayRow(day, name, is_working_day) for day in new_days],
-            skip_reason,
+            key=(days[0], days[-1]),
+            summary=_format_summary(days, name, is_working_day),
+            value=[HolidayRow(day, name, is_working_day) for day in new_days],
+            skip_reason=skip_reason,
             details={"duration": f"{len(days)} days" if len(days) > 1 else "", "status": status},
             warnings=list(_iter_warnings(row, len(days))),
         )
@@ -96,19 +98,27 @@ def build_holiday_parser(context: ImportContext) -> RowParser:
     return parse_row
 
 
+def _format_summary(days: Sequence[date], name: str, is_working_day: bool) -> str:
+    date_range = f"{days[0]} to {days[-1]}" if len(days) > 1 else str(days[0])
+    label = name or "Closed"
+    suffix = " (working day)" if is_working_day else ""
+    return f"{date_range} {label}{suffix}"
+
+
 def add_holidays(context: ImportContext, entries: Sequence[Sequence[HolidayRow]]) -> str:
     """Add the imported days to the organisation's existing ones."""
     existing_holidays = Holiday.objects.filter(organisation=context.organisation)
-    days = {holiday.day: (holiday.name, holiday.is_working_day) for holiday in existing_holidays}
-    days |= {
-        day: (name, is_working_day) for day, name, is_working_day in chain.from_iterable(entries) if day not in days
+    existing_rows = {
+        holiday.day: HolidayRow(holiday.day, holiday.name, holiday.is_working_day) for holiday in existing_holidays
     }
+    new_rows = {row.day: row for row in chain.from_iterable(entries) if row.day not in existing_rows}
+    rows = [*existing_rows.values(), *new_rows.values()]
     set_calendar(
         context.organisation,
         by=context.by,
         region=context.organisation.holiday_region,
-        closed=[(day, name) for day, (name, is_working_day) in days.items() if not is_working_day],
-        extra_working_days=[day for day, (_, is_working_day) in days.items() if is_working_day],
+        closed=[(row.day, row.name) for row in rows if not row.is_working_day],
+        extra_working_days=[row.day for row in rows if row.is_working_day],
     )
     return "Due dates in business days now take these dates into account."
 
@@ -122,24 +132,38 @@ def export_holidays(context: ImportContext) -> Iterator[Mapping[str, str]]:
 def _read_days(row: Row, date_order: str) -> LabelledDates:
     """Return the row's dates and the label that follows them in the same cell. Raises ParseError."""
     _require_whole_days(row)
-    day_text, duration = row.cells.get("day", ""), row.get_cell("duration")
-    days, label = parse_date_range(day_text, date_order)
-    if is_time_of_day(time_text := label.removeprefix("T")):
-        if not (midnight := MIDNIGHT_RE.match(time_text)):
-            raise ParseError(NOT_ALL_DAY_MESSAGE)
-        label = time_text[midnight.end() :].strip()
-    if days[0].year > MAX_YEAR:
-        raise ParseError(f"{days[0]} is too far in the future.")
+    day_text = row.cells.get("day", "")
+    days, trailing_text = parse_date_range(day_text, date_order)
+    label = _strip_midnight(trailing_text)
+    first_day = days[0]
+    if first_day.year > MAX_YEAR:
+        raise ParseError(f"{first_day} is too far in the future.")
+
     if row.cells.get("until"):
         last_day = parse_date(row.cells["until"], date_order)
-        if last_day > days[0] and MIDNIGHT_RE.fullmatch(row.cells.get("end_time", "")):
+        if last_day > first_day and MIDNIGHT_RE.fullmatch(row.cells.get("end_time", "")):
             last_day -= timedelta(days=1)  # Outlook ends an all-day event at midnight on the next day
-        return LabelledDates(expand_date_range(days[0], last_day, day_text), label)
+        return LabelledDates(expand_date_range(first_day, last_day, day_text), label)
+
+    duration = row.get_cell("duration")
     if len(days) > 1 or is_null(duration):
         return LabelledDates(days, label)
-    if not (day_count := _parse_day_count(row)):
+    day_count = _parse_day_count(row)
+    if not day_count:
         raise ParseError(f"Invalid duration: {duration.description}. Enter a whole number of days.")
-    return LabelledDates(expand_date_range(days[0], days[0] + timedelta(days=day_count - 1), day_text), label)
+    last_day = first_day + timedelta(days=day_count - 1)
+    return LabelledDates(expand_date_range(first_day, last_day, day_text), label)
+
+
+def _strip_midnight(text: str) -> str:
+    """Remove a leading midnight from the text that follows a date. Raises ParseError for any other time of day."""
+    time_text = text.removeprefix("T")  # the ISO 8601 separator
+    if not is_time_of_day(time_text):
+        return text
+    midnight = MIDNIGHT_RE.match(time_text)
+    if not midnight:
+        raise ParseError(NOT_ALL_DAY_MESSAGE)
+    return time_text[midnight.end() :].strip()
 
 
 def _parse_day_count(row: Row) -> int | None:
@@ -147,29 +171,38 @@ def _parse_day_count(row: Row) -> int | None:
     duration = row.get_cell("duration")
     match = DURATION_RE.fullmatch(duration.text)
     heading = duration.heading.casefold()
-    if match is None or "hour" in heading or "min" in heading:
+    is_in_hours_or_minutes = "hour" in heading or "min" in heading
+    if match is None or is_in_hours_or_minutes:
         return None
-    return int(match[1]) * (7 if match[2] or "week" in heading else 1)
+    count = int(match["count"])
+    if match["weeks"] or "week" in heading:
+        return timedelta(weeks=count).days
+    return count
 
 
 def _require_whole_days(row: Row) -> None:
-    start, end = row.cells.get("start_time", ""), row.cells.get("end_time", "")
+    """Raise ParseError for a partial day. Without an all-day flag, the start and end times decide."""
     is_all_day = read_flag(row, "all_day")
     if is_all_day is None:
-        is_all_day = bool(not start or MIDNIGHT_RE.fullmatch(start)) and bool(
-            not end or MIDNIGHT_RE.fullmatch(end) or END_OF_DAY_RE.fullmatch(end)
-        )
+        start = row.cells.get("start_time") or "00:00"
+        end = row.cells.get("end_time") or "00:00"
+        starts_at_midnight = MIDNIGHT_RE.fullmatch(start)
+        ends_at_midnight = MIDNIGHT_RE.fullmatch(end) or END_OF_DAY_RE.fullmatch(end)
+        is_all_day = bool(starts_at_midnight and ends_at_midnight)
     if not is_all_day or read_flag(row, "half_day"):
         raise ParseError(NOT_ALL_DAY_MESSAGE)
 
 
 def _iter_warnings(row: Row, day_count: int) -> Iterator[str]:
-    status, duration, repeats = map(row.get_cell, ("status", "duration", "repeats"))
+    status = row.get_cell("status")
+    duration = row.get_cell("duration")
+    repeats = row.get_cell("repeats")
     if normalise_heading(status.text) not in CONFIRMED_STATUSES:
         yield f"The status is “{excerpt(status.text)}”. The holiday is treated as confirmed."
     if not is_null(duration) and _parse_day_count(row) != day_count:
         yield f"{duration.description}, which does not match the dates and is ignored."
-    if not is_null(repeats) and parse_boolean(repeats.text) is not False:
+    occurs_once = is_null(repeats) or parse_boolean(repeats.text) is False
+    if not occurs_once:
         yield f"{repeats.description}, but only this occurrence is imported. Add a row for each year."
 
 

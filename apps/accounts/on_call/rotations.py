@@ -55,7 +55,8 @@ def set_rotation(
     _validate_rotation(duty, people, days, zone)
     if first_day and not MIN_YEAR <= first_day.year <= MAX_YEAR:
         raise InvalidInputError(f"The start date must be in the years {MIN_YEAR} to {MAX_YEAR}.", field="first_day")
-    Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
+
+    Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)  # serialises concurrent edits
     rotation_fields = {
         "role": role,
         "days": days,
@@ -70,11 +71,12 @@ def set_rotation(
         RotationMember(organisation=organisation, rotation=rotation, person=person, position=position)
         for position, person in enumerate(people)
     )
-    record_event(ROTATION_SET, rotation, by=by, duty=Duty(duty).label, says=_describe_rotation(people, rotation))
-    if people:
-        return rotation
-    rotation.delete()
-    return None
+    description = _describe_rotation(people, rotation)
+    record_event(ROTATION_SET, rotation, by=by, duty=Duty(duty).label, says=description)
+    if not people:
+        rotation.delete()  # only now, because the event needs the rotation as its subject
+        return None
+    return rotation
 
 
 @transaction.atomic
@@ -103,10 +105,16 @@ def create_override(
         ends_at=ends_at,
         reason=reason,
     )
+
     zone = ZoneInfo(rotation.time_zone)
-    since, until = (f"{timestamp.astimezone(zone):%-d %b, %H:%M %Z}" for timestamp in (starts_at, ends_at))
-    details = {"name": person.name, "duty": str(Duty(rotation.duty).label), "since": since, "until": until}
-    record_event(OVERRIDE_CREATED, override, details, by=by, because=f": {reason}" if reason else ".")
+    details = {
+        "name": person.name,
+        "duty": str(Duty(rotation.duty).label),
+        "since": f"{starts_at.astimezone(zone):%-d %b, %H:%M %Z}",
+        "until": f"{ends_at.astimezone(zone):%-d %b, %H:%M %Z}",
+    }
+    sentence_ending = f": {reason}" if reason else "."
+    record_event(OVERRIDE_CREATED, override, details, by=by, because=sentence_ending)
     return override
 
 
@@ -120,11 +128,12 @@ def end_override(override: OnCallOverride, *, by: Person) -> None:
 
 def _keep_running_shift(organisation: Organisation, duty: str) -> dict[str, object]:
     """Return the fields that preserve the running shift of the existing rotation, if there is one."""
-    rotation = next(
-        (candidate for candidate in schedule.list_rotations(organisation.pk) if candidate.duty == duty), None
-    )
-    person, ends_at = schedule.get_running_shift(rotation, timezone.now()) if rotation else (None, None)
-    return {"kept_person": person, "kept_until": ends_at if person else None}
+    for rotation in schedule.list_rotations(organisation.pk):
+        if rotation.duty == duty:
+            shift = schedule.get_running_shift(rotation, timezone.now())
+            if shift.person:
+                return {"kept_person": shift.person, "kept_until": shift.ends_at}
+    return {"kept_person": None, "kept_until": None}
 
 
 def _validate_rotation(duty: str, people: Sequence[Person], days: int, zone: str) -> None:
@@ -136,7 +145,8 @@ def _validate_rotation(duty: str, people: Sequence[Person], days: int, zone: str
         raise InvalidInputError("Unknown time zone. Use a name such as Europe/London.", field="time_zone")
     if len(people) > MAX_PEOPLE:
         raise InvalidInputError(f"An on-call schedule can have at most {MAX_PEOPLE} users.", field="people")
-    if deactivated_names := [person.name for person in people if not (person.active or person.is_invited)]:
+    deactivated_names = [person.name for person in people if not person.active and not person.is_invited]
+    if deactivated_names:
         raise InvalidInputError(f"Deactivated users cannot be on call: {', '.join(deactivated_names)}.", field="people")
 
 
@@ -145,4 +155,5 @@ def _describe_rotation(people: Sequence[Person], rotation: Rotation) -> str:
         return "schedule removed."
     frequency = {1: "every day", 7: "every week"}.get(rotation.days, f"every {rotation.days} days")
     handover_time = f"{rotation.hands_over_at:%H:%M} {rotation.time_zone}"
-    return f"{', '.join(person.name for person in people)}. Handover {frequency} at {handover_time}."
+    names = ", ".join(person.name for person in people)
+    return f"{names}. Handover {frequency} at {handover_time}."

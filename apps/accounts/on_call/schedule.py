@@ -65,21 +65,28 @@ def list_on_call(organisation_id: UUID, now: datetime | None = None) -> list[OnC
 
 
 def get_on_call(rotation: Any, now: datetime) -> OnCall | None:
-    """Return who is on call in a rotation from `list_rotations` from `now` until the next change, or None."""
+    """Return who is on call from `now` until the next change, or None. The most recently created override wins.
+
+    `rotation` must come from `list_rotations`, which prefetches its overrides as `covered`.
+    """
     scheduled_person, shift_end = get_running_shift(rotation, now)
     overrides = [candidate for candidate in rotation.covered if candidate.person.active and candidate.ends_at > now]
     active_overrides = [candidate for candidate in overrides if candidate.starts_at <= now]
-    override = max(active_overrides, key=lambda candidate: candidate.created_at, default=None)
-    takeovers = [
-        candidate.starts_at
-        for candidate in overrides
-        if candidate.starts_at > now and (override is None or candidate.created_at > override.created_at)
-    ]
-    until = min([override.ends_at if override else shift_end, *takeovers])
-    if override:
+    future_overrides = [candidate for candidate in overrides if candidate.starts_at > now]
+
+    if active_overrides:
+        override = max(active_overrides, key=lambda candidate: candidate.created_at)
+        newer_override_starts = [
+            future.starts_at for future in future_overrides if future.created_at > override.created_at
+        ]
+        until = min([override.ends_at, *newer_override_starts])
         replaced_person = scheduled_person if scheduled_person != override.person else None
         return OnCall(rotation, override.person, now, until, replaced_person)
-    return OnCall(rotation, scheduled_person, now, until) if scheduled_person else None
+
+    if scheduled_person is None:
+        return None
+    override_starts = [future.starts_at for future in future_overrides]
+    return OnCall(rotation, scheduled_person, now, until=min([shift_end, *override_starts]))
 
 
 def list_upcoming(rotation: Rotation, now: datetime) -> list[OnCall]:
@@ -95,7 +102,9 @@ def list_upcoming(rotation: Rotation, now: datetime) -> list[OnCall]:
 
 def get_running_shift(rotation: Rotation, now: datetime) -> RunningShift:
     """Return whose shift is running, regardless of overrides, and when it ends."""
-    if rotation.kept_person and rotation.kept_person.active and rotation.kept_until and now < rotation.kept_until:
+    # After the rotation is edited, the shift that was running keeps its person and its end.
+    is_kept_person_active = rotation.kept_person and rotation.kept_person.active
+    if is_kept_person_active and rotation.kept_until and now < rotation.kept_until:
         return RunningShift(rotation.kept_person, rotation.kept_until)
     shift = get_shift_at(get_shift_pattern(rotation), now)
     return RunningShift(get_scheduled_person(rotation, shift), shift.ends_at)
@@ -103,9 +112,13 @@ def get_running_shift(rotation: Rotation, now: datetime) -> RunningShift:
 
 def get_scheduled_person(rotation: Any, shift: Shift) -> Person | None:
     """Return the person scheduled for a shift, skipping inactive members, or None."""
-    people = [member.person for member in rotation.order]
-    candidates = [people[(shift.number + offset) % len(people)] for offset in range(len(people))]
-    return next((person for person in candidates if person.active), None)
+    members = rotation.order  # prefetched by `list_rotations`
+    for offset in range(len(members)):
+        position = (shift.number + offset) % len(members)
+        person: Person = members[position].person
+        if person.active:
+            return person
+    return None
 
 
 def get_shift_pattern(rotation: Rotation) -> ShiftPattern:
@@ -121,26 +134,30 @@ def get_role_contacts(
     """
     contacts_by_role = {role: RoleContacts([], from_rotation=True) for role in roles}
     for current in list_on_call(organisation_id):
-        contacts = contacts_by_role.get(current.rotation.role.slug) if current.rotation.role else None
-        if contacts and current.person.pk != excluded_person_id and current.person not in contacts.people:
+        if current.rotation.role is None or current.person.pk == excluded_person_id:
+            continue
+        contacts = contacts_by_role.get(current.rotation.role.slug)
+        if contacts and current.person not in contacts.people:
             contacts.people.append(current.person)
-    assignments = RoleAssignment.objects.filter(organisation_id=organisation_id, person__active=True)
+
     unstaffed_roles = [role for role, contacts in contacts_by_role.items() if not contacts.people]
-    contacts_by_role |= {role: RoleContacts([], from_rotation=False) for role in unstaffed_roles}
-    for holding in (
-        assignments.filter(role__slug__in=unstaffed_roles).select_related("role", "person").order_by("person__name")
-    ):
-        contacts_by_role[holding.role.slug].people.append(holding.person)
+    for role in unstaffed_roles:
+        contacts_by_role[role] = RoleContacts([], from_rotation=False)
+    assignments = RoleAssignment.objects.filter(
+        organisation_id=organisation_id, person__active=True, role__slug__in=unstaffed_roles
+    )
+    for assignment in assignments.select_related("role", "person").order_by("person__name"):
+        contacts_by_role[assignment.role.slug].people.append(assignment.person)
     return contacts_by_role
 
 
 def format_on_call_names(organisation_id: UUID, roles: Iterable[str]) -> str:
     """Return who is on call for the roles, such as “Theo Grant and Callum Reid”, or "" if no one is."""
-    role_contacts = get_role_contacts(organisation_id, roles).values()
-    names = dict.fromkeys(
-        person.name for contacts in role_contacts if contacts.from_rotation for person in contacts.people
-    )
-    return " and ".join(names)
+    names: list[str] = []
+    for contacts in get_role_contacts(organisation_id, roles).values():
+        if contacts.from_rotation:
+            names.extend(person.name for person in contacts.people)
+    return " and ".join(dict.fromkeys(names))
 
 
 @dataclass(frozen=True)

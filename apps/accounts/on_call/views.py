@@ -57,13 +57,12 @@ def set_rotation(request: Request, duty: str) -> HttpResponse:
             rotation = rotations.set_rotation(
                 request.organisation, by=request.person, duty=duty, **form.get_rotation_fields()
             )
-            messages.success(
-                request,
-                "On-call schedule saved."
-                + (" The running shift is unchanged." if rotation and rotation.kept_person else ""),
-            )
+            message = "On-call schedule saved."
+            if rotation and rotation.kept_person:
+                message += " The running shift is unchanged."
+            messages.success(request, message)
             return redirect("accounts:on_call")
-    return _render_page(request, form=(duty, form))
+    return _render_page(request, submitted_duty=duty, invalid_form=form)
 
 
 @require_POST
@@ -78,37 +77,35 @@ def create_override(request: Request, duty: str) -> HttpResponse:
             messages.success(request, f"Override added for {override.person.name}.")
             show_dst_notes(request, form)
             return redirect("accounts:on_call")
-    return _render_page(request, override_form=(duty, form))
+    return _render_page(request, submitted_duty=duty, invalid_form=form)
 
 
 @require_POST
 def end_override(request: Request, cover_id: UUID) -> HttpResponse:
     """End an override, so that the regular schedule applies again."""
-    rotations.end_override(
-        rest_api.get_or_404(OnCallOverride.objects.select_related("rotation", "person"), request, pk=cover_id),
-        by=request.person,
-    )
+    override = rest_api.get_or_404(OnCallOverride.objects.select_related("rotation", "person"), request, pk=cover_id)
+    rotations.end_override(override, by=request.person)
     messages.success(request, "Override ended. The regular on-call schedule applies again.")
     return redirect("accounts:on_call")
 
 
 def _render_page(
-    request: Request,
-    form: tuple[str, RotationForm] | None = None,
-    override_form: tuple[str, OverrideForm] | None = None,
+    request: Request, submitted_duty: str = "", invalid_form: RotationForm | OverrideForm | None = None
 ) -> HttpResponse:
-    """Render all duties. `form` and `override_form` are (duty, invalid form) pairs that replace the unbound form."""
+    """Render a section per duty. `invalid_form` replaces the unbound form in the section of `submitted_duty`."""
     rotations_by_duty = {rotation.duty: rotation for rotation in schedule.list_rotations(request.organisation.pk)}
-    pickers = get_picker("people-and-invited", request.person), get_picker("people", request.person)
-    sections = [_build_section(request, duty, rotations_by_duty.get(duty), *pickers) for duty in Duty.values]
-    for section in sections:
-        if form and form[0] == section.duty:
-            section.form = form[1]
-        if override_form and override_form[0] == section.duty:
-            section.override_form = override_form[1]
-    return render(
-        request, "accounts/on_call.html", {"sections": sections}, status=422 if form or override_form else 200
-    )
+    all_people_picker = get_picker("people-and-invited", request.person)
+    members_picker = get_picker("people", request.person)
+    sections = {
+        duty: _build_section(request, duty, rotations_by_duty.get(duty), all_people_picker, members_picker)
+        for duty in Duty.values
+    }
+    if isinstance(invalid_form, RotationForm):
+        sections[submitted_duty].form = invalid_form
+    elif isinstance(invalid_form, OverrideForm):
+        sections[submitted_duty].override_form = invalid_form
+    status = 200 if invalid_form is None else 422
+    return render(request, "accounts/on_call.html", {"sections": list(sections.values())}, status=status)
 
 
 def _build_section(

@@ -49,9 +49,9 @@ class BusinessCalendar:
             return True
         if day in self.closed:
             return False
-        return (
-            day.weekday() < SATURDAY if self.public_holidays is None else bool(self.public_holidays.is_working_day(day))
-        )
+        if self.public_holidays is None:
+            return day.weekday() < SATURDAY
+        return bool(self.public_holidays.is_working_day(day))
 
     def iter_days_off(self, since: date, until: date) -> Iterator[DayOff]:
         """Yield the custom and public holidays in date order. Ordinary weekends are omitted."""
@@ -59,9 +59,9 @@ class BusinessCalendar:
             day = since + timedelta(days=offset)
             if day in self.closed:
                 yield DayOff(day, self.closed[day], is_custom=True)
-            elif (
-                self.public_holidays is not None and day in self.public_holidays and day not in self.extra_working_days
-            ):
+            elif day in self.extra_working_days:
+                continue
+            elif self.public_holidays is not None and day in self.public_holidays:
                 yield DayOff(day, str(self.public_holidays[day]))
 
 
@@ -108,32 +108,27 @@ def set_calendar(
     may(by, ADMINISTER).raise_if_denied()
     region = region.strip()
     if region:
-        _get_public_holidays(region)
+        _get_public_holidays(region)  # raises for an unknown region
     if len(closed) + len(extra_working_days) > MAX_CUSTOM_DAYS:
         raise InvalidInputError(f"You can list at most {MAX_CUSTOM_DAYS} days.", field="closed")
     if any(len(name) > 120 or not is_printable(name) for _, name in closed):
         raise InvalidInputError("Each name must be a single line of at most 120 characters.", field="closed")
-    if conflicting_days := {day for day, _ in closed} & set(extra_working_days):
+    closed_names_by_day = dict(closed)
+    unique_working_days = list(dict.fromkeys(extra_working_days))
+    conflicting_days = [day for day in unique_working_days if day in closed_names_by_day]
+    if conflicting_days:
         raise InvalidInputError(f"{min(conflicting_days)} cannot be both a day off and a working day.", field="worked")
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
     organisation.holiday_region = region
     organisation.save(update_fields=["holiday_region"])
     Holiday.objects.filter(organisation=organisation).delete()
-    Holiday.objects.bulk_create(
-        [Holiday(organisation=organisation, day=day, name=name) for day, name in dict(closed).items()]
-        + [
-            Holiday(organisation=organisation, day=day, is_working_day=True)
-            for day in dict.fromkeys(extra_working_days)
-        ]
-    )
+    days_off = [Holiday(organisation=organisation, day=day, name=name) for day, name in closed_names_by_day.items()]
+    working_days = [Holiday(organisation=organisation, day=day, is_working_day=True) for day in unique_working_days]
+    Holiday.objects.bulk_create(days_off + working_days)
+
     description = f"public holiday calendar {region}" if region else "Monday to Friday"
     record_event(
-        WORKING_DAYS_SET,
-        organisation,
-        by=by,
-        says=description,
-        closed=len(dict(closed)),
-        worked=len(set(extra_working_days)),
+        WORKING_DAYS_SET, organisation, by=by, says=description, closed=len(days_off), worked=len(working_days)
     )
     return get_calendar(organisation)
 
