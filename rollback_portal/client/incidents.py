@@ -50,17 +50,22 @@ def format_incidents(incidents: list[Incident]) -> str:
         )
         for incident in incidents
     ]
-    return format_table(("", "", "STATE", "ENVIRONMENT", "AGE", "TITLE"), rows)
+    headings = ("", "", "STATE", "ENVIRONMENT", "AGE", "TITLE")  # the reference and severity have no heading
+    return format_table(headings, rows)
 
 
 def _format_location(incident: Incident) -> str:
-    additional_count = len(incident.get("environments", [])[1:])  # older servers omit the field
-    return f"{incident['service']} {incident['environment']}" + (f" +{additional_count}" if additional_count else "")
+    """Return the primary environment, followed by the number of other affected environments, if any."""
+    primary = f"{incident['service']} {incident['environment']}"
+    additional_count = len(incident.get("environments", [])) - 1  # older servers omit the field
+    return f"{primary} +{additional_count}" if additional_count > 0 else primary
 
 
 def declare(portal: PortalClient, args: Namespace) -> Incident:
     """Declare an incident, prompting for missing details. Raises UsageError if there is no terminal."""
-    title = args.title or (prompt("Incident title:") if is_interactive() else "")
+    title = args.title
+    if not title and is_interactive():
+        title = prompt("Incident title:")
     if not title:
         raise UsageError(f"A title is required: {format_command('portal declare')} 'TITLE'.")
     severity = args.severity
@@ -70,10 +75,18 @@ def declare(portal: PortalClient, args: Namespace) -> Incident:
         choice = choose("severity", severities, lambda option: f"{option['severity']}  {option['meaning']}", hint)
         severity = choice["severity"]
     service, environment = lookup.resolve_environment(portal, args.service, args.environment)
-    body = {"title": title, "severity": severity, "service": service, "environment": environment}
-    body |= {"impact": args.impact, "environments": [_parse_environment(text) for text in args.also]}
-    times = {"started_at": args.started_at, "resolved_at": args.ended_at}
-    incident: Incident = portal.post("/incidents", {**body, "summary": args.summary, **times})
+    body = {
+        "title": title,
+        "severity": severity,
+        "service": service,
+        "environment": environment,
+        "impact": args.impact,
+        "environments": [_parse_environment(text) for text in args.also],
+        "summary": args.summary,
+        "started_at": args.started_at,
+        "resolved_at": args.ended_at,
+    }
+    incident: Incident = portal.post("/incidents", body)
     return incident
 
 
@@ -82,10 +95,10 @@ def format_declaration(incident: Incident) -> str:
     if incident["resolved_at"]:
         return format_period(incident)
     reference = incident["reference"]
-    return (
-        f"{sanitise(lookup.format_incident(incident))}\n{incident['html_url']}\n"
-        f"Next: {format_command(f'portal propose {reference}')}, or {format_command(f'portal watch {reference}')}."
-    )
+    headline = sanitise(lookup.format_incident(incident))
+    propose_command = format_command(f"portal propose {reference}")
+    watch_command = format_command(f"portal watch {reference}")
+    return f"{headline}\n{incident['html_url']}\nNext: {propose_command}, or {watch_command}."
 
 
 def resolve(portal: PortalClient, args: Namespace) -> Incident:
@@ -95,6 +108,7 @@ def resolve(portal: PortalClient, args: Namespace) -> Incident:
     try:
         incident = portal.post(f"/incidents/{incident['id']}/resolution", body)
     except RejectedError as error:
+        # "confirm" names the request field that overrides the rejection.
         if error.problem.get("confirm") != "anyway":
             raise
         raise RejectedError(error.problem, "Add --anyway to confirm.") from None
@@ -116,7 +130,8 @@ def format_period(incident: Incident) -> str:
     """Return the incident with its start and end in local time."""
     end = f", ended {format_time(incident['resolved_at'])}" if incident["resolved_at"] else ""
     period = f"Started {format_time(incident['started_at'])}{end}."
-    return f"{sanitise(lookup.format_incident(incident))}\n{period}\n{incident['html_url']}"
+    headline = sanitise(lookup.format_incident(incident))
+    return f"{headline}\n{period}\n{incident['html_url']}"
 
 
 def merge(portal: PortalClient, args: Namespace) -> Incident | MergePreview:
@@ -130,7 +145,8 @@ def merge(portal: PortalClient, args: Namespace) -> Incident | MergePreview:
         print_message(_format_preview(preview))
         if not is_interactive():
             raise UsageError("A merge cannot be undone. Nothing was changed. Add --yes to confirm.")
-        if prompt("Merge? This cannot be undone. [y/N]").lower() not in ("y", "yes"):
+        answer = prompt("Merge? This cannot be undone. [y/N]")
+        if answer.lower() not in ("y", "yes"):
             raise UsageError("Cancelled. Nothing was changed.")
     survivor: Incident = portal.post(path, {"into": args.into, "reason": args.reason})
     return survivor
@@ -156,7 +172,9 @@ def _format_preview(preview: MergePreview) -> str:
 def _get_for_write(portal: PortalClient, reference: str | None) -> Incident:
     """Return the named incident. A merged one is rejected, so that a command never changes its survivor by mistake."""
     incident = lookup.resolve_incident(portal, reference)
-    if reference and reference.casefold() not in (incident["reference"].casefold(), incident["id"]):
+    # The lookup follows merges, so it returns a different incident if the named one was merged.
+    identifiers = (incident["reference"].casefold(), incident["id"])
+    if reference and reference.casefold() not in identifiers:
         detail = f"{reference} was merged into {incident['reference']}. Nothing was changed."
         raise RejectedError({"status": 409, "code": "incident_merged", "detail": detail, "merged_into": incident["id"]})
     return incident
@@ -175,31 +193,37 @@ def affect(portal: PortalClient, args: Namespace) -> Incident:
         body = {"service": entry["service"], "environment": entry["environment"], "recovered": True}
         incident = portal.post(f"{path}/environments", body)
     elif args.remove:
-        incident = portal.delete(f"{path}/environments/{_find_affected(incident, args.remove)['id']}")
+        entry = _find_affected(incident, args.remove)
+        incident = portal.delete(f"{path}/environments/{entry['id']}")
     return incident
 
 
 def format_environments(incident: Incident) -> str:
-    rows = [
-        (
-            f"{entry['service']}/{entry['environment']}",
-            "recovered" if entry["recovered_at"] else entry["impact"].replace("_", " "),
-            "primary" if entry["primary"] else "",
-        )
-        for entry in incident["environments"]
-    ]
-    return f"{sanitise(lookup.format_incident(incident))}\n{format_table(('ENVIRONMENT', 'IMPACT', ''), rows)}"
+    rows = []
+    for entry in incident["environments"]:
+        location = f"{entry['service']}/{entry['environment']}"
+        impact = "recovered" if entry["recovered_at"] else entry["impact"].replace("_", " ")
+        primary_label = "primary" if entry["primary"] else ""
+        rows.append((location, impact, primary_label))
+    headline = sanitise(lookup.format_incident(incident))
+    table = format_table(("ENVIRONMENT", "IMPACT", ""), rows)
+    return f"{headline}\n{table}"
 
 
 def _parse_environment(text: str) -> dict[str, str]:
     """Parse SERVICE/ENVIRONMENT[=IMPACT]. Raises UsageError."""
-    location, has_impact, impact = text.partition("=")
+    location, _, impact = text.partition("=")
     service, _, environment = location.partition("/")
-    if not service or not environment or (has_impact and impact not in IMPACTS):
+    is_incomplete = not service or not environment
+    has_unknown_impact = "=" in text and impact not in IMPACTS
+    if is_incomplete or has_unknown_impact:
         raise UsageError(
             f"Cannot read “{sanitise(text)}”. Write SERVICE/ENVIRONMENT, optionally with =IMPACT: {', '.join(IMPACTS)}."
         )
-    return {"service": service, "environment": environment, **({"impact": impact} if impact else {})}
+    fields = {"service": service, "environment": environment}
+    if impact:
+        fields["impact"] = impact
+    return fields
 
 
 def _find_affected(incident: Incident, location: str) -> AffectedEnvironment:

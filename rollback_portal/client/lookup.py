@@ -26,27 +26,29 @@ def resolve_environment(portal: PortalClient, service: str | None, environment: 
     """Fill in whichever name is missing. Raises UsageError if the choice is ambiguous."""
     if service and environment:
         return EnvironmentName(service, environment)
-    services = [
-        candidate
-        for candidate in portal.paginate("/services")
-        if service in (None, candidate["slug"], *candidate.get("former_slugs", ()))
-    ]
+
+    services = []
+    for candidate in portal.paginate("/services"):
+        slugs = [candidate["slug"], *candidate.get("former_slugs", ())]
+        if service is None or service in slugs:
+            services.append(candidate)
     chosen_service = choose(
         "service",
         services,
         lambda candidate: f"{candidate['slug']}  {candidate['name']}",
         "Specify a service with --service SLUG.",
     )
-    environments = [
-        candidate
-        for candidate in chosen_service["environments"]
-        if environment in (None, candidate["name"], *candidate.get("former_names", ()))
-    ]
+
+    environments = []
+    for candidate in chosen_service["environments"]:
+        names = [candidate["name"], *candidate.get("former_names", ())]
+        if environment is None or environment in names:
+            environments.append(candidate)
     # Prefer production, the most likely target during an incident.
-    environments = [candidate for candidate in environments if candidate["kind"] == "production"] or environments
+    production_environments = [candidate for candidate in environments if candidate["kind"] == "production"]
     chosen_environment = choose(
         "environment",
-        environments,
+        production_environments or environments,
         lambda candidate: candidate["name"],
         "Specify an environment with --environment NAME.",
     )
@@ -54,7 +56,10 @@ def resolve_environment(portal: PortalClient, service: str | None, environment: 
 
 
 def resolve_incident(portal: PortalClient, reference: str | None) -> Incident:
-    """Return the incident with this reference or id, or the only open one. A merged incident yields its survivor."""
+    """Return the incident with this reference or id, or choose among the open ones if there is no reference.
+
+    For a merged duplicate, return the incident that it was merged into.
+    """
     if reference is None:
         return choose(
             "incident",
@@ -85,8 +90,10 @@ def format_incident(incident: Incident) -> str:
 
 def _get_by_reference(portal: PortalClient, path: str, reference: str) -> Any:
     """Fetch a resource by its reference (such as INC-12 or RB-7) or by its ID."""
+    _, separator, suffix = reference.rpartition("-")
+    ends_with_number = bool(separator) and suffix.isdecimal()
     # The length limit rules out a UUID whose last group happens to be all digits.
-    is_short_reference = "-" in reference and reference.rpartition("-")[2].isdecimal() and len(reference) < 20
+    is_short_reference = ends_with_number and len(reference) < 20
     if is_short_reference:
         for candidate in portal.paginate(path):
             if candidate["reference"].casefold() == reference.casefold():

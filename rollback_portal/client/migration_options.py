@@ -15,18 +15,21 @@ REVERSIBLE, IRREVERSIBLE = "reversible", "irreversible"
 
 
 def parse_migrations(options: Sequence[str]) -> list[Migration] | None:
-    """Return the reported migrations, or None if there is no report. Raises UsageError."""
+    """Parse the --migration options. Return None if there are none, and [] for `--migration none`.
+
+    Raises UsageError.
+    """
     if not options:
         return None
-    if NO_MIGRATIONS not in map(str.lower, options):
-        return [_parse_migration(option) for option in options]
-    if len(options) > 1:
-        raise UsageError(f"--migration {NO_MIGRATIONS} cannot be combined with other migrations.")
-    return []
+    if any(option.lower() == NO_MIGRATIONS for option in options):
+        if len(options) > 1:
+            raise UsageError(f"--migration {NO_MIGRATIONS} cannot be combined with other migrations.")
+        return []
+    return [_parse_migration(option) for option in options]
 
 
 def _parse_migration(option: str) -> Migration:
-    """Parse from the right, because an ID may contain colons. Without a kind, assume the worst case."""
+    """Parse ID:KIND[:reversible] from the right, because an ID may contain colons. Raises UsageError."""
     if option and ":" not in option:
         print_message(
             f"Migration {option} has no kind, so it counts as destructive and irreversible. "
@@ -34,7 +37,9 @@ def _parse_migration(option: str) -> Migration:
         )
         return Migration(id=option, kind=DESTRUCTIVE, reversible=False)
     parts = option.split(":")
-    reversibility = parts.pop() if parts[-1] in (REVERSIBLE, IRREVERSIBLE) else IRREVERSIBLE
+    reversibility = IRREVERSIBLE
+    if parts[-1] in (REVERSIBLE, IRREVERSIBLE):
+        reversibility = parts.pop()
     kind = parts.pop()
     migration_id = ":".join(parts)
     if not migration_id or kind not in (ADDITIVE, DESTRUCTIVE):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
+from collections.abc import Iterator
 from typing import TypedDict, final
 from urllib.parse import quote
 
@@ -68,17 +69,26 @@ def get_readiness(portal: PortalClient, args: Namespace) -> Readiness | Combined
         service, environment = lookup.resolve_environment(portal, args.service, args.environment)
         return _fetch(portal, service, environment, should_check=args.check)
     reports = [
-        _fetch(portal, service["slug"], environment["name"], should_check=args.check)
-        for service in portal.paginate("/services")
-        if args.service in (None, service["slug"], *service["former_slugs"])
-        for environment in service["environments"]
-        if args.environment in (None, environment["name"], *environment["former_names"])
+        _fetch(portal, service, environment, should_check=args.check)
+        for service, environment in _iter_matching_environments(portal, args)
     ]
     if not reports:
         raise UsageError("No environment matches. Check --service and --environment.")
     states = {_get_state(report) for report in reports}
-    worst_state = next(state for state in EXIT_CODE_BY_STATE if state in states)
+    worst_state = next(state for state in EXIT_CODE_BY_STATE if state in states)  # the keys are ordered worst first
     return {"state": worst_state, "environments": reports}
+
+
+def _iter_matching_environments(portal: PortalClient, args: Namespace) -> Iterator[lookup.EnvironmentName]:
+    """Yield the environments that match --service and --environment, by their current or former names."""
+    for service in portal.paginate("/services"):
+        slugs = [service["slug"], *service["former_slugs"]]
+        if args.service is not None and args.service not in slugs:
+            continue
+        for environment in service["environments"]:
+            names = [environment["name"], *environment["former_names"]]
+            if args.environment is None or args.environment in names:
+                yield lookup.EnvironmentName(service["slug"], environment["name"])
 
 
 def get_exit_code(result: Readiness | CombinedReadiness) -> int:
@@ -98,7 +108,7 @@ def _fetch(portal: PortalClient, service: str, environment: str, *, should_check
 
 
 def _get_state(report: Readiness | CombinedReadiness) -> str:
-    """A state that this client does not know is never a pass."""
+    """Return the report's state, or UNKNOWN if this client does not recognise it, so that it never passes."""
     return report["state"] if report["state"] in EXIT_CODE_BY_STATE else UNKNOWN
 
 
@@ -111,9 +121,11 @@ def _format_report(report: Readiness) -> str:
     elif report["recheck_pending"]:
         lines.append("The environment has changed since then. Pass --check for a current result.")
     for check in report["checks"]:
-        lines.append(f"  {_format_state(check):<9}  {check['name']:<11}  {check['message']}")
-        if check["fix"]:
-            lines.append(f"  {'':<9}  {'':<11}  Fix: {check['fix']['instruction']} {check['fix']['url']}")
+        leading_columns = f"  {_format_state(check):<9}  {check['name']:<11}  "
+        lines.append(f"{leading_columns}{check['message']}")
+        if fix := check["fix"]:
+            indent = " " * 26  # the width of the leading columns
+            lines.append(f"{indent}Fix: {fix['instruction']} {fix['url']}")
     return "\n".join(lines)
 
 

@@ -14,6 +14,8 @@ from rollback_portal.client.resources import Deployment, Migration, Versioned
 from rollback_portal.client.terminal import sanitise
 
 CI_VARIABLES = (("GITHUB_REF_NAME", "GITHUB_SHA"), ("CI_COMMIT_REF_NAME", "CI_COMMIT_SHA"))  # ref name, commit
+SHORT_COMMIT_LENGTH = 12
+SHORT_DIGEST_LENGTH = len("sha256:") + 12
 
 
 class Release(Versioned):
@@ -59,36 +61,42 @@ def check_gate(portal: PortalClient, args: Namespace) -> GateVerdict:
 def _annotate_workflow_run(warnings: list[str]) -> None:
     """Show the warnings in the run's summary, because nobody reads the log of a job that passes."""
     for warning in warnings:
-        message = " ".join(sanitise(warning).split()).replace("%", "%25")
+        single_line = " ".join(sanitise(warning).split())
+        message = single_line.replace("%", "%25")  # GitHub workflow commands use percent-encoding
         print(f"::warning title=Deploy gate::{message}", file=sys.stderr)
 
 
 def _list_notes(verdict: GateVerdict) -> list[str]:
-    """Older portals return neither the release nor warnings."""
+    """Return lines that name the checked release and list the warnings. Older portals report neither."""
     warnings = [f"Warning: {warning}" for warning in verdict.get("warnings", [])]
     release = verdict.get("release")
     if not release:
         return warnings
-    commit = f", commit {release['commit'][:12]}" if release["commit"] else ""
-    image = f", image {release['image_digest'][:19]}" if release["image_digest"] else ""
-    return [f"Identified as {release['version']}{commit}{image}.", *warnings]
+    identity = release["version"]
+    if commit := release["commit"]:
+        identity += f", commit {commit[:SHORT_COMMIT_LENGTH]}"
+    if digest := release["image_digest"]:
+        identity += f", image {digest[:SHORT_DIGEST_LENGTH]}"
+    return [f"Identified as {identity}.", *warnings]
 
 
 def _get_ci_commit(version: str) -> str | None:
     """Return the commit of the running CI job if `version` is the name of its branch or tag.
 
-    Copies of older jobs pass only that name, but they download this client on every run.
+    Older pipeline definitions do not pass --commit. They download this client on every run, so it fills the gap.
     """
-    return next((os.environ.get(sha) for ref, sha in CI_VARIABLES if os.environ.get(ref) == version), None)
+    for ref_variable, commit_variable in CI_VARIABLES:
+        if os.environ.get(ref_variable) == version:
+            return os.environ.get(commit_variable)
+    return None
 
 
 def format_verdict(verdict: GateVerdict) -> str:
     """Format the gate's verdict with all its reasons."""
-    headline = (
-        f"{verdict['version']} of {verdict['service']} {'can' if verdict['pass'] else 'cannot'} be deployed "
-        f"to {verdict['environment']}."
-    )
-    return sanitise("\n".join([headline, *(f"- {reason}" for reason in verdict["reasons"])]))
+    verb = "can" if verdict["pass"] else "cannot"
+    lines = [f"{verdict['version']} of {verdict['service']} {verb} be deployed to {verdict['environment']}."]
+    lines += [f"- {reason}" for reason in verdict["reasons"]]
+    return sanitise("\n".join(lines))
 
 
 def register(portal: PortalClient, args: Namespace) -> Deployment:
@@ -112,7 +120,9 @@ def register(portal: PortalClient, args: Namespace) -> Deployment:
     try:
         deployment: Deployment = portal.post("/deployments", body, keep_empty=["migrations"])
     except RejectedError as error:
-        existing = _find_existing_deployment(portal, location, args) if error.code == "already_there" else None
+        if error.code != "already_there":
+            raise
+        existing = _find_existing_deployment(portal, location, args)
         if existing is None:
             raise
         deployment = existing
@@ -141,7 +151,7 @@ def _find_existing_deployment(
 
 
 def _list_references(deployment: Deployment) -> list[str]:
-    """The portal stores the provider's reference, and keeps a different registered one as an alias."""
+    """Return the provider's reference for the deployment, and any others that it was registered with."""
     return [deployment["reference"], *deployment.get("aliases", [])]
 
 

@@ -37,35 +37,45 @@ class Checkout:
 
     def is_repository_of(self, source: Source) -> bool:
         """Compare repositories without their hosts, as the portal does."""
-        return urlsplit(self.repository).path.casefold() == urlsplit(source["repository"] or "").path.casefold()
+        local_path = urlsplit(self.repository).path
+        source_path = urlsplit(source["repository"] or "").path
+        return local_path.casefold() == source_path.casefold()
 
     def has_uncommitted_changes(self, file: LocalFile) -> bool:
         if not self.has_git:
             return False
         target = Path(os.path.realpath(file.path))  # Git stores a symbolic link as the path of its target
-        committed_text = (
-            self._read_committed("HEAD", self.get_path(target)) if target.is_relative_to(self.root) else None
-        )
+        if not target.is_relative_to(self.root):
+            return True
+        committed_text = self._read_committed("HEAD", self.get_path(target))
         return committed_text is None or not is_same_text(committed_text, file.text)
 
     def contains_push(self, source: Source) -> bool | None:
         """Return whether the history includes a playbook's last push, or None if that is unknown."""
-        commit = source["commit"] or ""
-        if not (self.has_git and self.commit and COMMIT_RE.fullmatch(commit)):
+        pushed_commit = source["commit"] or ""
+        has_history = self.has_git and self.commit
+        if not has_history or not COMMIT_RE.fullmatch(pushed_commit):
             return None
-        if _run_git(self.root, "merge-base", "--is-ancestor", commit, "HEAD") is not None:
+        if self._is_ancestor(pushed_commit, of="HEAD"):
             return True
-        if (
-            _query_git(self.root, "rev-parse", "--is-shallow-repository") != "false"
-            or source["has_uncommitted_changes"]
-        ):
+
+        # A missing push proves nothing if the history is truncated or the pushed text was never committed.
+        has_full_history = _query_git(self.root, "rev-parse", "--is-shallow-repository") == "false"
+        if not has_full_history or source["has_uncommitted_changes"]:
             return None
-        if _run_git(self.root, "merge-base", "--is-ancestor", "HEAD", commit) is not None:
+        if self._is_ancestor("HEAD", of=pushed_commit):
             return False
+
         # A squash or rebase keeps the pushed text under another commit.
         log = _query_git(self.root, "log", "--format=%H", f"-{MAX_SEARCHED_COMMITS}", "HEAD", "--", source["path"])
-        texts = (self._read_committed(earlier_commit, source["path"]) for earlier_commit in log.split())
-        return any(text is not None and hash_text(text) == source["text_hash"] for text in texts)
+        for commit in log.split():
+            text = self._read_committed(commit, source["path"])
+            if text is not None and hash_text(text) == source["text_hash"]:
+                return True
+        return False
+
+    def _is_ancestor(self, commit: str, *, of: str) -> bool:
+        return _run_git(self.root, "merge-base", "--is-ancestor", commit, of) is not None
 
     def _read_committed(self, commit: str, path: str) -> str | None:
         data = _run_git(self.root, "cat-file", "blob", f"{commit}:{path}")
@@ -73,11 +83,12 @@ class Checkout:
 
 
 def detect_checkout(paths: Sequence[Path]) -> Checkout:
-    """Return the checkout that contains the paths. Git's HEAD takes precedence: a job can check out any commit."""
-    try:
-        folder = Path(os.path.commonpath([_locate(path) if path.is_dir() else _locate(path).parent for path in paths]))
-    except ValueError:
-        raise UsageError("The files must be on the same drive.") from None
+    """Return the checkout that contains the paths.
+
+    Git's HEAD takes precedence over the CI variables, because a job can check out any commit.
+    """
+    folder = _find_common_folder(paths)
+    # The folder may not exist yet, so run Git in its nearest existing ancestor.
     existing_folder = next(candidate for candidate in (folder, *folder.parents) if candidate.is_dir())
     ci_checkout = _detect_ci_checkout(folder)
     top_level = _query_git(existing_folder, "rev-parse", "--show-toplevel")
@@ -86,25 +97,47 @@ def detect_checkout(paths: Sequence[Path]) -> Checkout:
         return ci_checkout or Checkout(folder)
     head = _query_git(root, "log", "-1", "--no-show-signature", "--format=%H %cI", "HEAD")
     commit, _, committed_at = head.partition(" ")
-    repository = ci_checkout.repository if ci_checkout and root.is_relative_to(ci_checkout.root) else ""
-    if ci_checkout and root != ci_checkout.root:  # a job can check out another repository into a subfolder
-        repository = _read_remote_url(root) or repository
-    return Checkout(root, repository or _read_remote_url(root), commit, _clean_time(committed_at), has_git=True)
+    repository = _find_repository_url(root, ci_checkout)
+    return Checkout(root, repository, commit, _clean_time(committed_at), has_git=True)
+
+
+def _find_common_folder(paths: Sequence[Path]) -> Path:
+    """Return the deepest folder that contains all the paths. Raises UsageError if there is none."""
+    try:
+        folders = [_locate(path) if path.is_dir() else _locate(path).parent for path in paths]
+        return Path(os.path.commonpath(folders))
+    except ValueError:
+        raise UsageError("The files must be on the same drive.") from None
+
+
+def _find_repository_url(root: Path, ci_checkout: Checkout | None) -> str:
+    """Return the web URL of the Git repository at `root`, from its remote or the CI variables, or ""."""
+    if ci_checkout is None or not root.is_relative_to(ci_checkout.root):
+        return _read_remote_url(root)
+    if root == ci_checkout.root:
+        return ci_checkout.repository or _read_remote_url(root)
+    # A job can check out another repository into a subfolder, so prefer that folder's own remote.
+    return _read_remote_url(root) or ci_checkout.repository
 
 
 def to_web_url(remote: str) -> str:
     """Return the web URL of a Git remote without credentials, or "" if it has none, as with a local path."""
-    if "://" not in remote and (match := SCP_REMOTE_RE.fullmatch(remote)):
-        remote = f"ssh://{match[1]}/{match[2]}"
+    scp_match = SCP_REMOTE_RE.fullmatch(remote)  # such as git@host:owner/name.git
+    if scp_match and "://" not in remote:
+        scp_host, scp_path = scp_match.groups()
+        remote = f"ssh://{scp_host}/{scp_path}"
     try:
         parts = urlsplit(remote)
         port = f":{parts.port}" if parts.port else ""
     except ValueError:
         return ""
     # An @ in the path means a password with an unescaped slash, which must not be sent.
-    if not parts.hostname or "@" in parts.path + parts.query + parts.fragment:
+    after_host = parts.path + parts.query + parts.fragment
+    if not parts.hostname or "@" in after_host:
         return ""
-    host = f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname
+
+    is_ipv6 = ":" in parts.hostname
+    host = f"[{parts.hostname}]" if is_ipv6 else parts.hostname
     path = parts.path.rstrip("/").removesuffix(".git")
     if parts.scheme in {"http", "https"}:
         return f"{parts.scheme}://{host}{port}{path}"
@@ -120,36 +153,49 @@ def _locate(path: Path) -> Path:
 
 
 def _detect_ci_checkout(folder: Path) -> Checkout | None:
+    """Return the checkout described by GitHub Actions or GitLab CI variables, or None if `folder` is not in one."""
     if os.environ.get("GITHUB_REPOSITORY"):
-        url = f"{os.environ.get('GITHUB_SERVER_URL') or 'https://github.com'}/{os.environ['GITHUB_REPOSITORY']}"
-        workspace, commit, committed_at = os.environ.get("GITHUB_WORKSPACE"), os.environ.get("GITHUB_SHA", ""), ""
+        server_url = os.environ.get("GITHUB_SERVER_URL") or "https://github.com"
+        url = f"{server_url}/{os.environ['GITHUB_REPOSITORY']}"
+        workspace = os.environ.get("GITHUB_WORKSPACE")
+        commit = os.environ.get("GITHUB_SHA", "")
+        committed_at = ""
     elif os.environ.get("CI_PROJECT_URL"):
-        url, workspace = os.environ["CI_PROJECT_URL"], os.environ.get("CI_PROJECT_DIR")
-        commit, committed_at = os.environ.get("CI_COMMIT_SHA", ""), os.environ.get("CI_COMMIT_TIMESTAMP", "")
+        url = os.environ["CI_PROJECT_URL"]
+        workspace = os.environ.get("CI_PROJECT_DIR")
+        commit = os.environ.get("CI_COMMIT_SHA", "")
+        committed_at = os.environ.get("CI_COMMIT_TIMESTAMP", "")
     else:
         return None
     root = Path(workspace or ".").resolve()
     if not folder.is_relative_to(root):
         if workspace:
             return None
-        root = folder
-    return Checkout(root, to_web_url(url), commit if COMMIT_RE.fullmatch(commit) else "", _clean_time(committed_at))
+        root = folder  # no workspace is set, and the working directory does not contain the files
+    if not COMMIT_RE.fullmatch(commit):
+        commit = ""
+    return Checkout(root, to_web_url(url), commit, _clean_time(committed_at))
 
 
 def _read_remote_url(root: Path) -> str:
     names = _query_git(root, "remote").split()
     if not names:
         return ""
-    return to_web_url(_query_git(root, "remote", "get-url", "--", "origin" if "origin" in names else names[0]))
+    remote_name = "origin" if "origin" in names else names[0]
+    remote_url = _query_git(root, "remote", "get-url", "--", remote_name)
+    return to_web_url(remote_url)
 
 
 def _clean_time(timestamp: str) -> str | None:
-    """Return the timestamp if the portal accepts it. Reproducible builds date their commits to 1970."""
+    """Return the timestamp in ISO format, or None if the portal would reject it."""
     try:
         parsed = datetime.fromisoformat(timestamp)
     except ValueError:
         return None
-    return parsed.isoformat() if parsed.tzinfo and 2000 <= parsed.year < 2100 else None
+    has_plausible_year = 2000 <= parsed.year < 2100  # reproducible builds date their commits to 1970
+    if parsed.tzinfo and has_plausible_year:
+        return parsed.isoformat()
+    return None
 
 
 def _query_git(directory: Path, *arguments: str) -> str:

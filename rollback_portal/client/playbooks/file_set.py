@@ -42,7 +42,8 @@ class FileSet:
 
     def complete(self, response_entries: Sequence[FileEntry]) -> list[FileEntry]:
         """Return the portal's entries and one for each unreadable file, in order, each with its local `file`."""
-        entries = {entry["path"]: entry for entry in response_entries}
+        entries_by_path = {entry["path"]: entry for entry in response_entries}
+        entries: list[FileEntry] = []
         for path, file in self.files.items():
             if file.error:
                 error = file.error
@@ -55,21 +56,26 @@ class FileSet:
                     path="",
                     justified=False,
                 )
-                entries[path] = FileEntry(
+                entries_by_path[path] = FileEntry(
                     path=path, slug=file.slug, status="invalid", findings=[finding], conflict=None
                 )
-        return [{"file": str(file.path), **entries[path]} for path, file in self.files.items() if path in entries]
+            if path in entries_by_path:
+                entries.append({"file": str(file.path), **entries_by_path[path]})
+        return entries
 
     def list_missing(self) -> list[dict[str, str]]:
         """Return the playbooks that were pushed from these folders and no longer have a file."""
         if not (self.checkout.repository or self.checkout.commit):
             return []
         local_slugs = {file.slug for file in self.files.values()}
+        # A file whose slug cannot be read may still be the playbook that was pushed from its path.
         unidentified_paths = {path for path, file in self.files.items() if not file.slug}
         missing = []
         for slug, remote in self.remotes.items():
             source = remote["source"]
-            if source is None or remote["retired_at"] or slug in local_slugs:
+            if source is None:  # not linked to a file
+                continue
+            if remote["retired_at"] or slug in local_slugs:
                 continue
             if source["path"] not in unidentified_paths and self._is_in_folders(source):
                 missing.append({"slug": slug, "path": source["path"]})
@@ -81,6 +87,7 @@ class FileSet:
         return is_inside and self.checkout.is_repository_of(source)
 
     def _build_file(self, path: str, file: LocalFile) -> dict[str, object]:
+        """Return a file's entry in the request, including the fields that the portal uses to detect conflicts."""
         entry: dict[str, object] = {
             "path": path,
             "content": file.text,
@@ -88,31 +95,38 @@ class FileSet:
         }
         if file.slug is None:
             return entry
+
+        entry.update(base_version=None, last_push_hash="", contains_last_push=None)
         remote = self.remotes.get(file.slug)
-        source = remote["source"] if remote else None
-        is_changed = remote is not None and not is_same_text(remote["content"], file.text)
-        return entry | {
-            "base_version": _find_base_version(file, remote) if remote else None,
-            "last_push_hash": source["text_hash"] if source else "",
-            "contains_last_push": self.checkout.contains_push(source) if source and is_changed else None,
-        }
+        if remote is None:
+            return entry
+        entry["base_version"] = _find_base_version(file, remote)
+        if last_push := remote["source"]:
+            entry["last_push_hash"] = last_push["text_hash"]
+            if not is_same_text(remote["content"], file.text):
+                entry["contains_last_push"] = self.checkout.contains_push(last_push)
+        return entry
 
 
 def load_file_set(portal: PortalClient, paths: Sequence[Path]) -> FileSet:
     """Read the files and the portal's playbooks. Raises UsageError if there is no playbook file."""
     local_files, skipped = files.read_paths(paths)
     if not local_files:
+        path_list = ", ".join(map(str, paths))
         raise UsageError(
-            f"No playbook files in {', '.join(map(str, paths))}. A playbook is a .yaml or .yml file with version, "
+            f"No playbook files in {path_list}. A playbook is a .yaml or .yml file with version, "
             "slug and steps. Nothing was changed."
         )
     checkout = detect_checkout(paths)
     files_by_path = {checkout.get_path(file.path): file for file in local_files}
-    if unprintable := [path for path in files_by_path if not path.isprintable()]:
-        raise UsageError(f"The file name {unprintable[0]!a} has unprintable characters. Rename the file.")
+    for path in files_by_path:
+        if not path.isprintable():
+            raise UsageError(f"The file name {path!a} has unprintable characters. Rename the file.")
+
     remotes = fetch_remotes(portal)
     state.require_same_organisation((file.path for file in local_files), get_organisation(remotes))
-    return FileSet([path for path in paths if path.is_dir()], checkout, files_by_path, skipped, remotes)
+    folders = [path for path in paths if path.is_dir()]
+    return FileSet(folders, checkout, files_by_path, skipped, remotes)
 
 
 def fetch_remotes(portal: PortalClient) -> dict[str, RemoteFile]:
@@ -126,12 +140,13 @@ def get_organisation(remotes: Mapping[str, RemoteFile]) -> str:
 
 
 def _find_base_version(file: LocalFile, remote: RemoteFile) -> str | None:
-    """Return the portal's version whose changes the file includes, as far as that is known."""
-    source = remote["source"]
-    if source and source["edited_in_portal"]:
-        if is_same_text(file.text, source["content"]):
-            return None  # the pulled changes were discarded, whatever the state file says
-        merged = merge(source["content"], file.text, remote["content"])
+    """Return the portal version that the local file is based on, or None if that is unknown."""
+    last_push = remote["source"]
+    if last_push and last_push["edited_in_portal"]:
+        if is_same_text(file.text, last_push["content"]):
+            return None  # the file has none of the portal's edits, even if the state file says that they were pulled
+        # If merging the portal's edits changes nothing, the file already includes them.
+        merged = merge(last_push["content"], file.text, remote["content"])
         if not merged.has_conflicts and is_same_text(merged.text, file.text):
             return remote["version"]
     pulled = state.read_state(file.path)

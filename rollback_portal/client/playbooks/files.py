@@ -44,7 +44,8 @@ class LocalFile:
     @property
     def slug(self) -> str | None:
         """The slug, found without parsing so that a file with errors still matches its playbook."""
-        match = SLUG_RE.match(_scan_top_level(self.text).get("slug", ""))
+        raw_value = _scan_top_level(self.text).get("slug", "")
+        match = SLUG_RE.match(raw_value)
         return match[1] if match else None
 
 
@@ -69,14 +70,18 @@ def is_same_text(first: str, second: str) -> bool:
 
 def read_paths(paths: Sequence[Path]) -> FoundFiles:
     """Find and read the playbook files. A file named directly is always a playbook."""
+    # Both are keyed by the real path, so that a file reached through several paths is listed once.
     playbook_files: dict[Path, LocalFile] = {}
     other_paths: dict[Path, Path] = {}
     for path in paths:
         if not path.exists():
             raise UsageError(f"{path} does not exist. Specify a folder of playbooks or YAML files.")
-        for file_path in _walk(path) if path.is_dir() else [path]:
-            file, real_path = _read_file(file_path), Path(os.path.realpath(file_path))
-            if file_path == path or _is_playbook(file):
+        file_paths = _walk(path) if path.is_dir() else [path]
+        for file_path in file_paths:
+            file = _read_file(file_path)
+            real_path = Path(os.path.realpath(file_path))
+            is_named_directly = file_path == path
+            if is_named_directly or _is_playbook(file):
                 playbook_files.setdefault(real_path, file)
             else:
                 other_paths.setdefault(real_path, file_path)
@@ -89,13 +94,15 @@ def decode(data: bytes) -> DecodedText:
     encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8"
     text = _normalise(data.decode(encoding, "replace"))
     try:
-        data.decode(encoding)
+        data.decode(encoding)  # a strict pass, to locate the first invalid byte
     except UnicodeDecodeError as error:
-        line = _normalise(data[: error.start].decode(encoding, "replace")).count("\n") + 1
+        text_before_error = _normalise(data[: error.start].decode(encoding, "replace"))
+        line = text_before_error.count("\n") + 1
         message = "The file is not valid UTF-8. Save it with UTF-8 encoding."
         return DecodedText(text, FileError("encoding", message, line))
     if "\0" in text:
-        line = text.count("\n", 0, text.index("\0")) + 1
+        text_before_null, _, _ = text.partition("\0")
+        line = text_before_null.count("\n") + 1
         message = "The file contains null characters. Save it with UTF-8 encoding."
         return DecodedText(text.replace("\0", ""), FileError("encoding", message, line))
     return DecodedText(text)
@@ -112,6 +119,7 @@ def _walk(folder: Path) -> Iterator[Path]:
         raise UsageError(f"Cannot read {error.filename}: {error.strerror}.")
 
     for directory, folder_names, file_names in os.walk(folder, onerror=fail):
+        # Assigning in place controls which subfolders os.walk() visits.
         folder_names[:] = sorted(name for name in folder_names if not name.startswith(".") and name != "node_modules")
         for name in sorted(file_names):
             if name.lower().endswith(YAML_SUFFIXES) and not name.startswith("."):
@@ -125,9 +133,10 @@ def _read_file(path: Path) -> LocalFile:
     except OSError as os_error:
         return LocalFile(path, "", FileError("unreadable", f"Cannot read the file: {os_error.strerror}."))
     text, error = decode(data)
+    lines = text.split("\n")
     if len(data) > MAX_READ_BYTES or len(text.encode()) > MAX_PLAYBOOK_BYTES:
         error = FileError("too_large", "The playbook exceeds the 256 KB limit. Split it, or link to long text instead.")
-    elif not error and OURS_MARKER in (lines := text.split("\n")):
+    elif not error and OURS_MARKER in lines:
         message = "Unresolved merge conflict. Keep the lines that you want and delete the conflict markers."
         error = FileError("merge_conflict", message, lines.index(OURS_MARKER) + 1)
     return LocalFile(path, text, error)
@@ -135,17 +144,38 @@ def _read_file(path: Path) -> LocalFile:
 
 def _is_playbook(file: LocalFile) -> bool:
     """Return True for a playbook, even a broken one. Other YAML files can hold secrets and are never sent."""
-    keys = _scan_top_level(file.text).keys()
-    if len(keys & IDENTIFYING_KEYS) >= 2 or {"slug", "name"} <= keys:
+    keys = _scan_top_level(file.text)
+    identifying_keys = IDENTIFYING_KEYS.intersection(keys)
+    has_slug_and_name = "slug" in keys and "name" in keys
+    if len(identifying_keys) >= 2 or has_slug_and_name:
         return True
-    return bool(file.error and file.error.code == "unreadable") or read_state(file.path) is not None
+    if file.error and file.error.code == "unreadable":
+        return True  # report the error instead of skipping a possible playbook
+    return read_state(file.path) is not None  # the file was pulled from the portal
 
 
 def _scan_top_level(text: str) -> dict[str, str]:
-    """Return the rest of the line after each top-level key."""
-    lines = (line.strip().removeprefix("---").strip() for line in text.split("\n"))
-    if next((line for line in lines if line and not line.startswith("#")), "").startswith("{"):
-        return dict(reversed(FLOW_KEY_RE.findall(text)))
+    """Map each top-level YAML key to the rest of its line. The first occurrence of a key wins."""
+    values: dict[str, str] = {}
+    if _is_flow_mapping(text):
+        for key, value in FLOW_KEY_RE.findall(text):
+            values.setdefault(key, value)
+        return values
+
     matches = BLOCK_KEY_RE.findall(text)
-    top_level = matches[0][0] if matches else ""
-    return {key.lower(): value for indent, key, value in reversed(matches) if len(indent) <= len(top_level)}
+    if not matches:
+        return values
+    top_level_indent, _, _ = matches[0]
+    for indent, key, value in matches:
+        if len(indent) <= len(top_level_indent):
+            values.setdefault(key.lower(), value)
+    return values
+
+
+def _is_flow_mapping(text: str) -> bool:
+    """Return True if the YAML document starts with "{", ignoring comments and the "---" marker."""
+    for line in text.split("\n"):
+        content = line.strip().removeprefix("---").strip()
+        if content and not content.startswith("#"):
+            return content.startswith("{")
+    return False

@@ -30,15 +30,22 @@ def merge(base: str, our_text: str, their_text: str) -> MergeResult:
     base_lines = _split(base)
     hunks = [*_iter_hunks(base_lines, our_text, is_ours=True), *_iter_hunks(base_lines, their_text, is_ours=False)]
     merged: list[str] = []
-    position, has_conflicts = 0, False
+    position = 0  # the next base line to copy
+    has_conflicts = False
     for group in _group_overlapping(hunks):
-        start, end = group[0].start, max(hunk.end for hunk in group)
-        our_lines = _apply(base_lines, start, end, [hunk for hunk in group if hunk.is_ours])
-        their_lines = _apply(base_lines, start, end, [hunk for hunk in group if not hunk.is_ours])
+        start = group[0].start
+        end = max(hunk.end for hunk in group)
+        our_hunks = [hunk for hunk in group if hunk.is_ours]
+        their_hunks = [hunk for hunk in group if not hunk.is_ours]
+        original_lines = base_lines[start:end]
+        our_lines = _apply(base_lines, start, end, our_hunks)
+        their_lines = _apply(base_lines, start, end, their_hunks)
+
         merged += base_lines[position:start]
-        if their_lines in (our_lines, base_lines[start:end]):
+        is_same_change = our_lines == their_lines
+        if is_same_change or their_lines == original_lines:
             merged += our_lines
-        elif our_lines == base_lines[start:end]:
+        elif our_lines == original_lines:
             merged += their_lines
         else:
             merged += [OURS_MARKER, *our_lines, SEPARATOR, *their_lines, THEIRS_MARKER]
@@ -72,8 +79,11 @@ def _group_overlapping(hunks: list[Hunk]) -> list[list[Hunk]]:
 
 
 def _apply(base_lines: list[str], start: int, end: int, hunks: list[Hunk]) -> list[str]:
+    """Return `base_lines[start:end]` with the hunks applied. The hunks must be in order."""
     lines: list[str] = []
+    position = start
     for hunk in hunks:
-        lines += [*base_lines[start : hunk.start], *hunk.lines]
-        start = hunk.end
-    return lines + base_lines[start:end]
+        lines += base_lines[position : hunk.start]
+        lines += hunk.lines
+        position = hunk.end
+    return lines + base_lines[position:end]

@@ -43,33 +43,49 @@ STALE_CHECKOUT = Outcome("conflict", "This checkout does not include the playboo
 def pull(portal: PortalClient, args: Namespace) -> Report:
     """Create or update one file per playbook. Everything is decided before the first file is written."""
     remotes = fetch_remotes(portal)
-    if unknown := [slug for slug in args.playbook if slug not in remotes]:
-        raise UsageError(f"The portal has no playbook with the slug “{unknown[0]}”. Nothing was changed.")
+    for slug in args.playbook:
+        if slug not in remotes:
+            raise UsageError(f"The portal has no playbook with the slug “{slug}”. Nothing was changed.")
     target: Path = args.path
     checkout = detect_checkout([target])
     local_files = files.read_paths([target]).playbooks if target.exists() else []
     state.require_same_organisation((file.path for file in local_files), get_organisation(remotes))
-    is_single_file = target.is_file() or (target.suffix.lower() in files.YAML_SUFFIXES and not target.exists())
-    slugs = [_get_file_slug(target, local_files, args, remotes)] if is_single_file else args.playbook or remotes
+
+    is_new_file = target.suffix.lower() in files.YAML_SUFFIXES and not target.exists()
+    is_single_file = target.is_file() or is_new_file
+    is_requested = is_single_file or bool(args.playbook)
+    slugs = args.playbook or list(remotes)
+    if is_single_file:
+        slugs = [_get_file_slug(target, local_files, args, remotes)]
+
     plans = []
     for slug in sorted(set(slugs)):
         remote = remotes[slug]
-        new_path = target if is_single_file else target / Path(f"{slug}.yaml").name
-        matches = [file for file in local_files if file.slug == slug or (file.path == new_path and not file.slug)]
+        file_name = Path(f"{slug}.yaml").name  # without any directory part, so that it stays inside the target
+        default_path = target if is_single_file else target / file_name
+        matches = [file for file in local_files if _holds_playbook(file, slug, default_path)]
         if len(matches) > 1:
             outcome = Outcome("conflict", f"{matches[1].path} has the same slug. Delete one of the files.")
         elif matches:
             outcome = _plan_update(portal, remote, matches[0], checkout, force=args.force)
         else:
-            outcome = _plan_creation(remote, new_path, checkout, is_requested=is_single_file or bool(args.playbook))
-        plans.append(FilePlan(matches[0].path if matches else new_path, remote, outcome))
+            outcome = _plan_creation(remote, default_path, checkout, is_requested=is_requested)
+        path = matches[0].path if matches else default_path
+        plans.append(FilePlan(path, remote, outcome))
+
     has_written = _write_files(plans)
     return _build_report(plans, has_written=has_written)
 
 
+def _holds_playbook(file: LocalFile, slug: str, default_path: Path) -> bool:
+    """Match a file to a playbook by its slug or, if it has none, by its path."""
+    if file.slug:
+        return file.slug == slug
+    return file.path == default_path
+
+
 def _write_files(plans: Sequence[FilePlan]) -> bool:
     """Write the files and their state as planned. Return True if anything changed."""
-    # A needless change to the state file would block the `git pull` that a stale checkout needs.
     is_stale = any(plan.outcome is STALE_CHECKOUT for plan in plans)
     has_written = False
     for plan in plans:
@@ -77,9 +93,11 @@ def _write_files(plans: Sequence[FilePlan]) -> bool:
             state.write_file(plan.path, plan.outcome.text)
             has_written = True
         elif is_stale:
+            # A needless change to the state file would block the `git pull` that a stale checkout needs.
             continue
         if plan.outcome.includes_remote:
-            has_written |= state.write_state(plan.path, _build_state(plan.remote))
+            has_written_state = state.write_state(plan.path, _build_state(plan.remote))
+            has_written = has_written or has_written_state
     return has_written
 
 
@@ -92,48 +110,64 @@ def _build_state(remote: RemoteFile) -> state.FileState:
 def _get_file_slug(
     path: Path, local_files: Sequence[LocalFile], args: Namespace, remotes: Mapping[str, RemoteFile]
 ) -> str:
+    """Return the slug to pull into a single file: from --playbook, else the file's content, else its name."""
     if len(args.playbook) > 1:
         raise UsageError("A file holds one playbook. Specify a folder to pull several.")
-    slug = str(next(iter(args.playbook), None) or (local_files and local_files[0].slug) or path.stem)
+    requested_slug = args.playbook[0] if args.playbook else None
+    content_slug = local_files[0].slug if local_files else None
+    slug = str(requested_slug or content_slug or path.stem)
     if slug not in remotes:
         raise UsageError(f"The portal has no playbook with the slug “{slug}”. Nothing was changed.")
     return slug
 
 
 def _plan_creation(remote: RemoteFile, path: Path, checkout: Checkout, *, is_requested: bool) -> Outcome:
-    source = remote["source"]
+    """Decide whether to create a file for a playbook. One that the user requested by name is never skipped."""
     if not is_requested:
         if remote["retired_at"]:
             return Outcome("skipped", "The playbook is retired.")
-        if source and source["repository"] and checkout.repository:
-            if not checkout.is_repository_of(source):
-                return Outcome("skipped", f"The playbook is managed in {source['repository']}.")
-            source_path = checkout.root / source["path"]
-            if source_path.is_file() and not source_path.is_relative_to(path.parent.resolve()):
-                return Outcome("skipped", f"The playbook is managed in {source['path']}.")
+        if location := _find_other_location(remote["source"], path.parent, checkout):
+            return Outcome("skipped", f"The playbook is managed in {location}.")
     if path.exists() or path.is_symlink():
         return Outcome("conflict", f"This file is not the playbook “{remote['slug']}”. Rename it, then pull again.")
     return Outcome("created", text=remote["content"], includes_remote=True)
 
 
+def _find_other_location(last_push: Source | None, folder: Path, checkout: Checkout) -> str | None:
+    """Return the other repository, or the file outside `folder`, that a playbook was pushed from, if any."""
+    if not last_push:
+        return None
+    if not last_push["repository"] or not checkout.repository:
+        return None
+    if not checkout.is_repository_of(last_push):
+        return last_push["repository"]
+    pushed_path = checkout.root / last_push["path"]
+    if pushed_path.is_file() and not pushed_path.is_relative_to(folder.resolve()):
+        return last_push["path"]
+    return None
+
+
 def _plan_update(
     portal: PortalClient, remote: RemoteFile, file: LocalFile, checkout: Checkout, *, force: bool
 ) -> Outcome:
-    content, source, pulled = remote["content"], remote["source"], state.read_state(file.path)
+    """Decide whether to keep an existing file, overwrite it or merge the portal's version into it."""
+    content = remote["content"]
+    last_push = remote["source"]
+    pulled = state.read_state(file.path)
     if not file.error and is_same_text(file.text, content):
         return Outcome("unchanged", includes_remote=True)
     if force:
         return Outcome("replaced", "Local changes were discarded.", content, includes_remote=True)
     if file.error:
         return Outcome("conflict", f"Line {file.error.line}: {file.error.message} {FORCE_ADVICE}")
-    if source and not source["edited_in_portal"] and not is_same_text(content, source["content"]):
-        return Outcome("kept", "The pushed draft was discarded in the portal. The next push creates it again.")
-    is_last_push = source and is_same_text(file.text, source["content"])
-    contains_push = checkout.contains_push(source) if source else None
-    # A file that equals the last pull was reverted on purpose if the checkout also has a later push.
-    is_last_pull = pulled and pulled.text_hash == hash_text(file.text)
-    has_later_push = contains_push and pulled and _was_pushed_since(pulled, source)
-    if is_last_push or (is_last_pull and not has_later_push):
+
+    if last_push and not last_push["edited_in_portal"]:
+        is_draft_discarded = not is_same_text(content, last_push["content"])
+        if is_draft_discarded:
+            return Outcome("kept", "The pushed draft was discarded in the portal. The next push creates it again.")
+
+    contains_push = checkout.contains_push(last_push) if last_push else None  # None means unknown
+    if not _has_local_changes(file, last_push, pulled, contains_push=bool(contains_push)):
         return Outcome("updated", text=content, includes_remote=True)
     if pulled and pulled.version == remote["version"]:
         return Outcome("kept", "The file has local changes, and the portal has none.")
@@ -142,12 +176,29 @@ def _plan_update(
     if pulled and pulled.text_hash == hash_text(content):  # a newer version with the same text, as after a revert
         return Outcome("kept", "The file has local changes, and the portal has none.", includes_remote=True)
     base = _find_base(portal, remote, pulled, checkout)
+    return _plan_merge(base, file.text, content)
+
+
+def _has_local_changes(
+    file: LocalFile, last_push: Source | None, pulled: state.FileState | None, *, contains_push: bool
+) -> bool:
+    """Return True if the file was edited since it was last pushed or pulled."""
+    if last_push and is_same_text(file.text, last_push["content"]):
+        return False
+    if pulled and pulled.text_hash == hash_text(file.text):
+        # A file that equals the last pull was reverted on purpose if the checkout also has a later push.
+        return contains_push and _was_pushed_since(pulled, last_push)
+    return True
+
+
+def _plan_merge(base: str | None, local_text: str, portal_text: str) -> Outcome:
+    """Plan a three-way merge. `base` is the common ancestor of both texts, or None if it is unknown."""
     if base is None:
         detail = "The file differs from the portal and was not changed. Compare them with diff."
         return Outcome("conflict", f"{detail} {FORCE_ADVICE} To keep the file's version, run push with --force.")
-    if is_same_text(base, content):
+    if is_same_text(base, portal_text):
         return Outcome("kept", "The file has local changes, and the portal has none.")
-    text, has_conflicts = merge(base, file.text, content)
+    text, has_conflicts = merge(base, local_text, portal_text)
     if has_conflicts:
         detail = "The file and the portal changed the same lines. Resolve the conflict markers in the file."
         return Outcome("conflict", detail, text, includes_remote=True)
@@ -162,35 +213,47 @@ def _find_base(
     portal: PortalClient, remote: RemoteFile, pulled: state.FileState | None, checkout: Checkout
 ) -> str | None:
     """Return the text that both the file and the portal's version descend from, or None if it is not available."""
-    source = remote["source"]
-    pushed_text: str | None = source["content"] if source else None
-    if pulled is None or (source and pulled.text_hash == source["text_hash"]):
+    last_push = remote["source"]
+    pushed_text: str | None = last_push["content"] if last_push else None
+    if pulled is None:
+        return pushed_text
+    if last_push and pulled.text_hash == last_push["text_hash"]:
         return pushed_text
     # In Git, pipelines push without updating the state file, so the last push can be newer than the last pull.
-    fallback = pushed_text if checkout.commit else None
-    if fallback is not None and _was_pushed_since(pulled, source):
+    is_git_checkout = bool(checkout.commit)
+    fallback = pushed_text if is_git_checkout else None
+    if fallback is not None and _was_pushed_since(pulled, last_push):
         return fallback
+
+    # Otherwise the base is the revision that was pulled, provided that the portal still has that text.
     try:
         text: str = portal.get(f"/playbooks/{remote['slug']}/revisions/{pulled.revision}")["content"]
     except RejectedError as rejection:
-        if rejection.code != "not_found":  # a discarded draft
-            raise
-        return fallback
+        if rejection.code == "not_found":  # the pulled draft was discarded
+            return fallback
+        raise
     return text if hash_text(text) == pulled.text_hash else fallback
 
 
 def _build_report(plans: Sequence[FilePlan], *, has_written: bool) -> Report:
-    entries, lines = [], []
+    entries = []
+    lines = []
     for plan in plans:
-        remote, outcome = plan.remote, plan.outcome
+        remote = plan.remote
+        outcome = plan.outcome
         revision = {name: remote.get(name) for name in ("slug", "revision", "state", "html_url")}
         entries.append({"file": str(plan.path), **revision, "status": outcome.status, "detail": outcome.detail})
-        label = f"{'draft ' if remote['state'] == 'draft' else ''}revision {remote['revision']}"
+        revision_label = "draft revision" if remote["state"] == "draft" else "revision"
+        detail = outcome.detail or f"{revision_label} {remote['revision']}"
         if outcome.status != "unchanged":
-            lines.append(f"{plan.path}: {outcome.status}: {outcome.detail or label}")
+            lines.append(f"{plan.path}: {outcome.status}: {detail}")
+
     statuses = [plan.outcome.status for plan in plans]
-    lines.append(summarise(statuses) if plans else "The portal has no playbooks.")
+    has_conflicts = "conflict" in statuses
+    summary = summarise(statuses) if plans else "The portal has no playbooks."
+    lines.append(summary)
     if has_written:
-        action = "Resolve the conflicts, then commit" if "conflict" in statuses else "Commit"
+        action = "Resolve the conflicts, then commit" if has_conflicts else "Commit"
         lines.append(f"{action} the files together with {state.STATE_FILE_NAME}.")
-    return Report({"files": entries}, lines, EXIT_CONFLICT if "conflict" in statuses else EXIT_OK)
+    exit_code = EXIT_CONFLICT if has_conflicts else EXIT_OK
+    return Report({"files": entries}, lines, exit_code)

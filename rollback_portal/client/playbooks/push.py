@@ -41,8 +41,10 @@ def check(portal: PortalClient, args: Namespace) -> Report:
         f"Checked {format_count(len(entries), 'playbook')}: {format_count(counts['error'], 'error')}, "
         f"{format_count(counts['warning'], 'warning')}."
     )
-    has_failed = counts["error"] or (args.strict and counts["warning"])
-    return _build_report(file_set, {"files": entries}, diagnostics, summary, EXIT_NEGATIVE if has_failed else EXIT_OK)
+    fails_strict_mode = args.strict and counts["warning"] > 0
+    has_failed = counts["error"] > 0 or fails_strict_mode
+    exit_code = EXIT_NEGATIVE if has_failed else EXIT_OK
+    return _build_report(file_set, {"files": entries}, diagnostics, summary, exit_code)
 
 
 def diff(portal: PortalClient, args: Namespace) -> Report:
@@ -52,18 +54,23 @@ def diff(portal: PortalClient, args: Namespace) -> Report:
     lines: list[Line] = []
     for entry in entries:
         entry["diff"] = _build_diff(file_set, entry)
-        if entry["status"] in PLANNED_ACTIONS:
-            lines.append(f"{entry['file']}: {PLANNED_ACTIONS[entry['status']]}: {entry['slug']}")
+        if action := PLANNED_ACTIONS.get(entry["status"]):
+            lines.append(f"{entry['file']}: {action}: {entry['slug']}")
             lines += [f"  {change}" for change in entry["changes"]]
         lines += _iter_publication_changes(entry)
-        lines += [*_iter_blockers(entry), *entry["diff"].split("\n")[:-1]]
+        lines += _iter_blockers(entry)
+        if entry["diff"]:
+            lines += entry["diff"].removesuffix("\n").split("\n")
+
     statuses = [entry["status"] for entry in entries]
     if any(map(_is_invalid, entries)):
         exit_code = EXIT_REJECTED
     elif "conflict" in statuses:
         exit_code = EXIT_CONFLICT
+    elif "created" in statuses or "updated" in statuses:
+        exit_code = EXIT_NEGATIVE
     else:
-        exit_code = EXIT_NEGATIVE if {"created", "updated"} & set(statuses) else EXIT_OK
+        exit_code = EXIT_OK
     summary = summarise(PLANNED_ACTIONS.get(status, status) for status in statuses)
     return _build_report(file_set, {"files": entries}, lines, summary, exit_code)
 
@@ -77,17 +84,19 @@ def push(portal: PortalClient, args: Namespace) -> Report:
         file_set = load_file_set(portal, args.paths)
         if any(file.error for file in file_set.files.values()):
             problem = {"status": 422, "code": "invalid_files", "detail": "Some files have errors. Nothing was changed."}
-            return _report_rejection(file_set, problem, _compare(portal, file_set))
+            entries = _compare(portal, file_set)
+            return _report_rejection(file_set, problem, entries)
         try:
             response = portal.post("/playbook-files/pushes", file_set.build_request() | options)
         except RejectedError as rejection:
             if "files" not in rejection.problem:
                 raise
             entries = file_set.complete(rejection.problem["files"])
-            if attempts_left and any(map(_lost_race, entries)):
+            if attempts_left > 0 and any(_lost_race(entry) for entry in entries):
                 continue
             return _report_rejection(file_set, rejection.problem, entries)
-        return _report_push(file_set, file_set.complete(response["files"]), publish=args.publish)
+        entries = file_set.complete(response["files"])
+        return _report_push(file_set, entries, publish=args.publish)
 
 
 def _lost_race(entry: FileEntry) -> bool:
@@ -95,15 +104,27 @@ def _lost_race(entry: FileEntry) -> bool:
 
 
 def _read_options(args: Namespace) -> dict[str, object]:
-    if not args.publish and (args.message or args.reason or args.publish_draft):
+    """Return the push request's options. Raises UsageError if an option requires --publish."""
+    has_publish_options = args.message or args.reason or args.publish_draft
+    if has_publish_options and not args.publish:
         raise UsageError("--message, --reason and --publish-draft apply only with --publish. Nothing was changed.")
-    matches = {reason: REASON_RE.fullmatch(reason) for reason in args.reason}
+
+    # A reason is either CODE=TEXT, for one kind of warning, or plain text, for all of them.
+    general_reasons = []
+    reasons_by_code = {}
+    for reason in dict.fromkeys(args.reason):  # in order, without duplicates
+        if match := REASON_RE.fullmatch(reason):
+            code, text = match.groups()
+            reasons_by_code[code] = text
+        else:
+            general_reasons.append(reason)
+
     options = {
         "publish": args.publish,
         "force": args.force,
         "comment": args.message,
-        "reason": " ".join(reason for reason, match in matches.items() if not match),
-        "reasons": {match[1]: match[2] for match in matches.values() if match},
+        "reason": " ".join(general_reasons),
+        "reasons": reasons_by_code,
     }
     if args.publish_draft:  # older portals reject the field
         options["publish_drafts"] = args.publish_draft
@@ -111,30 +132,50 @@ def _read_options(args: Namespace) -> dict[str, object]:
 
 
 def _compare(portal: PortalClient, file_set: FileSet) -> list[FileEntry]:
+    """Ask the portal how the readable files differ from its playbooks, and return an entry for every file."""
     request = file_set.build_request()
-    return file_set.complete(portal.post("/playbook-files/comparison", request)["files"] if request["files"] else [])
+    if not request["files"]:
+        return file_set.complete([])
+    response = portal.post("/playbook-files/comparison", request)
+    return file_set.complete(response["files"])
 
 
 def _report_push(file_set: FileSet, entries: Sequence[FileEntry], *, publish: bool) -> Report:
+    """Record the pushed versions in the state files and return the report of a successful push."""
     lines: list[Line] = []
-    organisation = get_organisation(file_set.remotes)
     for entry in entries:
-        file = file_set.files[entry["path"]]
-        if not file_set.checkout.commit and state.read_state(file.path):  # without Git, only this detects a stale copy
-            text_hash = hash_text(file.text)
-            pushed = state.FileState(entry["revision"], entry["version"], text_hash, text_hash, organisation)
-            state.write_state(file.path, pushed)
-        if entry["status"] != "unchanged" or entry["review"] or (publish and entry["state"] == "draft"):
+        _record_pushed_version(file_set, entry)
+        has_update = entry["status"] != "unchanged" or entry["review"]
+        is_left_as_draft = publish and entry["state"] == "draft"
+        if has_update or is_left_as_draft:
             lines.append(f"{entry['file']}: {entry['status']}: {_describe_revision(file_set, entry)}")
         if publish and not entry["review"]:
             lines += _describe_external_draft(entry)
         if conflict := entry["conflict"]:
             lines.append(f"  Forced: {conflict['message']} That revision stays in the history.")
-    return _build_report(file_set, {"files": entries}, lines, summarise(entry["status"] for entry in entries), EXIT_OK)
+    summary = summarise(entry["status"] for entry in entries)
+    return _build_report(file_set, {"files": entries}, lines, summary, EXIT_OK)
+
+
+def _record_pushed_version(file_set: FileSet, entry: FileEntry) -> None:
+    """Update the state of a previously pulled file outside Git, where nothing else can detect a stale copy."""
+    file = file_set.files[entry["path"]]
+    is_in_git = bool(file_set.checkout.commit)
+    if is_in_git or not state.read_state(file.path):
+        return
+    text_hash = hash_text(file.text)
+    pushed_state = state.FileState(
+        revision=entry["revision"],
+        version=entry["version"],
+        text_hash=text_hash,
+        last_push_hash=text_hash,
+        organisation=get_organisation(file_set.remotes),
+    )
+    state.write_state(file.path, pushed_state)
 
 
 def _iter_publication_changes(entry: FileEntry) -> Iterator[str]:
-    """Yield what publishing would change, if the portal has a draft and the push itself shows only a part of it."""
+    """Yield the changes that publishing the portal's draft would make, which can go beyond those of this push."""
     if entry.get("state") != "draft" or entry["conflict"]:
         return
     if changes := entry.get("publication_changes"):
@@ -152,7 +193,9 @@ def _describe_external_draft(entry: FileEntry) -> Iterator[str]:
 
 
 def _describe_revision(file_set: FileSet, entry: FileEntry) -> str:
-    review, revision, url = entry["review"], f"revision {entry['revision']}", entry["html_url"]
+    review = entry["review"]
+    revision = f"revision {entry['revision']}"
+    url = entry["html_url"]
     if review and review["state"] == "awaiting_review":
         return f"{revision} is awaiting review: {review['html_url']}"
     remote = file_set.remotes.get(entry["slug"] or "")
@@ -160,7 +203,9 @@ def _describe_revision(file_set: FileSet, entry: FileEntry) -> str:
         return f"the playbook is retired: {url}"
     if review:
         return f"{revision} is not published, because a reviewer requested changes: {url}"
-    return f"{revision} is {'a draft' if entry['state'] == 'draft' else 'published'}: {url}"
+    if entry["state"] == "draft":
+        return f"{revision} is a draft: {url}"
+    return f"{revision} is published: {url}"
 
 
 def _report_rejection(file_set: FileSet, problem: Mapping[str, object], entries: Sequence[FileEntry]) -> Report:
@@ -179,13 +224,9 @@ def _build_report(
     file_set: FileSet, document: dict[str, object], lines: Sequence[Line], summary: str, exit_code: int
 ) -> Report:
     missing = file_set.list_missing()
-    notes = [
-        *(f"{path}: skipped: not a playbook" for path in file_set.skipped),
-        *(
-            f"{entry['path']}: missing: “{entry['slug']}” stays in the portal. Retire or unlink it there."
-            for entry in missing
-        ),
-    ]
+    notes = [f"{path}: skipped: not a playbook" for path in file_set.skipped]
+    for entry in missing:
+        notes.append(f"{entry['path']}: missing: “{entry['slug']}” stays in the portal. Retire or unlink it there.")
     document = {**document, "skipped": [str(path) for path in file_set.skipped], "missing": missing}
     return Report(document, [*notes, *lines, summary], exit_code)
 
@@ -198,10 +239,17 @@ def _is_invalid(entry: FileEntry) -> bool:
 
 def _iter_findings(entry: FileEntry) -> Iterator[Diagnostic]:
     for finding in entry["findings"]:
-        field = f"{finding['path']}: " if finding["code"] == "invalid_playbook" and finding["path"] else ""
-        advice = "An earlier revision has a reason for this." if finding["justified"] else finding["advice"]
-        message = " ".join(filter(None, [field + finding["message"], advice, f"[{finding['code']}]"]))
-        severity = "notice" if finding["justified"] else finding["level"]
+        description = finding["message"]
+        if finding["code"] == "invalid_playbook" and finding["path"]:
+            description = f"{finding['path']}: {description}"  # the path of the invalid field
+        if finding["justified"]:
+            severity = "notice"
+            advice = "An earlier revision has a reason for this."
+        else:
+            severity = finding["level"]
+            advice = finding["advice"]
+        message_parts = [description, advice, f"[{finding['code']}]"]
+        message = " ".join(part for part in message_parts if part)
         yield Diagnostic(entry["file"], entry["path"], finding["line"] or 1, severity, message)
 
 
@@ -209,11 +257,11 @@ def _iter_blockers(entry: FileEntry) -> Iterator[Line]:
     """Yield the file's errors, and its conflict with how to resolve it."""
     yield from (diagnostic for diagnostic in _iter_findings(entry) if diagnostic.severity == "error")
     if conflict := entry["conflict"]:
-        yield Diagnostic(
-            entry["file"], entry["path"], 1, "error", f"Conflict: {conflict['message']} [{conflict['code']}]"
-        )
+        message = f"Conflict: {conflict['message']} [{conflict['code']}]"
+        yield Diagnostic(entry["file"], entry["path"], line=1, severity="error", message=message)
         yield from (f"  - {change}" for change in conflict["changes"])
-        yield f"  {CONFLICT_ADVICE.get(conflict['code'], FORCE_ADVICE)}"
+        advice = CONFLICT_ADVICE.get(conflict["code"], FORCE_ADVICE)
+        yield f"  {advice}"
 
 
 def _build_diff(file_set: FileSet, entry: FileEntry) -> str:
@@ -224,6 +272,5 @@ def _build_diff(file_set: FileSet, entry: FileEntry) -> str:
     old_lines = remote["content"].rstrip("\n").split("\n") if remote else []
     new_lines = file_set.files[entry["path"]].text.rstrip("\n").split("\n")
     old_name = f"portal/{entry['slug']} (revision {remote['revision']})" if remote else "/dev/null"
-    return "".join(
-        f"{line}\n" for line in difflib.unified_diff(old_lines, new_lines, old_name, entry["file"], lineterm="")
-    )
+    diff_lines = difflib.unified_diff(old_lines, new_lines, old_name, entry["file"], lineterm="")
+    return "".join(f"{line}\n" for line in diff_lines)

@@ -60,10 +60,14 @@ def print_report(report: Report, *, as_json: bool) -> None:
 def summarise(statuses: Iterable[str]) -> str:
     """Return a sentence such as "3 playbooks: 1 created, 2 unchanged."."""
     counts = Counter(statuses)
-    breakdown = (
-        format_count(count, status) if status == "conflict" else f"{count} {status}" for status, count in counts.items()
-    )
-    return f"{format_count(counts.total(), 'playbook')}: {', '.join(breakdown)}."
+    breakdown = []
+    for status, count in counts.items():
+        if status == "conflict":  # the only status that is a noun and needs a plural
+            breakdown.append(format_count(count, status))
+        else:
+            breakdown.append(f"{count} {status}")
+    total = format_count(counts.total(), "playbook")
+    return f"{total}: {', '.join(breakdown)}."
 
 
 def format_count(count: int, noun: str) -> str:

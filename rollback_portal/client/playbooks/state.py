@@ -39,8 +39,10 @@ def write_state(path: Path, state: FileState) -> bool:
     states = _read_states(state_path)
     if path.name in states and states[path.name].version == state.version:
         return False
-    current = {name: entry for name, entry in states.items() if path.with_name(name).exists()} | {path.name: state}
-    document = {name: asdict(current[name]) for name in sorted(current)}
+    # Drop the entries of files that no longer exist.
+    new_states = {name: entry for name, entry in states.items() if path.with_name(name).exists()}
+    new_states[path.name] = state
+    document = {name: asdict(new_states[name]) for name in sorted(new_states)}
     write_file(state_path, json.dumps(document, indent=2) + "\n")
     return True
 
@@ -49,7 +51,9 @@ def require_same_organisation(paths: Iterable[Path], organisation: str) -> None:
     """Raise UsageError if a file was pulled from another organisation, which usually means a wrong token."""
     for path in paths:
         state = read_state(path)
-        if state and state.organisation and organisation and state.organisation != organisation:
+        if state is None or not state.organisation:
+            continue
+        if organisation and state.organisation != organisation:
             raise UsageError(
                 f"{path} was pulled from the organisation “{state.organisation}”, but PORTAL_TOKEN belongs to "
                 f"“{organisation}”. Nothing was changed. Use a token for “{state.organisation}”, or to use these files "
@@ -77,8 +81,12 @@ def _read_states(state_path: Path) -> dict[str, FileState]:
 
 @functools.lru_cache(maxsize=8)
 def _parse_states(data: bytes) -> dict[str, FileState]:
+    """Parse a state file into states by file name. Raises ValueError for an invalid name or field type."""
     states = {name: FileState(**entry) for name, entry in json.loads(data).items()}
     for name, state in states.items():
-        if not name or Path(name).name != name or tuple(map(type, vars(state).values())) != (int, str, str, str, str):
+        is_file_name = bool(name) and Path(name).name == name
+        text_fields = (state.version, state.text_hash, state.last_push_hash, state.organisation)
+        has_valid_types = type(state.revision) is int and all(isinstance(value, str) for value in text_fields)
+        if not is_file_name or not has_valid_types:
             raise ValueError(name)
     return states
