@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
@@ -95,15 +96,19 @@ def may(person: Actor | None, permission: str, target: PermissionTarget | None =
 def may_in_any_scope(person: Actor, permission: str) -> PermissionResult:
     """Check whether `person` has `permission` in any scope, which is enough to open a list filtered by visibility."""
     organisation_wide = may(person, permission)
-    granted = _get_granted_permissions(person) if isinstance(person, Person) and person.active else {}
-    return ALLOWED if any(permission in permissions for permissions in granted.values()) else organisation_wide
+    if isinstance(person, Person) and person.active:
+        permissions_by_scope = _get_granted_permissions(person)
+        if any(permission in permissions for permissions in permissions_by_scope.values()):
+            return ALLOWED
+    return organisation_wide
 
 
 def get_permissions(person: Principal) -> frozenset[str]:
     """Return the organisation-wide permissions of a Person or service account."""
     if not isinstance(person, Person):
         return frozenset(person.permission_codes)
-    return _get_granted_permissions(person).get((ORGANISATION_LABEL, str(person.organisation_id)), frozenset())
+    organisation_key = (ORGANISATION_LABEL, str(person.organisation_id))
+    return _get_granted_permissions(person).get(organisation_key, frozenset())
 
 
 def get_scoped_permissions(person: Principal, scope: Scope) -> frozenset[str]:
@@ -118,14 +123,11 @@ def get_scoped_permissions(person: Principal, scope: Scope) -> frozenset[str]:
 
 def get_scopes_with_permission(person: Person, permission: str) -> ScopeIds:
     """Return the IDs of the services and of the environments in which the person was granted `permission`."""
-    scope_keys = [
-        scope_key for scope_key, permissions in _get_granted_permissions(person).items() if permission in permissions
-    ]
-    service_ids, environment_ids = (
-        frozenset(object_id for model_label, object_id in scope_keys if model_label == scope_label)
-        for scope_label in (SERVICE_LABEL, ENVIRONMENT_LABEL)
-    )
-    return ScopeIds(service_ids, environment_ids)
+    ids_by_model: dict[str, set[str]] = defaultdict(set)
+    for (model_label, object_id), permissions in _get_granted_permissions(person).items():
+        if permission in permissions:
+            ids_by_model[model_label].add(object_id)
+    return ScopeIds(frozenset(ids_by_model[SERVICE_LABEL]), frozenset(ids_by_model[ENVIRONMENT_LABEL]))
 
 
 def list_roles_with_permission(organisation_id: UUID, permission: str, target: object = None) -> list[RolePermissions]:
@@ -142,9 +144,8 @@ def clear_permission_cache(person: Person) -> None:
 def _get_granted_permissions(person: Person) -> PermissionsByObject:
     """Return all permissions of the person's roles, cached on the instance for the duration of the request."""
     if "_permissions_cache" not in person.__dict__:
-        person.__dict__["_permissions_cache"] = (
-            _load_permissions(person) if person.user_id is not None and person.active else {}
-        )
+        has_access = person.user_id is not None and person.active
+        person.__dict__["_permissions_cache"] = _load_permissions(person) if has_access else {}
     return person.__dict__["_permissions_cache"]
 
 
@@ -164,13 +165,15 @@ def _get_organisation_id(target: PermissionTarget) -> UUID:
 
 def _build_denial_reason(person: Principal, permission: str, action_label: str, scope: Scope) -> str:
     """Describe the missing permission and whom to ask. Names are hidden from people without SEE_INTERNAL."""
-    permission_sets = (
-        _get_granted_permissions(person).values()
-        if isinstance(person, Person)
-        else [frozenset(person.permission_codes)]
-    )
-    if not any(SEE_INTERNAL in permissions for permissions in permission_sets):
+    if isinstance(person, Person):
+        permission_sets = _get_granted_permissions(person).values()
+        may_see_names = any(SEE_INTERNAL in permissions for permissions in permission_sets)
+    else:
+        may_see_names = SEE_INTERNAL in person.permission_codes
+    if not may_see_names:
         return f"You do not have permission to {action_label}. Ask an administrator."
+
+    # The roles are cached on a Person, so that further denials in the request need no query.
     roles = person.__dict__.get("_roles") or _load_roles(person.organisation_id)
     if isinstance(person, Person):
         person.__dict__["_roles"] = roles
@@ -195,5 +198,8 @@ def _load_roles(organisation_id: UUID) -> list[RolePermissions]:
 def _role_has_permission(role: RolePermissions, permission: str, scope: Scope) -> bool:
     if permission in role.permissions:
         return True
-    scoped_entries = {f"{permission} {scope_id}" for scope_id in (scope.service, scope.environment) if scope_id}
-    return permission in SCOPED_PERMISSIONS and not scoped_entries.isdisjoint(role.scoped_permissions)
+    if permission not in SCOPED_PERMISSIONS:
+        return False
+    # Entries of `scoped_permissions` have the form "<permission> <scope ID>".
+    scope_ids = [scope_id for scope_id in (scope.service, scope.environment) if scope_id]
+    return any(f"{permission} {scope_id}" in role.scoped_permissions for scope_id in scope_ids)

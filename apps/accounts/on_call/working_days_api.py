@@ -80,15 +80,10 @@ def set_working_days(request: Request, body: HolidayCalendarUpdate) -> BusinessC
     rest_api.require_scope(request, rest_api.ADMIN)
     closed = [(closed_day.day, closed_day.name) for closed_day in body.extra_days_off]
     actor = rest_api.get_actor(request)
-    return BusinessCalendarResponse.from_calendar(
-        set_calendar(
-            request.organisation,
-            by=actor,
-            region=body.region,
-            closed=closed,
-            extra_working_days=body.extra_working_days,
-        )
+    calendar = set_calendar(
+        request.organisation, by=actor, region=body.region, closed=closed, extra_working_days=body.extra_working_days
     )
+    return BusinessCalendarResponse.from_calendar(calendar)
 
 
 @router.post(

@@ -84,7 +84,8 @@ def update_calendar(request: Request) -> HttpResponse:
 
 
 def _render_page(request: Request, form: CalendarForm) -> HttpResponse:
-    calendar, today = get_calendar(request.organisation), timezone.localdate()
+    calendar = get_calendar(request.organisation)
+    today = timezone.localdate()
     context = {
         "form": form,
         "calendar": calendar,

@@ -156,16 +156,16 @@ def create_invite_link(request: Request, id: str) -> HttpResponse:
     """
     rest_api.require_scope(request, rest_api.ADMIN)
     person = rest_api.get_or_404(Person, request, pk=id)
-    result = invite_links.copy_link(person, by=rest_api.require_person(request))
-    response = InviteLinkResponse(
-        url=result if isinstance(result, str) else None, waits_for=rest_api.PendingChangeSummary.list_for(person)
-    )
+    url_or_pending_change = invite_links.copy_link(person, by=rest_api.require_person(request))
+    url = url_or_pending_change if isinstance(url_or_pending_change, str) else None
+    response = InviteLinkResponse(url=url, waits_for=rest_api.PendingChangeSummary.list_for(person))
     return rest_api.created_with_secret(response, one_time_field="url")
 
 
 def _apply_lifecycle_action(request: Request, id: str, action: Callable[..., Person]) -> Status[ChangedPersonResponse]:
     rest_api.require_scope(request, rest_api.ADMIN)
-    person = action(rest_api.get_or_404(Person, request, pk=id), by=rest_api.require_person(request))
+    person = rest_api.get_or_404(Person, request, pk=id)
+    person = action(person, by=rest_api.require_person(request))
     if person.is_invited:  # reinvited after declining
         invitations.send_on_commit(person)
     return Status(201, ChangedPersonResponse.from_model(person, request.actor))

@@ -54,6 +54,7 @@ def find_duplicates(organisation_id: UUID) -> DuplicatePairs:
 
 def find_link_duplicates(person: Person) -> set[UUID]:
     """Return the IDs of the accounts that are paired with `person` only because of copied invite links."""
+    # `same` is the match type: 'link' if one user copied the other's link, 'copier' if a third user copied both.
     with connection.cursor() as cursor:
         cursor.execute(
             "SELECT other FROM possible_duplicate_accounts(%s) WHERE one = %s AND same IN ('link', 'copier')",
@@ -79,14 +80,15 @@ def get_cached_duplicates(person: Person) -> DuplicatePairs:
 def list_active_pairs(organisation_id: UUID) -> list[DuplicatePair]:
     """Return each suspected duplicate pair of active people once, with what matches."""
     duplicates = find_duplicates(organisation_id)
-    active_by_id = {
-        person.pk: person
-        for person in Person.objects.filter(pk__in={person_id for person_id, _ in duplicates}, active=True)
-    }
+    person_ids = {person_id for person_id, _other_id in duplicates}
+    active_by_id = {person.pk: person for person in Person.objects.filter(pk__in=person_ids, active=True)}
     pairs = []
     for (person_id, other_id), match_label in duplicates.items():
-        person, other = active_by_id.get(person_id), active_by_id.get(other_id)
-        if person and other and person.email < other.email:
+        person = active_by_id.get(person_id)
+        other = active_by_id.get(other_id)
+        if person is None or other is None:
+            continue
+        if person.email < other.email:  # `duplicates` has each pair in both orders
             pairs.append(DuplicatePair(person, other, match_label))
     return sorted(pairs, key=lambda pair: (pair.person.name, pair.person.email))
 
@@ -95,9 +97,9 @@ def list_active_pairs(organisation_id: UUID) -> list[DuplicatePair]:
 def mark_distinct(person: Person, other_person: Person, *, by: Person | System) -> PendingChange | None:
     """Mark two accounts as different people, so that both approvals count. Return the pending change, if any.
 
-    A second person, who is neither of the two, must approve. A pair that results from a copied invite link needs no
-    approval while every other approver is paired with `by` in that way: `by` is then effectively a team of one. Raises
-    ForbiddenError, ApplicationError or InvalidInputError.
+    A second person, who is neither of the two, must approve. If no one is eligible, the change is rejected, unless the
+    accounts were paired only because an invite link was copied. Approvers who are paired with `by` for that same reason
+    do not count as eligible then. Raises ForbiddenError, ApplicationError or InvalidInputError.
     """
     may(by, ADMINISTER, person).raise_if_denied()
     if person.organisation_id != other_person.organisation_id:
@@ -120,7 +122,8 @@ def mark_distinct(person: Person, other_person: Person, *, by: Person | System) 
         involved_people={str(person.pk): involvement, str(other_person.pk): involvement},
         ignores_link_duplicates=is_link_pair,
     )
-    if pending_change := request_second_approval(change, by=by):
+    pending_change = request_second_approval(change, by=by)
+    if pending_change:
         return pending_change
     if isinstance(by, Person) and not is_link_pair:
         raise ApplicationError(
@@ -134,12 +137,14 @@ def mark_distinct(person: Person, other_person: Person, *, by: Person | System) 
 def apply_approved_distinction(by: Person, arguments: Mapping[str, str]) -> None:
     """Mark the two accounts as distinct after a second person has approved it."""
     people = Person.objects.filter(organisation_id=by.organisation_id)
-    person, other_person = people.get(pk=arguments["one"]), people.get(pk=arguments["other"])
+    person = people.get(pk=arguments["one"])
+    other_person = people.get(pk=arguments["other"])
     may(by, ADMINISTER, person).raise_if_denied()
     _save_distinction(person, other_person, by)
 
 
 def _save_distinction(person: Person, other_person: Person, by: Person | System) -> None:
+    """Add each account to the other's `distinct_from`, under the organisation's row lock."""
     Organisation.objects.select_for_update(no_key=True).get(pk=person.organisation_id)
     for account, counterpart in ((person, other_person), (other_person, person)):
         account.refresh_from_db(fields=["distinct_from"])

@@ -44,7 +44,10 @@ def get_denial_reason(person: Person, *, by: Person | System) -> str:
         return f"{person.name} has already been erased. Nothing was changed."
     if person.pk == by.pk:
         return "You cannot erase your own account. Nothing was changed. Ask another administrator."
-    return next(filter(None, (blocker(person) for blocker in _blockers)), "")
+    for blocker in _blockers:
+        if reason := blocker(person):
+            return reason
+    return ""
 
 
 def list_erased_ids() -> list[UUID]:
@@ -53,7 +56,8 @@ def list_erased_ids() -> list[UUID]:
     with connection.cursor() as cursor:
         if table not in connection.introspection.table_names(cursor):
             return []
-        if "erased_at" not in {column.name for column in connection.introspection.get_table_description(cursor, table)}:
+        columns = connection.introspection.get_table_description(cursor, table)
+        if not any(column.name == "erased_at" for column in columns):
             return []
     return list(Person.objects.exclude(erased_at=None).values_list("pk", flat=True))
 

@@ -33,10 +33,13 @@ def welcome(request: HttpRequest, secret: str) -> HttpResponse:
         link = invite_links.get_valid_link(secret)
     except NotFoundError as error:
         return render(request, "accounts/welcome.html", {"error": error}, status=404)
-    if link.user.is_email_unverified and not request.user.is_authenticated:
-        return redirect_to_login(request.path)  # an existing account must pass its own sign-in, including 2FA
-    if link.user.is_email_unverified and request.user != link.user:
-        raise ForbiddenError(f"Sign out, then sign in as {link.user.email} to accept this invitation.")
+    if link.user.is_email_unverified:
+        # The account was already set up through a copied link, so it must pass its own sign-in, including 2FA.
+        if not request.user.is_authenticated:
+            return redirect_to_login(request.path)
+        if request.user != link.user:
+            raise ForbiddenError(f"Sign out, then sign in as {link.user.email} to accept this invitation.")
+
     form = WelcomeForm(link.user, request.POST if request.method == "POST" else None)
     if form.is_valid():
         invite_links.redeem(secret, password=form.cleaned_data["password"])

@@ -31,7 +31,8 @@ RETRY_DELAY = timedelta(minutes=10)
 def build_password_link(person: Person) -> str:
     """Return a single-use URL for setting a password, valid for PASSWORD_RESET_TIMEOUT seconds."""
     user = person.user
-    if user and (person.is_invited or not invite_links.has_account(user)):
+    needs_welcome_page = user is not None and (person.is_invited or not invite_links.has_account(user))
+    if needs_welcome_page:
         return invite_links.build_url(person)
     key = default_token_generator.make_token(user)
     path = reverse("account_reset_password_from_key", kwargs={"uidb36": user_pk_to_url_str(user), "key": key})
@@ -58,12 +59,15 @@ def send_invitation(person: Person) -> bool:
         "needs_verification": needs_verification(person),
         "has_account": invite_links.has_account(person.user),
     }
-    opening = f"{context['inviter']} invited you" if context["inviter"] else "You have been invited"
-    subject = " ".join(f"{opening} to join {person.organisation.name} on Rollback Portal".split())
     if needs_verification(person):
         subject = "Verify your email address for Rollback Portal"
+    else:
+        opening = f"{context['inviter']} invited you" if context["inviter"] else "You have been invited"
+        subject = f"{opening} to join {person.organisation.name} on Rollback Portal"
+        subject = " ".join(subject.split())  # a header cannot contain line breaks
     try:
-        send_mail(subject, render_to_string("account/email/invitation.txt", context), None, [person.email])
+        body = render_to_string("account/email/invitation.txt", context)
+        send_mail(subject, body, None, [person.email])
     except (SMTPException, OSError):
         log.exception("Failed to send the invitation email to user %s.", person.pk)
         return False
@@ -74,7 +78,9 @@ def send_and_report(request: HttpRequest, person: Person) -> None:
     """Send the invitation and report the outcome as a flash message."""
     if not _needs_link(person):
         messages.info(request, f"{person.name} already has a password and can sign in.")
-    elif send_invitation(person):
+        return
+    was_sent = send_invitation(person)
+    if was_sent:
         subject = "Invitation" if person.is_invited else "Password setup link"
         messages.info(request, f"{subject} sent to {person.email}. {describe_file_backend()}")
     else:
@@ -108,15 +114,20 @@ def send_due() -> int:
     with transaction.atomic():
         due_people = get_due_invitees().order_by("invitation_due_at")
         claimable_people = due_people.select_for_update(of=("self",), skip_locked=True)
-        claimed_people = Person.objects.filter(pk__in=list(claimable_people.values_list("pk", flat=True)[:BATCH_SIZE]))
+        claimed_ids = list(claimable_people.values_list("pk", flat=True)[:BATCH_SIZE])
+        claimed_people = Person.objects.filter(pk__in=claimed_ids)
         claimed_people.update(invitation_due_at=Now() + RETRY_DELAY)
     people = claimed_people.select_related("user", "organisation")
-    return sum(process_each(people, _send_claimed_invitation, lease=RETRY_DELAY))
+    outcomes = list(process_each(people, _send_claimed_invitation, lease=RETRY_DELAY))
+    return outcomes.count(True)
 
 
 def _send_claimed_invitation(person: Person) -> bool:
-    if person.is_invited and not send_invitation(person):
-        return False
+    """Send the invitation if it is still pending, and dequeue it. Return False if sending failed."""
+    if person.is_invited:
+        was_sent = send_invitation(person)
+        if not was_sent:
+            return False
     Person.objects.filter(pk=person.pk).update(invitation_due_at=None)
     return True
 

@@ -53,11 +53,13 @@ def has_account(user: User) -> bool:
 
 def build_url(person: Person, *, copied_by: Person | None = None) -> str:
     """Return the URL of the welcome page or, for an existing account, of its list of invitations."""
-    if person.user is None or not _may_set_password(person.user, is_copied=copied_by is not None):
+    is_copied = copied_by is not None
+    if person.user is None or not _may_set_password(person.user, is_copied=is_copied):
         return settings.BASE_URL + reverse("accounts:invitations")
-    version = _get_link_version(person, is_copied=copied_by is not None)
-    payload = [str(person.pk), version, str(copied_by.pk) if copied_by else None]
-    return settings.BASE_URL + reverse("accounts:welcome", args=[signing.dumps(payload, salt=SALT)])
+    version = _get_link_version(person, is_copied=is_copied)
+    copier_id = str(copied_by.pk) if copied_by else None
+    secret = signing.dumps([str(person.pk), version, copier_id], salt=SALT)
+    return settings.BASE_URL + reverse("accounts:welcome", args=[secret])
 
 
 def describe_invitation(person: Person) -> dict[str, object]:
@@ -85,8 +87,10 @@ def copy_link(person: Person, *, by: Person) -> str | PendingChange:
         raise ApplicationError(
             f"The invitation for {person.email} can only be sent by email. Nothing was changed.", code="email_only"
         )
-    if not _is_copy_approved(person, by) and (pending_change := _request_approval(person, by)):
-        return pending_change
+    if not _is_copy_approved(person, by):
+        pending_change = _request_approval(person, by)
+        if pending_change:
+            return pending_change
     record_event(INVITE_LINK_COPIED, person, by=by, name=person.name, email=person.email)
     return build_url(person, copied_by=by)
 
@@ -104,15 +108,23 @@ def get_valid_link(secret: str) -> InviteLink:
         person_id, version, copier_id = signing.loads(secret, salt=SALT, max_age=settings.PASSWORD_RESET_TIMEOUT)
     except signing.BadSignature:
         raise NotFoundError(INVALID_LINK_MESSAGE) from None
+
+    is_copied = bool(copier_id)  # copied by an administrator rather than emailed
+    copied_by = None
     with unrestricted():
         person = Person.objects.select_related("user", "organisation").filter(pk=person_id).first()
-        if person is None or person.user is None or version != _get_link_version(person, is_copied=bool(copier_id)):
+        if person is None or person.user is None:
             raise NotFoundError(INVALID_LINK_MESSAGE)
-        copied_by = Person.objects.filter(pk=copier_id, active=True).first() if copier_id else None
-        if copier_id and (copied_by is None or _has_other_memberships(person)):
+        if version != _get_link_version(person, is_copied=is_copied):
             raise NotFoundError(INVALID_LINK_MESSAGE)
+        if is_copied:
+            copied_by = Person.objects.filter(pk=copier_id, active=True).first()
+            if copied_by is None or _has_other_memberships(person):
+                raise NotFoundError(INVALID_LINK_MESSAGE)
+
     is_member = person.is_invited or person.active
-    if not (is_member and person.user.is_active and _may_set_password(person.user, is_copied=bool(copier_id))):
+    has_access = is_member and person.user.is_active
+    if not has_access or not _may_set_password(person.user, is_copied=is_copied):
         raise NotFoundError(INVALID_LINK_MESSAGE)
     return InviteLink(person, person.user, copied_by)
 
@@ -120,16 +132,18 @@ def get_valid_link(secret: str) -> InviteLink:
 @transaction.atomic
 def redeem(secret: str, *, password: str) -> None:
     """Set the password and accept the invitation. Raises NotFoundError if the link is no longer valid."""
-    User.objects.select_for_update(no_key=True).get(pk=get_valid_link(secret).user.pk)
+    link = get_valid_link(secret)
+    User.objects.select_for_update(no_key=True).get(pk=link.user.pk)
     link = get_valid_link(secret)  # again, because a concurrent request may have used it
-    person, user = link.person, link.user
+    person = link.person
+    user = link.user
     if user.is_email_unverified:
         reclaim_account(user)
     user.set_password(password)
     user.save(update_fields=["password"])
     if person.is_invited:
         membership.accept(person.pk, by=user)
-    if link.copied_by:
+    if link.copied_by:  # unlike an emailed link, a copied one does not prove ownership of the address
         User.objects.filter(pk=user.pk).update(is_email_unverified=True)
         with unrestricted():
             Person.objects.filter(pk=person.pk).update(invite_link_copied_by=link.copied_by.pk)

@@ -27,19 +27,23 @@ def build_people_context(request: Request) -> dict[str, object]:
     """
     viewer = request.person
     all_people = Person.objects.filter(organisation=viewer.organisation, erased_at=None).order_by("name", "pk")
-    search_results = _search_people(request, all_people.prefetch_related("roles").distinct(), "page")
+    search_results = _search_people(request, all_people.prefetch_related("roles").distinct(), page_param="page")
     context = {
         "search_results": search_results,
         "on_call": list_on_call(viewer.organisation_id),
         "may_administer": may(viewer, ADMINISTER),
         "review_status": confirmation.get_review_status(viewer.organisation) if may(viewer, ADMINISTER) else None,
     }
-    return context if search_results.query else {**context, **_build_role_sections(request, all_people)}
+    if search_results.query:
+        return context
+    return {**context, **_build_role_sections(request, all_people)}
 
 
 def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict[str, object]:
+    """Return the sections of the people page, each paginated through its own query parameter."""
     overview = role_pages.build_overview(request.person)
     without_role = all_people.filter(active=True, role_assignments=None)
+    invited = all_people.filter(membership=Membership.INVITED).prefetch_related("roles")
     former_members = all_people.filter(active=False).exclude(membership=Membership.INVITED)
     return {
         "active_roles": search_list(request, overview.held, singular="role", plural="roles", page_param="roles_page"),
@@ -52,11 +56,9 @@ def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict
             plural="pairs",
             page_param="pairs_page",
         ),
-        "without_role": _search_people(request, without_role, "without_page"),
-        "invited": _search_people(
-            request, all_people.filter(membership=Membership.INVITED).prefetch_related("roles"), "invited_page"
-        ),
-        "deactivated": _search_people(request, former_members, "gone_page"),
+        "without_role": _search_people(request, without_role, page_param="without_page"),
+        "invited": _search_people(request, invited, page_param="invited_page"),
+        "deactivated": _search_people(request, former_members, page_param="gone_page"),
     }
 
 

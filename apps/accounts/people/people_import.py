@@ -71,7 +71,10 @@ def build_people_parser(context: ImportContext) -> RowParser:
     """Load the existing people and roles, and return the row parser."""
     people_by_email = {person.email: person for person in Person.objects.filter(organisation=context.organisation)}
     roles = list(Role.objects.filter(organisation=context.organisation).order_by("name"))
-    roles_by_name = {_normalise_role_name(role_name): role for role in roles for role_name in (role.slug, role.name)}
+    roles_by_name = {}
+    for role in roles:
+        roles_by_name[_normalise_role_name(role.slug)] = role
+        roles_by_name[_normalise_role_name(role.name)] = role
 
     def parse_row(row: Row) -> ImportEntry:
         status = read_account_status(row)
@@ -80,18 +83,25 @@ def build_people_parser(context: ImportContext) -> RowParser:
         email = _extract_email(row.cells)
         name = _extract_name(row.cells)
         phone = parse_phone(row.cells.get("phone", ""))
-        role_text = row.cells.get("roles", "")
         warnings = [*status.warnings, *_iter_email_warnings(row)]
-        if (role_name := _normalise_role_name(role_text)) in DIRECTORY_ROLES and role_name not in roles_by_name:
+
+        # Directory exports put account types such as “member” in the role column.
+        role_text = row.cells.get("roles", "")
+        role_name = _normalise_role_name(role_text)
+        if role_name in DIRECTORY_ROLES and role_name not in roles_by_name:
             warnings.append(f"“{role_text}” is not a role in this organisation. No role is assigned.")
             role_text = ""
         row_roles = _parse_roles(role_text, roles_by_name)
         role_names = ", ".join(role.name for role in row_roles) or "no role"
+
+        local_part, _, _domain = email.partition("@")
+        display_name = name or local_part
+        existing_person = people_by_email.get(email)
         return ImportEntry(
-            email,
-            f"{name or email.partition('@')[0]} ({email}): {role_names}",
-            ImportedPerson(email, name, phone, row_roles),
-            _get_skip_reason(people_by_email[email]) if email in people_by_email else "",
+            key=email,
+            summary=f"{display_name} ({email}): {role_names}",
+            value=ImportedPerson(email, name, phone, row_roles),
+            skip_reason=_get_skip_reason(existing_person) if existing_person else "",
             details={"phone": phone, "status": status.label},
             warnings=warnings,
         )
@@ -114,10 +124,9 @@ def add_people(context: ImportContext, entries: Sequence[ImportedPerson]) -> str
     if context.options.get("invite"):
         invitations.enqueue(people)
         invitation_note = "Invitation emails have been queued."
-    approval_note = (
-        "Some role assignments are pending approval from another user." if list_pending_changes(*people) else ""
-    )
-    return f"{invitation_note} {approval_note}".strip()
+    if list_pending_changes(*people):
+        return f"{invitation_note} Some role assignments are pending approval from another user."
+    return invitation_note
 
 
 def export_people(context: ImportContext) -> Iterator[Mapping[str, str]]:
@@ -130,42 +139,63 @@ def export_people(context: ImportContext) -> Iterator[Mapping[str, str]]:
 
 def _extract_email(cells: Cells) -> str:
     """Return the row's email, also if it is in the name column or in angle brackets."""
-    candidates = [cell for cell in (cells.get("email", ""), cells.get("name", "")) if "@" in cell]
-    if len({cell.lower() for cell in candidates}) > 1:
+    email_cell = cells.get("email", "")
+    candidates = [cell for cell in (email_cell, cells.get("name", "")) if "@" in cell]
+    distinct_candidates = {cell.lower() for cell in candidates}
+    if len(distinct_candidates) > 1:
         raise ParseError("This row has two email addresses. Enter one user per line.")
-    if not candidates and not cells.get("email"):
+    if not candidates and not email_cell:
         raise ParseError("This row has no email address.")
-    email = parseaddr(candidates[0])[1].lower() if candidates else ""
-    if "#ext#" in email:
+
+    email = ""  # fails validation below
+    if candidates:
+        _display_name, address = parseaddr(candidates[0])
+        email = address.lower()
+    if "#ext#" in email:  # Entra ID's marker for guest accounts
         raise ParseError(f"“{excerpt(email)}” is a guest's sign-in name. Enter their email address.")
     try:
         validate_email(email)
     except ValidationError:
-        raise ParseError(f"“{excerpt(cells.get('email', ''))}” is not a valid email address.") from None
+        raise ParseError(f"“{excerpt(email_cell)}” is not a valid email address.") from None
     return email
 
 
 def _iter_email_warnings(row: Row) -> Iterator[str]:
     """Yield a warning if the row has an empty email cell and its sign-in name is used instead."""
-    preferred_cell, used_cell = row.sources["email"][0], row.get_cell("email")
-    is_sign_in_name = normalise_heading(used_cell.heading) in map(normalise_heading, SIGN_IN_HEADINGS)
+    preferred_cell = row.sources["email"][0]
+    used_cell = row.get_cell("email")
+    sign_in_headings = {normalise_heading(heading) for heading in SIGN_IN_HEADINGS}
+    is_sign_in_name = normalise_heading(used_cell.heading) in sign_in_headings
     if is_sign_in_name and used_cell != preferred_cell:
         yield f"“{preferred_cell.heading}” is empty. Using “{used_cell.heading}”, which may not receive email."
 
 
 def _extract_name(cells: Cells) -> str:
     """Return the full name, joining the first and last name columns if needed."""
-    name_cells = [cell for cell in (cells.get("name"), cells.get("email")) if cell and "@" not in cell]
-    display_name, _ = parseaddr(cells.get("email", ""))
-    full_name = name_cells[0] if name_cells else display_name
-    first_name, last_name = cells.get("first_name", ""), cells.get("last_name", "")
-    # Next to a first name, “Name” may hold either the last name or the full name.
-    remainder = (last_name or full_name) if first_name else (full_name or last_name)
-    includes_first_name = f" {first_name.casefold()} " in f" {remainder.casefold()} "
-    name = normalise_whitespace(remainder if includes_first_name else f"{first_name} {remainder}")
+    first_name = cells.get("first_name", "")
+    last_name = cells.get("last_name", "")
+    if first_name:
+        # Next to a first name, “Name” may hold either the last name or the full name.
+        name = last_name or _find_display_name(cells)
+        includes_first_name = f" {first_name.casefold()} " in f" {name.casefold()} "  # padded to match whole words
+        if not includes_first_name:
+            name = f"{first_name} {name}"
+    else:
+        name = _find_display_name(cells) or last_name
+
+    name = normalise_whitespace(name)
     if len(name) > 200 or not is_printable(name):
         raise ParseError("The name must be at most 200 characters and contain only printable characters.")
     return name
+
+
+def _find_display_name(cells: Cells) -> str:
+    """Return the name or email cell that is not an address, or else the name in “Ada <ada@example.com>”."""
+    for cell in (cells.get("name"), cells.get("email")):
+        if cell and "@" not in cell:
+            return cell
+    display_name, _address = parseaddr(cells.get("email", ""))
+    return display_name
 
 
 def _parse_roles(text: str, roles_by_name: Mapping[str, Role]) -> list[Role]:

@@ -26,8 +26,8 @@ class PeoplePicker(QuerySetPicker):
         cache = self.person.__dict__  # per-request cache; a page can have several pickers
         if "_on_call_ids" not in cache:
             cache["_on_call_ids"] = [current.person.pk for current in list_on_call(self.person.organisation_id)]
-        on_call_ids = cache["_on_call_ids"]
-        return self.rows.order_by(Case(When(pk__in=on_call_ids, then=Value(0)), default=Value(1)), "name", "email")
+        on_call_first = Case(When(pk__in=cache["_on_call_ids"], then=Value(0)), default=Value(1))
+        return self.rows.order_by(on_call_first, "name", "email")
 
     def get_note(self, row: Person) -> str:
         """Return the email, which is unique."""

@@ -73,7 +73,8 @@ def revoke_token(request: Request, token_id: UUID) -> HttpResponse:
 @require_POST
 def revoke_other_sessions(request: Request) -> HttpResponse:
     revoked_count = sessions.revoke_others(request)
-    messages.info(request, f"Signed out of {revoked_count} other session{'' if revoked_count == 1 else 's'}.")
+    noun = "session" if revoked_count == 1 else "sessions"
+    messages.info(request, f"Signed out of {revoked_count} other {noun}.")
     return redirect("accounts:profile")
 
 

@@ -92,7 +92,8 @@ def mark_distinct(request: Request, person_id: UUID) -> HttpResponse:
     require_recent_sign_in(request, next_url=reverse("accounts:people"))
     other_id = clean_or_raise(DistinctAccountForm(request.POST))["other"]
     other_person = rest_api.resolve_reference(Person, request, "other", pk=other_id)
-    if pending_change := duplicate_accounts.mark_distinct(person, other_person, by=request.person):
+    pending_change = duplicate_accounts.mark_distinct(person, other_person, by=request.person)
+    if pending_change:
         messages.info(request, pending_change.message)
     return redirect(get_next_url(request) if "next" in request.POST else "accounts:people")
 
