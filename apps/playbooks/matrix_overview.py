@@ -80,13 +80,12 @@ def _describe_approvers(organisation: Organisation, rows: Sequence[MatrixRow]) -
     """
     procedures = {procedure.slug: procedure for procedure in list_procedures(organisation.pk)}
     rollback_rows = [row for row in rows if row.rule.choose == Recommendation.THIS]
-    situations = [
-        (
-            Situation("rollback.start", row.rule.severity, row.slug, impacts=procedures[row.slug].impacts()),
-            procedures[row.slug].get_policy(row.rule.severity),
-        )
-        for row in rollback_rows
-    ]
+    situations = []
+    for row in rollback_rows:
+        procedure = procedures[row.slug]
+        situation = Situation("rollback.start", row.rule.severity, row.slug, impacts=procedure.impacts())
+        situations.append((situation, procedure.get_policy(row.rule.severity)))
+
     role_labels = get_role_names(organisation.pk)
     policy_decisions = evaluate_situations(organisation.pk, situations)
     descriptions = {

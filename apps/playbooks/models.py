@@ -115,12 +115,10 @@ class Revision(OrganisationRow):
 
     @property
     def open_import_question_count(self) -> int:
-        """The number of unanswered import questions about this draft, including the one about the service."""
+        """The number of unanswered import questions about this draft. A question that names no drafts is about all."""
         questions = self.document.import_report.get("questions", ()) if self.document else ()
-        return sum(
-            question["answer"] is None and (not question["drafts"] or self.playbook.slug in question["drafts"])
-            for question in questions
-        )
+        unanswered = [question for question in questions if question["answer"] is None]
+        return sum(1 for question in unanswered if not question["drafts"] or self.playbook.slug in question["drafts"])
 
 
 class GitSource(OrganisationRow):

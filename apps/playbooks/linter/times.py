@@ -23,39 +23,41 @@ def check_target_feasible(definition: Definition, catalogue: Catalogue) -> Itera
     target = definition.target_minutes
     if target is None:
         return
-    approval_time, run_time = estimate_approval_minutes(definition), estimate_run_minutes(definition, catalogue)
+    approval_time = estimate_approval_minutes(definition)
+    run_time = estimate_run_minutes(definition, catalogue)
+    typical_time = approval_time + run_time
     hosts = catalogue.get_hosts(definition)
-    worst_case = approval_time + sum(_get_worst_case_seconds(step, catalogue, hosts) for step in definition.steps) / 60
-    if approval_time + run_time > target:
+    worst_run_seconds = sum(_get_worst_case_seconds(step, catalogue, hosts) for step in definition.steps)
+    worst_case = approval_time + worst_run_seconds / 60
+
+    if typical_time > target:
         message = f"The {target} min target cannot be met."
         advice = (
-            f"Typical duration is {approval_time + run_time:.0f} min: {approval_time} for approval, "
-            f"{run_time:.0f} for the run."
+            f"Typical duration is {typical_time:.0f} min: {approval_time} for approval, {run_time:.0f} for the run."
         )
         yield warning("target_infeasible", "target_minutes", message, advice, subject=["target"])
     elif worst_case > target * 0.9:
-        qualifier = "exceeds" if worst_case > target else "is close to"
+        exceeds_target = worst_case > target
+        qualifier = "exceeds" if exceeds_target else "is close to"
+        message = f"The worst-case duration {qualifier} the {target} min target."
         advice = (
             f"Worst-case duration is {worst_case:.0f} min: {approval_time} for approval, "
             f"{worst_case - approval_time:.0f} for the run."
         )
-        yield warning(
-            "target_tight",
-            "target_minutes",
-            f"The worst-case duration {qualifier} the {target} min target.",
-            advice,
-            subject=[worst_case > target],
-        )
+        yield warning("target_tight", "target_minutes", message, advice, subject=[exceeds_target])
 
 
 def check_target_within_rto(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if the target, or the typical duration when there is no target, exceeds the RTO."""
-    target, rto = definition.target_minutes, definition.rto_minutes
+    rto = definition.rto_minutes
+    if rto is None:
+        return
+    target = definition.target_minutes
     typical_time = estimate_approval_minutes(definition) + estimate_run_minutes(definition, catalogue)
-    if target is not None and rto is not None and target > rto:
+    if target is not None and target > rto:
         message = f"The {target} min target exceeds the {rto} min RTO."
         yield warning("target_after_rto", "target_minutes", message, subject=[rto])
-    elif target is None and rto is not None and typical_time > rto:
+    elif target is None and typical_time > rto:
         message = f"The typical duration of {typical_time:.0f} min exceeds the {rto} min RTO."
         yield warning(
             "target_infeasible",
@@ -69,13 +71,11 @@ def check_target_within_rto(definition: Definition, catalogue: Catalogue) -> Ite
 def check_detection_target(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a trigger must be sustained for at least as long as the detection target."""
     detection_target = definition.targets.notice_minutes if definition.targets else None
+    if detection_target is None:
+        return
     for index, trigger in enumerate(definition.triggers):
         sustained_minutes = trigger.for_minutes or 0
-        if (
-            detection_target is not None
-            and sustained_minutes >= detection_target
-            and trigger.level is not TriggerLevel.WARNING
-        ):
+        if sustained_minutes >= detection_target and trigger.level is not TriggerLevel.WARNING:
             message = (
                 f"The time-to-detect target is {detection_target} min, "
                 f"but this trigger fires only after {sustained_minutes} min."
@@ -113,21 +113,25 @@ def check_recovery_target(definition: Definition, catalogue: Catalogue) -> Itera
 def check_close_target(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if the target for closing the incident falls before post-rollback monitoring ends."""
     close_target = definition.targets.close_minutes if definition.targets else None
+    if close_target is None:
+        return
     run_time = estimate_run_minutes(definition, catalogue) - get_hold_minutes(definition)
-    stages = sorted(definition.verification, key=lambda stage: stage.from_minutes)
-    manual_minutes = [
-        int(match[1]) for text in _iter_manual_task_texts(definition) for match in MONITOR_DURATION_RE.finditer(text)
-    ]
-    monitoring_time = max(get_hold_minutes(definition), stages[0].until_minutes if stages else 0, *manual_minutes, 0)
-    if close_target is not None and monitoring_time and run_time + monitoring_time > close_target:
+    monitoring_time = _get_monitoring_minutes(definition)
+    if monitoring_time and run_time + monitoring_time > close_target:
         message = f"The time-to-close target is {close_target} min, but monitoring alone takes {monitoring_time} min."
-        yield warning(
-            "closed_too_early",
-            "targets.close_minutes",
-            message,
-            "Increase close_minutes to cover the monitoring period.",
-            subject=[monitoring_time],
-        )
+        advice = "Increase close_minutes to cover the monitoring period."
+        yield warning("closed_too_early", "targets.close_minutes", message, advice, subject=[monitoring_time])
+
+
+def _get_monitoring_minutes(definition: Definition) -> int:
+    """Return the longest of the hold time, the first verification stage and any "monitor for N min" manual task."""
+    durations = [get_hold_minutes(definition)]
+    if definition.verification:
+        first_stage = min(definition.verification, key=lambda stage: stage.from_minutes)
+        durations.append(first_stage.until_minutes)
+    for text in _iter_manual_task_texts(definition):
+        durations.extend(int(minutes) for minutes in MONITOR_DURATION_RE.findall(text))
+    return max(durations)
 
 
 def _iter_manual_task_texts(definition: Definition) -> Iterator[str]:
@@ -138,8 +142,11 @@ def _iter_manual_task_texts(definition: Definition) -> Iterator[str]:
 
 def check_stages_contiguous(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a verification stage does not start when the previous one ends."""
-    stages = sorted(enumerate(definition.verification), key=lambda pair: pair[1].from_minutes)
-    for (_, previous), (index, stage) in pairwise(stages):
+    stages = definition.verification
+    indexes_by_start = sorted(range(len(stages)), key=lambda index: stages[index].from_minutes)
+    for previous_index, index in pairwise(indexes_by_start):
+        previous = stages[previous_index]
+        stage = stages[index]
         if stage.from_minutes != previous.until_minutes:
             relation = "overlaps" if stage.from_minutes < previous.until_minutes else "leaves a gap after"
             message = f"“{stage.title}” {relation} “{previous.title}”."
@@ -182,7 +189,9 @@ def check_stage_covers_window(definition: Definition, catalogue: Catalogue) -> I
 
 def estimate_approval_minutes(definition: Definition) -> int:
     """Return the time allowed for approving the start, or 0 if no approval is needed."""
-    return 0 if definition.approvals.needs_no_approval else definition.approvals.due_minutes or 0
+    if definition.approvals.needs_no_approval:
+        return 0
+    return definition.approvals.due_minutes or 0
 
 
 def get_hold_minutes(definition: Definition) -> int:
@@ -201,7 +210,9 @@ def estimate_run_minutes(definition: Definition, catalogue: Catalogue) -> float:
 
 def _get_declared_seconds(step: Step, catalogue: Catalogue, hosts: Collection[str]) -> float:
     """Return the duration that the step or its provider declares. An assumed duration justifies no warning."""
-    return estimate_step_seconds(step, catalogue, hosts) if isinstance(step, ActionStep) else step.usual_seconds or 0.0
+    if isinstance(step, ActionStep):
+        return estimate_step_seconds(step, catalogue, hosts)
+    return step.usual_seconds or 0.0
 
 
 def _get_worst_case_seconds(step: Step, catalogue: Catalogue, hosts: Collection[str]) -> float:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from itertools import combinations
 
-from apps.playbooks.definition.catalogue import Catalogue
+from apps.playbooks.definition.catalogue import Catalogue, ProviderCheck
 from apps.playbooks.definition.guidance import DecisionRule, Trigger
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.definition.vocabulary import BUILTIN_SIGNALS, CHECK_BY_SIGNAL
@@ -15,39 +16,40 @@ from apps.playbooks.matrix.matrix import is_subset, rules_conflict, services_ove
 
 def check_signal_sources(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report a trigger whose source does not exist, or returns no number although a threshold is set."""
-    known_uses = {use for use, _ in catalogue.checks_by_use}
+    if not catalogue.checks_by_use:
+        return
+    metric_uses = [use for use, candidates in catalogue.checks_by_use if _includes_metric(candidates)]
+    advice = f"Available metrics: {', '.join(metric_uses)}."
     for index, trigger in enumerate(definition.triggers):
+        if not trigger.use:
+            continue
         provider_checks = catalogue.get_checks(trigger.use)
-        is_boolean = trigger.above is None and trigger.above_usual_percent is None  # pass or fail only
-        if (
-            trigger.use
-            and known_uses
-            and not any(provider_check.check.is_metric or is_boolean for provider_check in provider_checks)
-        ):
-            problem = "returns pass or fail, not a number" if provider_checks else "is not a known check"
-            numeric_uses = [
-                use
-                for use, candidates in catalogue.checks_by_use
-                if any(candidate.check.is_metric for candidate in candidates)
-            ]
-            message = f"Invalid metric source: {trigger.use} {problem}."
-            yield error(
-                "unknown_signal", f"triggers[{index}].use", message, f"Available metrics: {', '.join(numeric_uses)}."
-            )
+        has_threshold = trigger.above is not None or trigger.above_usual_percent is not None
+        if not provider_checks:
+            problem = "is not a known check"
+        elif has_threshold and not _includes_metric(provider_checks):
+            problem = "returns pass or fail, not a number"
+        else:
+            continue
+        message = f"Invalid metric source: {trigger.use} {problem}."
+        yield error("unknown_signal", f"triggers[{index}].use", message, advice)
+
+
+def _includes_metric(provider_checks: Iterable[ProviderCheck]) -> bool:
+    return any(provider_check.check.is_metric for provider_check in provider_checks)
 
 
 def check_signals_measured(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn about a threshold on a signal that nothing measures, because it only appears to be monitored."""
     for index, trigger in enumerate(definition.triggers):
-        threshold = trigger.above if trigger.above_usual_percent is None else trigger.above_usual_percent
-        if (
-            threshold is None
-            or not trigger.signal
-            or trigger.use
-            or trigger.signal in {*BUILTIN_SIGNALS, *CHECK_BY_SIGNAL}
-        ):
+        has_threshold = trigger.above is not None or trigger.above_usual_percent is not None
+        if not has_threshold or not trigger.signal:
             continue
-        message = f"No data source measures “{trigger.signal.replace('_', ' ')}”, so this trigger never fires."
+        has_default_source = trigger.signal in BUILTIN_SIGNALS or trigger.signal in CHECK_BY_SIGNAL
+        if trigger.use or has_default_source:
+            continue
+        signal_name = trigger.signal.replace("_", " ")
+        message = f"No data source measures “{signal_name}”, so this trigger never fires."
         advice = "Set a data source with “use” and “with”, or use a text-only trigger."
         yield warning("unmeasured_signal", f"triggers[{index}].signal", message, advice)
 
@@ -55,10 +57,8 @@ def check_signals_measured(definition: Definition, catalogue: Catalogue) -> Iter
 def check_window_resolution(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report a trigger window that is shorter than its source's resolution."""
     for index, trigger in enumerate(definition.triggers):
-        window = min(
-            (window_minutes for window_minutes in (trigger.for_minutes, trigger.within_minutes) if window_minutes),
-            default=None,
-        )
+        windows = [minutes for minutes in (trigger.for_minutes, trigger.within_minutes) if minutes]
+        window = min(windows, default=None)
         numeric_checks = [
             provider_check for provider_check in catalogue.get_checks(trigger.use) if provider_check.check.is_metric
         ]
@@ -78,59 +78,58 @@ def check_window_resolution(definition: Definition, catalogue: Catalogue) -> Ite
 
 def check_warning_below_critical(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn unless a signal's warning threshold is lower than its critical threshold."""
-    thresholds: dict[tuple[str, str], dict[str, tuple[int, float]]] = {}
+    # (signal, threshold field) -> level -> index of the trigger
+    trigger_indexes: dict[tuple[str, str], dict[str, int]] = defaultdict(dict)
     for index, trigger in enumerate(definition.triggers):
         for field_name in ("above", "above_usual_percent"):
-            threshold = getattr(trigger, field_name)
-            if trigger.level and threshold is not None:
-                thresholds.setdefault((trigger.signal, field_name), {})[trigger.level] = (index, threshold)
-    for (_, field_name), levels in thresholds.items():
-        if len(levels) == 2 and levels["warning"][1] >= levels["critical"][1]:
-            index, threshold = levels["warning"]
-            _, critical = levels["critical"]
+            if trigger.level and getattr(trigger, field_name) is not None:
+                trigger_indexes[trigger.signal, field_name][trigger.level] = index
+
+    for (_, field_name), index_by_level in trigger_indexes.items():
+        warning_index = index_by_level.get("warning")
+        critical_index = index_by_level.get("critical")
+        if warning_index is None or critical_index is None:
+            continue
+        threshold = getattr(definition.triggers[warning_index], field_name)
+        critical = getattr(definition.triggers[critical_index], field_name)
+        if threshold >= critical:
             message = f"The warning threshold ({threshold:g}) is not below the critical threshold ({critical:g})."
-            yield warning(
-                "warns_too_late",
-                f"triggers[{index}]",
-                message,
-                "Set the warning threshold below the critical threshold.",
-                subject=[field_name, critical],
-            )
+            advice = "Set the warning threshold below the critical threshold."
+            path = f"triggers[{warning_index}]"
+            yield warning("warns_too_late", path, message, advice, subject=[field_name, critical])
 
 
 def check_decision_conflicts(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if two decision rules, here or in another playbook, give the same case different severities."""
-    peers = [peer for slug, peer in (catalogue.context.playbooks or {}).items() if peer and slug != definition.slug]
-    peer_rules = [
-        (rule, peer)
-        for peer in peers
-        if services_overlap(definition.fits.services, peer.fits.services)
-        for rule in peer.decisions
-    ]
+    playbooks = catalogue.context.playbooks or {}
+    peers = [peer for slug, peer in playbooks.items() if peer and slug != definition.slug]
+    peer_rules = []
+    for peer in peers:
+        if services_overlap(definition.fits.services, peer.fits.services):
+            peer_rules += [(rule, peer) for rule in peer.decisions]
+
     for index, rule in enumerate(definition.decisions):
-        candidates = [*((earlier_rule, definition) for earlier_rule in definition.decisions[:index]), *peer_rules]
-        if conflict := next((candidate for candidate in candidates if rules_conflict(rule, candidate[0])), None):
-            other, playbook = conflict
+        earlier_rules = [(earlier_rule, definition) for earlier_rule in definition.decisions[:index]]
+        for other, playbook in earlier_rules + peer_rules:
+            if not rules_conflict(rule, other):
+                continue
             source = "" if playbook is definition else f" in “{playbook.name}”"
             message = f"“{rule.issue}” is {rule.severity} here, but “{other.issue}”{source} is {other.severity}."
             advice = (
                 f"{_explain_conflict(rule, other)} Distinguish the rules by symptom or percentage of affected users."
             )
-            yield warning(
-                "decisions_disagree",
-                f"decisions[{index}]",
-                message,
-                advice,
-                subject=[playbook.slug, other.issue, other.severity],
-            )
+            subject = [playbook.slug, other.issue, other.severity]
+            yield warning("decisions_disagree", f"decisions[{index}]", message, advice, subject=subject)
+            break
 
 
 def check_decision_scope(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if publishing adds or changes a decision rule for all of several services."""
+    """Warn if a playbook that is not limited to specific services adds or changes a decision rule for all of them."""
     service_count = catalogue.context.service_count or 0
     if definition.fits.services or service_count < 2:
         return
-    published = (catalogue.context.playbooks or {}).get(definition.slug)
+    playbooks = catalogue.context.playbooks or {}
+    published = playbooks.get(definition.slug)
     rules_in_effect = published.decisions if published and not published.fits.services else ()
     if any(rule not in rules_in_effect for rule in definition.decisions):
         yield warning(
@@ -143,6 +142,7 @@ def check_decision_scope(definition: Definition, catalogue: Catalogue) -> Iterat
 
 def _explain_conflict(first_rule: DecisionRule, second_rule: DecisionRule) -> str:
     """Explain the effect of two conflicting rules, of which the stricter one wins."""
+    # P0 is the strictest severity, so descending order puts the milder rule first.
     milder, stricter = sorted((first_rule, second_rule), key=lambda rule: rule.severity, reverse=True)
     if is_subset(milder, stricter):
         return f"“{milder.issue}” never applies because the stricter rule covers all of its cases."
@@ -152,7 +152,8 @@ def _explain_conflict(first_rule: DecisionRule, second_rule: DecisionRule) -> st
 def check_redundant_thresholds(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if one trigger always fires before another with the same signal and level."""
     for (_, trigger), (index, later_trigger) in combinations(enumerate(definition.triggers), 2):
-        if trigger.signal != later_trigger.signal or not trigger.signal or trigger.level != later_trigger.level:
+        is_comparable = trigger.signal == later_trigger.signal and trigger.level == later_trigger.level
+        if not trigger.signal or not is_comparable:
             continue
         if _always_fires_first(trigger, later_trigger) or _always_fires_first(later_trigger, trigger):
             message = f"Two thresholds for “{trigger.signal.replace('_', ' ')}” overlap: one always fires first."

@@ -120,38 +120,54 @@ def services_overlap(services: Sequence[str], other_services: Sequence[str]) -> 
 def assess(matrix: Sequence[MatrixRow], symptoms: Symptoms) -> Assessment:
     """Evaluate one service's rows (see `filter_by_service`) for the given symptoms.
 
-    A row yields to its milder exceptions. If the remaining rows conflict, the strictest severity wins.
+    A row is dropped if a milder exception to it also matches. Among the remaining rows, the strictest severity wins.
     """
-    matches = sorted((row for row in matrix if rule_matches(row.rule, symptoms)), key=_strictness_key)
-    overruled = tuple(row for row in matches if any(_is_overruled_by(row.rule, other.rule) for other in matches))
-    matching_rows = tuple(row for row in matches if row not in overruled)
-    severity = next((row.rule.severity for row in matching_rows if row.rule.severity), "")
-    strictest = [row for row in matching_rows if row.rule.severity == severity]
-    milder = [row for row in matching_rows if row.rule.severity > severity] if severity else []
+    matches = [row for row in matrix if rule_matches(row.rule, symptoms)]
+    matches.sort(key=_strictness_key)
+    overruled = []
+    matching_rows = []
+    for row in matches:
+        if any(_is_overruled_by(row.rule, other.rule) for other in matches):
+            overruled.append(row)
+        else:
+            matching_rows.append(row)
+    rows_with_severity = [row for row in matching_rows if row.rule.severity]
+    severity = rows_with_severity[0].rule.severity if rows_with_severity else ""
+
+    rows_needing_percent = [row for row in matrix if _has_percent_range(row.rule)]
+    uses_error_rate = any(has_error_rate_range(row.rule) and _matches_symptom(row.rule, symptoms) for row in matrix)
     return Assessment(
-        matching_rows=matching_rows,
+        matching_rows=tuple(matching_rows),
         recommendations=frozenset(row.rule.choose for row in matching_rows if applies_at_severity(row, severity)),
-        conflicts=tuple(
-            RowConflict(strictest[0], row) for row in milder if _is_reportable_conflict(strictest[0].rule, row.rule)
-        ),
-        undetermined_count=sum(_has_percent_range(row.rule) for row in matrix) if symptoms.percent is None else 0,
-        overruled=overruled,
-        needs_error_rate=symptoms.error_percent is None
-        and any(has_error_rate_range(row.rule) and _matches_symptom(row.rule, symptoms) for row in matrix),
+        conflicts=_find_conflicts_with_strictest(rows_with_severity),
+        undetermined_count=len(rows_needing_percent) if symptoms.percent is None else 0,
+        overruled=tuple(overruled),
+        needs_error_rate=uses_error_rate and symptoms.error_percent is None,
     )
+
+
+def _find_conflicts_with_strictest(rows: Sequence[MatrixRow]) -> tuple[RowConflict, ...]:
+    """Return the conflicts between the strictest row and the milder ones. `rows` is sorted strictest (P0) first."""
+    if not rows:
+        return ()
+    strictest = rows[0]
+    milder = [row for row in rows if row.rule.severity > strictest.rule.severity]
+    return tuple(RowConflict(strictest, row) for row in milder if _is_reportable_conflict(strictest.rule, row.rule))
 
 
 def rule_matches(rule: DecisionRule, symptoms: Symptoms) -> bool:
     """Return True if the rule matches the symptoms. An unknown time to fix counts as no fix expected."""
-    if not (
-        _matches_symptom(rule, symptoms)
-        and _is_in_range(symptoms.percent, rule.above_percent, rule.up_to_percent)
-        and _is_in_range(symptoms.error_percent, rule.error_rate_above_percent, rule.error_rate_up_to_percent)
-    ):
+    if not _matches_symptom(rule, symptoms):
         return False
-    if rule.fix_above_minutes and symptoms.fix_minutes is not None and symptoms.fix_minutes <= rule.fix_above_minutes:
+    if not _is_in_range(symptoms.percent, rule.above_percent, rule.up_to_percent):
         return False
-    return not (rule.no_workaround and symptoms.workaround)
+    if not _is_in_range(symptoms.error_percent, rule.error_rate_above_percent, rule.error_rate_up_to_percent):
+        return False
+    if rule.no_workaround and symptoms.workaround:
+        return False
+    if rule.fix_above_minutes and symptoms.fix_minutes is not None:
+        return symptoms.fix_minutes > rule.fix_above_minutes
+    return True
 
 
 def find_conflicts(matrix: Sequence[MatrixRow]) -> list[RowConflict]:
@@ -175,7 +191,8 @@ def get_percent_boundaries(matrix: Iterable[MatrixRow]) -> tuple[float, ...]:
     All values between two boundaries are assessed alike, so users need no more precise estimate.
     """
     limits = {limit for row in matrix for limit in (row.rule.above_percent, row.rule.up_to_percent)}
-    return (*(_sort_boundaries(limits) or DEFAULT_PERCENT_BOUNDARIES), 100.0)
+    boundaries = _sort_boundaries(limits) or DEFAULT_PERCENT_BOUNDARIES
+    return (*boundaries, 100.0)
 
 
 def get_error_rate_boundaries(matrix: Iterable[MatrixRow]) -> tuple[float, ...]:
@@ -229,9 +246,10 @@ def rules_conflict(rule: DecisionRule, other: DecisionRule) -> bool:
 
     A milder rule that a stricter one fully covers could never decide, so that is a conflict too.
     """
-    if not (rule.severity and other.severity) or rule.severity == other.severity:
+    both_have_severity = rule.severity and other.severity
+    if not both_have_severity or rule.severity == other.severity:
         return False
-    milder, stricter = sorted((rule, other), key=lambda rule: rule.severity, reverse=True)
+    stricter, milder = sorted((rule, other), key=lambda candidate: candidate.severity)  # P0 sorts first
     if is_subset(milder, stricter):
         return not is_exception(milder, stricter)
     return rules_overlap(rule, other)
@@ -243,23 +261,25 @@ def is_exception(rule: DecisionRule, other: DecisionRule) -> bool:
     More affected users, a higher error rate, a longer time to fix or a missing workaround never make an incident
     milder, so a rule that is narrower in those ways is not an exception.
     """
-    if (rule.fix_above_minutes, rule.no_workaround) != (other.fix_above_minutes, other.no_workaround):
+    if rule.fix_above_minutes != other.fix_above_minutes or rule.no_workaround != other.no_workaround:
         return False
-    return (
-        is_subset(rule, other)
-        and not is_subset(other, rule)
-        and all(own.above == others.above for own, others in _pair_ranges(rule, other))
-    )
+    is_strictly_narrower = is_subset(rule, other) and not is_subset(other, rule)
+    if not is_strictly_narrower:
+        return False
+    return all(own_range.above == other_range.above for own_range, other_range in _pair_ranges(rule, other))
 
 
 def is_subset(rule: DecisionRule, other: DecisionRule) -> bool:
     """Return True if every incident that matches `rule` also matches `other`."""
-    return (
-        (not other.wrong or (bool(rule.wrong) and set(rule.wrong) <= set(other.wrong)))
-        and _has_ranges_within(rule, other)
-        and (other.fix_above_minutes or 0) <= (rule.fix_above_minutes or 0)
-        and (rule.no_workaround or not other.no_workaround)
-    )
+    # A rule that lists no symptoms (`wrong`) matches every symptom.
+    has_symptoms_within = bool(rule.wrong) and set(rule.wrong).issubset(other.wrong)
+    if other.wrong and not has_symptoms_within:
+        return False
+    if other.no_workaround and not rule.no_workaround:
+        return False
+    own_fix_minutes = rule.fix_above_minutes or 0
+    other_fix_minutes = other.fix_above_minutes or 0
+    return own_fix_minutes >= other_fix_minutes and _has_ranges_within(rule, other)
 
 
 def rules_overlap(rule: DecisionRule, other: DecisionRule) -> bool:
@@ -267,18 +287,25 @@ def rules_overlap(rule: DecisionRule, other: DecisionRule) -> bool:
 
     A rule is narrower if its symptoms and its percentage ranges all lie within the other's.
     """
-    if (rule.fix_above_minutes is None) != (other.fix_above_minutes is None):
+    uses_fix_time = rule.fix_above_minutes is not None
+    other_uses_fix_time = other.fix_above_minutes is not None
+    if uses_fix_time != other_uses_fix_time:
         return False
-    own_symptoms, other_symptoms = set(rule.wrong), set(other.wrong)
-    symptoms_intersect = (not own_symptoms and not other_symptoms) or bool(own_symptoms & other_symptoms)
-    ranges_intersect = all(
-        max(own.above, others.above) < min(own.up_to, others.up_to) for own, others in _pair_ranges(rule, other)
-    )
-    if not symptoms_intersect or not ranges_intersect:
+
+    own_symptoms = set(rule.wrong)
+    other_symptoms = set(other.wrong)
+    either_lists_symptoms = bool(own_symptoms or other_symptoms)
+    if either_lists_symptoms and own_symptoms.isdisjoint(other_symptoms):
         return False
-    narrower = own_symptoms <= other_symptoms and _has_ranges_within(rule, other)
-    wider = other_symptoms <= own_symptoms and _has_ranges_within(other, rule)
-    return narrower == wider  # identical, or neither contains the other
+    for own_range, other_range in _pair_ranges(rule, other):
+        overlap_start = max(own_range.above, other_range.above)
+        overlap_end = min(own_range.up_to, other_range.up_to)
+        if overlap_start >= overlap_end:
+            return False
+
+    is_within_other = own_symptoms <= other_symptoms and _has_ranges_within(rule, other)
+    contains_other = other_symptoms <= own_symptoms and _has_ranges_within(other, rule)
+    return is_within_other == contains_other  # identical, or neither contains the other
 
 
 class _PercentRange(NamedTuple):

@@ -35,11 +35,9 @@ def describe_conditions(rule: DecisionRule) -> str:
     """Describe when a rule matches: "Request errors, affecting more than 10% of users"."""
     clauses = []
     if rule.wrong:
-        clauses.append(
-            " or ".join(
-                [SYMPTOM_LABELS[rule.wrong[0]], *(SYMPTOM_LABELS[symptom].lower() for symptom in rule.wrong[1:])]
-            )
-        )
+        first_label, *other_labels = [SYMPTOM_LABELS[symptom] for symptom in rule.wrong]
+        lowercase_labels = [label.lower() for label in other_labels]
+        clauses.append(" or ".join([first_label, *lowercase_labels]))
     if percent_text := format_percent_range(rule.above_percent, rule.up_to_percent):
         clauses.append(f"affecting {percent_text} of users")
     if error_text := format_percent_range(rule.error_rate_above_percent, rule.error_rate_up_to_percent):
@@ -54,8 +52,9 @@ def describe_conditions(rule: DecisionRule) -> str:
 
 def format_percent_range(above: float | None, up_to: float | None) -> str:
     """Format a range as "more than 50%", "at most 10%" or "10 to 50%". Return "" for the full range."""
-    if above and up_to not in (None, 100):
+    has_upper_limit = up_to not in (None, 100)
+    if above and has_upper_limit:
         return f"{above:g} to {up_to:g}%"
     if above is not None:
         return f"more than {above:g}%"
-    return f"at most {up_to:g}%" if up_to not in (None, 100) else ""
+    return f"at most {up_to:g}%" if has_upper_limit else ""

@@ -70,10 +70,14 @@ def instructions_to_text(markdown: str) -> str:
     """Return instructions as plain text, without code fences or inline markup. A link keeps its URL."""
     lines = []
     for line in markdown.split("\n"):
-        if line.strip() and not FENCE_RE.fullmatch(line):
-            spans = _parse_spans(line.strip())
-            texts = [span.text if span.url in ("", span.text) else f"{span.text} ({span.url})" for span in spans]
-            lines.append("".join(texts))
+        if not line.strip() or FENCE_RE.fullmatch(line):
+            continue
+        plain_line = ""
+        for span in _parse_spans(line.strip()):
+            plain_line += span.text
+            if span.url and span.url != span.text:
+                plain_line += f" ({span.url})"
+        lines.append(plain_line)
     return "\n".join(lines)
 
 
@@ -87,36 +91,59 @@ def _parse_spans(text: str, *, default_kind: str = "") -> Spans:
             spans += _parse_spans(match["strong"], default_kind="strong")
         elif match["code"]:
             spans.append(TextSpan(match["code"], "code"))
+        elif match["url"]:
+            spans.append(TextSpan(match["label"], "link", match["url"]))
         else:  # a link to an anchor is only text, because the page has no such anchor
-            spans.append(TextSpan(match["label"], "link" if match["url"] else default_kind, match["url"] or ""))
+            spans.append(TextSpan(match["label"], default_kind))
         end = match.end()
-    return tuple(span for span in (*spans, TextSpan(text[end:], default_kind)) if span.text)
+    spans.append(TextSpan(text[end:], default_kind))
+    return tuple(span for span in spans if span.text)
 
 
 def _iter_elements(nodes: Iterable[SyntaxTreeNode], *, has_sections: bool = False) -> Iterator[PageElement]:
+    """Convert Markdown blocks to page elements.
+
+    With `has_sections`, headings become h2 or h3 and the h1 title is dropped. Otherwise they become bold paragraphs.
+    """
     for node in nodes:
         if node.type == "blockquote":
             yield from _iter_elements(node.children)
         elif node.type == "heading" and not has_sections:
-            yield PageElement("p", lines=(_parse_spans(_get_text(node), default_kind="strong"),))
+            spans = _parse_spans(_get_text(node), default_kind="strong")
+            yield PageElement("p", lines=(spans,))
         elif node.type == "heading" and node.tag != "h1":
-            yield PageElement("h2" if node.tag == "h2" else "h3", _parse_spans(_get_text(node)))
+            tag = "h2" if node.tag == "h2" else "h3"
+            yield PageElement(tag, _parse_spans(_get_text(node)))
         elif node.type == "paragraph":
-            yield PageElement("p", lines=tuple(_parse_spans(line.strip()) for line in _get_text(node).split("\n")))
+            lines = _get_text(node).split("\n")
+            yield PageElement("p", lines=tuple(_parse_spans(line.strip()) for line in lines))
         elif node.type in ("fence", "code_block"):
-            yield PageElement("code", (TextSpan(node.content.removesuffix("\n")),))
+            code = TextSpan(node.content.removesuffix("\n"))
+            yield PageElement("code", (code,))
         elif node.type == "table":
-            rows = (row.children for part in node.children for row in part.children)
-            yield PageElement("table", rows=tuple(tuple(_parse_spans(_get_text(cell)) for cell in row) for row in rows))
+            yield _build_table(node)
         elif node.type in ("bullet_list", "ordered_list"):
             kind = "steps" if node.type == "ordered_list" else "list"
             yield PageElement(kind, entries=tuple(map(_build_list_entry, node.children)))
 
 
+def _build_table(table: SyntaxTreeNode) -> PageElement:
+    rows = []
+    for section in table.children:  # thead and tbody
+        for row in section.children:
+            cells = tuple(_parse_spans(_get_text(cell)) for cell in row.children)
+            rows.append(cells)
+    return PageElement("table", rows=tuple(rows))
+
+
 def _build_list_entry(item: SyntaxTreeNode) -> ListEntry:
-    nodes, text = item.children, ""
+    """Convert a list item: a leading paragraph becomes its text, and the other blocks become nested content."""
+    nodes = item.children
+    text = ""
     if nodes and nodes[0].type == "paragraph":
-        nodes, text = nodes[1:], " ".join(map(str.strip, _get_text(nodes[0]).split("\n")))
+        paragraph, *nodes = nodes
+        lines = _get_text(paragraph).split("\n")
+        text = " ".join(line.strip() for line in lines)
     text, checkbox_count = CHECKBOX_RE.subn("", text)
     return ListEntry(_parse_spans(text), box=bool(checkbox_count), parts=tuple(_iter_elements(nodes)))
 

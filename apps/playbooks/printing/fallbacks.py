@@ -33,36 +33,47 @@ class PrintedConnection:
 
 def select_connections(uses: Iterable[str], connections: Sequence[PrintedConnection]) -> list[PrintedConnection]:
     """Return the connections that the fallbacks of these actions depend on, with only the settings that they print."""
-    printed_text: dict[tuple[str, str], str] = defaultdict(str)
-    names = {}
+    templates: dict[tuple[str, str], str] = defaultdict(str)  # by role and provider
+    provider_names = {}
     for use in uses:
+        role, _, _ = use.partition(".")
         for action in _get_declared_actions(use).values():
-            names[action.provider] = action.name
-            printed_text[use.partition(".")[0], action.provider] += action.action.manual_instructions + "".join(
-                f"{command.template}{command.instructions}{''.join(f'{{{name}}}' for name in command.values)}"
-                for command in action.action.commands
-            )
-    relevant = [connection for connection in connections if (connection.role, connection.provider) in printed_text]
-    counts = Counter(connection.role for connection in relevant)
+            provider_names[action.provider] = action.name
+            templates[role, action.provider] += _join_templates(action)
+
+    relevant = [connection for connection in connections if (connection.role, connection.provider) in templates]
+    count_by_role = Counter(connection.role for connection in relevant)
     selected = []
     for connection in relevant:
-        if counts[connection.role] > MAX_LISTED_CONNECTIONS:
-            selected.append(replace(connection, label=names[connection.provider], settings=None))
+        if count_by_role[connection.role] > MAX_LISTED_CONNECTIONS:
+            # Too many to list: these collapse into one generic entry per provider when duplicates are removed.
+            selected.append(replace(connection, label=provider_names[connection.provider], settings=None))
+        elif connection.settings:
+            template = templates[connection.role, connection.provider]
+            used_settings = {name: value for name, value in connection.settings.items() if f"{{{name}}}" in template}
+            selected.append(replace(connection, settings=used_settings))
         else:
-            text, settings = printed_text[connection.role, connection.provider], connection.settings
-            used = settings and {name: value for name, value in settings.items() if f"{{{name}}}" in text}
-            selected.append(replace(connection, settings=used))
+            selected.append(connection)
     return list(dict.fromkeys(selected))
+
+
+def _join_templates(action: ProviderAction) -> str:
+    """Return a text that contains a `{name}` field for every value that the action's fallback uses."""
+    templates = [action.action.manual_instructions]
+    for command in action.action.commands:
+        templates += [command.template, command.instructions]
+        templates += [f"{{{name}}}" for name in command.values]
+    return "".join(templates)
 
 
 def _get_declared_actions(use: str) -> dict[str, ProviderAction]:
     """Return the implementations of an action by provider, unless none of them says how to perform it manually."""
     actions = get_installed_catalogue().get_actions(use)
-    is_declared = any(
-        action.action.manual_instructions or any(command.instructions for command in action.action.commands)
-        for action in actions
-    )
-    return {action.provider: action for action in actions if is_declared}
+    for candidate in actions:
+        has_command_instructions = any(command.instructions for command in candidate.action.commands)
+        if candidate.action.manual_instructions or has_command_instructions:
+            return {action.provider: action for action in actions}
+    return {}
 
 
 def format_fallbacks(use: str, parameters: Mapping[str, object], connections: Sequence[PrintedConnection]) -> list[str]:
@@ -70,32 +81,48 @@ def format_fallbacks(use: str, parameters: Mapping[str, object], connections: Se
     actions = _get_declared_actions(use)
     if not actions:
         return [format_manual_instruction(use, parameters)]
-    role = use.partition(".")[0]
+    role, _, _ = use.partition(".")
     connected = [connection for connection in connections if connection.role == role and connection.provider in actions]
-    connected = connected or [PrintedConnection(action.name, role, slug) for slug, action in actions.items()]
+    if not connected:
+        connected = [PrintedConnection(action.name, role, slug) for slug, action in actions.items()]
+
     labels_by_text: dict[str, list[str]] = {}
     for connection in connected:
         text = _format_fallback(actions[connection.provider], parameters, connection.settings)
         labels_by_text.setdefault(text, []).append(connection.label)
-    if len(labels_by_text) == 1 and not any(connection.settings for connection in connected):
-        return list(labels_by_text)
-    labelled = ((", ".join(labels), text) for text, labels in labels_by_text.items())
-    return [text if text.startswith(f"In {label}:") else f"{label}: {text}" for label, text in labelled]
+    has_settings = any(connection.settings for connection in connected)
+    if len(labels_by_text) == 1 and not has_settings:
+        return list(labels_by_text)  # a single generic instruction needs no label
+
+    fallbacks = []
+    for text, labels in labels_by_text.items():
+        label = ", ".join(labels)
+        is_labelled = text.startswith(f"In {label}:")
+        fallbacks.append(text if is_labelled else f"{label}: {text}")
+    return fallbacks
 
 
 def _format_fallback(
     action: ProviderAction, parameters: Mapping[str, object], settings: Mapping[str, str] | None
 ) -> str:
-    known = {**(settings or {}), **parameters}
+    """Return the first applicable command's instructions, else the action's own, else a generic sentence."""
+    known_values = {**(settings or {}), **parameters}
     for command in action.action.commands:
-        values = _resolve_fields(command, known)
-        if command.instructions and values is not None:
-            blank_names = [setting.name for setting in get_provider(action.provider).settings if settings is None]
-            lines = [f"`{format_command(command, variant, blank_names)}`" for variant in _expand_list(command, values)]
-            return _fill_text(command.instructions, {**values, "command": " and ".join(lines)})
+        values = _resolve_fields(command, known_values)
+        if not command.instructions or values is None:
+            continue
+        blank_names = []
+        if settings is None:  # unknown settings are printed as blanks to fill in
+            blank_names = [setting.name for setting in get_provider(action.provider).settings]
+        lines = [format_command(command, variant, blank_names) for variant in _expand_list(command, values)]
+        command_text = " and ".join(f"`{line}`" for line in lines)
+        return _fill_text(command.instructions, {**values, "command": command_text})
+
+    if instructions := _fill_text(action.action.manual_instructions, known_values):
+        return instructions
     details = ", ".join(f"{name}: {format_parameter(value)}" for name, value in parameters.items())
-    generic_text = f"In {action.name}: {action.action.title}{f' ({details})' if details else ''}."
-    return _fill_text(action.action.manual_instructions, known) or generic_text
+    suffix = f" ({details})" if details else ""
+    return f"In {action.name}: {action.action.title}{suffix}."
 
 
 def _expand_list(command: CommandLine, values: dict[str, object]) -> list[dict[str, object]]:
@@ -103,19 +130,27 @@ def _expand_list(command: CommandLine, values: dict[str, object]) -> list[dict[s
     for name in FIELD_RE.findall(command.template):
         value = values.get(name)
         if isinstance(value, list | tuple):
-            return [{**values, name: element} for element in value] or [{}]
+            if not value:
+                return [{}]  # print the command once, with blanks
+            return [{**values, name: element} for element in value]
     return [values]
 
 
 def _resolve_fields(command: CommandLine, known: Mapping[str, object]) -> dict[str, object] | None:
-    """Add the fields that settings and parameters are built from. Return None if the command does not apply to them."""
+    """Return the values for the command's template, or None if the command does not apply to the `known` values.
+
+    A setting or parameter that the template does not use directly is split into fields by its declared pattern.
+    """
     values = dict(known)
     for name, pattern in command.values.items():
-        if name in known and f"{{{name}}}" not in command.template:
+        is_in_template = f"{{{name}}}" in command.template
+        if name in known and not is_in_template:
             fields = match_pattern(pattern, format_parameter(known[name]))
             if fields is None:
                 return None
             values |= fields
+
+    # A value with a <blank> is filled in by the reader, so it cannot be validated.
     literals = {name: [value] for name, value in known.items() if isinstance(value, str) and not BLANK_RE.search(value)}
     return values if is_allowed(command, literals) else None
 
@@ -125,36 +160,60 @@ def format_command(command: CommandLine, values: Mapping[str, object], blank_nam
 
     An optional argument whose value is unknown is left out, unless it is one of `blank_names`.
     """
-    return " | ".join(
-        " ".join(word for argument in arguments for word in _iter_words(argument, values, blank_names))
-        for arguments in command.pipeline
-    )
+    stages = []
+    for arguments in command.pipeline:
+        words: list[str] = []
+        for argument in arguments:
+            words.extend(_iter_words(argument, values, blank_names))
+        stages.append(" ".join(words))
+    return " | ".join(stages)
 
 
 def _iter_words(argument: Argument, values: Mapping[str, object], blank_names: Sequence[str]) -> Iterator[str]:
-    option = argument.names[:1]
+    """Yield the shell words for one argument of a command."""
+    option = argument.names[:1]  # the option's first spelling; empty for a positional argument
     if not argument.fields:
-        yield from option or ([] if argument.is_optional else [argument.pattern.partition("|")[0]])
-    elif argument.fields[0].endswith(".key"):
-        entries = values.get(argument.fields[0].removesuffix(".key"))
-        for entry in entries.items() if isinstance(entries, Mapping) else ():
-            yield from (*option, _fill_word(argument.pattern, dict(zip(argument.fields, entry, strict=True))))
-    elif not argument.is_optional or any(values.get(name) or name in blank_names for name in argument.fields):
-        yield from (*option, _fill_word(argument.pattern, values))
+        if option:
+            yield from option
+        elif not argument.is_optional:
+            first_alternative, _, _ = argument.pattern.partition("|")
+            yield first_alternative
+        return
+
+    first_field = argument.fields[0]
+    if first_field.endswith(".key"):  # the argument is repeated for each entry of a mapping
+        mapping = values.get(first_field.removesuffix(".key"))
+        if isinstance(mapping, Mapping):
+            for key_and_value in mapping.items():
+                entry_values = dict(zip(argument.fields, key_and_value, strict=True))
+                yield from option
+                yield _fill_word(argument.pattern, entry_values)
+        return
+
+    has_value_or_blank = any(values.get(name) or name in blank_names for name in argument.fields)
+    if has_value_or_blank or not argument.is_optional:
+        yield from option
+        yield _fill_word(argument.pattern, values)
 
 
 def _fill_word(pattern: str, values: Mapping[str, object]) -> str:
     """Fill in one word of a command, quoted if the shell needs it. A value that would break the Markdown is blank."""
-    printable = {name: value for name, value in values.items() if not set(format_parameter(value)) & set("`\n")}
+    printable = {name: value for name, value in values.items() if not re.search("[`\n]", format_parameter(value))}
     word = _fill_text(pattern, printable)
-    without_blanks = BLANK_RE.sub("x", word)
-    return word if shlex.quote(without_blanks) == without_blanks else shlex.quote(word)
+    without_blanks = BLANK_RE.sub("x", word)  # the brackets of a <blank> are no reason to quote
+    needs_quotes = shlex.quote(without_blanks) != without_blanks
+    return shlex.quote(word) if needs_quotes else word
 
 
 def _fill_text(text: str, values: Mapping[str, object]) -> str:
-    return FIELD_RE.sub(
-        lambda match: format_parameter(values.get(match[1], "")) or f"<{match[1].replace('_', ' ')}>", text
-    )
+    """Replace each `{field_name}` with its value, or with the blank `<field name>` if it has none."""
+
+    def fill_field(match: re.Match[str]) -> str:
+        name = match[1]
+        label = name.replace("_", " ")
+        return format_parameter(values.get(name, "")) or f"<{label}>"
+
+    return FIELD_RE.sub(fill_field, text)
 
 
 def dump_connections(connections: Sequence[PrintedConnection]) -> str:
@@ -165,12 +224,12 @@ def dump_connections(connections: Sequence[PrintedConnection]) -> str:
 def load_connections(line: str) -> list[PrintedConnection]:
     """Parse the output of `dump_connections`. Return no connections if it is damaged."""
     try:
-        connections = [PrintedConnection(**entry) for entry in json.loads(line)[:MAX_LOADED_CONNECTIONS]]
-        texts = [
-            text
-            for entry in connections
-            for text in (entry.label, entry.role, entry.provider, *(entry.settings or {}).values())
-        ]
+        entries = json.loads(line)[:MAX_LOADED_CONNECTIONS]
+        connections = [PrintedConnection(**entry) for entry in entries]
+        texts = []
+        for connection in connections:
+            settings = connection.settings or {}
+            texts += [connection.label, connection.role, connection.provider, *settings.values()]
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
         return []
     return connections if all(isinstance(text, str) for text in texts) else []

@@ -117,18 +117,25 @@ def format_manual_instruction(use: str, parameters: Mapping[str, object], *, ver
     `verb` begins the generic sentence that is used when there are no specific instructions.
     """
     formatted = {name: format_parameter(value) for name, value in parameters.items()}
-    if use.partition(".")[2] in HTTP_ACTIONS and "path" in formatted:
+    role, _, action = use.partition(".")
+    if action in HTTP_ACTIONS and "path" in formatted:
         body = f" with `{formatted['json']}`" if "json" in formatted else ""
-        request_line = f"{formatted.get('method', 'POST')} {formatted['path']}"
-        return f"Send `{request_line}`{body} to the API of the “{use.partition('.')[0]}” connection."
-    template = MANUAL_INSTRUCTIONS.get(ACTION_ALIASES.get(use, get_standard_name(use)))
+        method = formatted.get("method", "POST")
+        return f"Send `{method} {formatted['path']}`{body} to the API of the “{role}” connection."
+
+    standard_use = ACTION_ALIASES.get(use, get_standard_name(use))
+    template = MANUAL_INSTRUCTIONS.get(standard_use)
     if template is None:
         parameter_list = ", ".join(f"{name}: {value}" for name, value in formatted.items())
-        return f"{verb} the manual equivalent of `{use}`{f' ({parameter_list})' if parameter_list else ''}."
-    return PARAMETER_RE.sub(
-        lambda match: formatted.get(match[1]) or PARAMETER_FALLBACKS.get(match[1], f"the {match[1].replace('_', ' ')}"),
-        template,
-    )
+        suffix = f" ({parameter_list})" if parameter_list else ""
+        return f"{verb} the manual equivalent of `{use}`{suffix}."
+
+    def fill_parameter(match: re.Match[str]) -> str:
+        name = match[1]
+        label = name.replace("_", " ")
+        return formatted.get(name) or PARAMETER_FALLBACKS.get(name, f"the {label}")
+
+    return PARAMETER_RE.sub(fill_parameter, template)
 
 
 def format_parameter(value: object) -> str:
