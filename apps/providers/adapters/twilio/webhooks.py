@@ -39,7 +39,10 @@ class TwilioHook(WebhookScheme):
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
         """Verify the signature. Twilio may sign the URL with or without the default port."""
         fields = _parse_form(body)
-        signed_fields = "".join(name + value for name in sorted(fields) for value in sorted(set(fields[name])))
+        signed_fields = ""
+        for name in sorted(fields):
+            for value in sorted(set(fields[name])):
+                signed_fields += name + value
         expected_signatures = [
             _compute_signature(secret, url + signed_fields) for url in (self.url, _add_default_port(self.url))
         ]
@@ -68,8 +71,10 @@ def parse_delivery_result(payload: Mapping[str, object]) -> MessageReceipt | Non
     if status not in FAILURE_MESSAGES:
         return None
     code = str(payload.get("ErrorCode") or "")
-    advice = next((text for error_code, text in ADVICE_BY_ERROR_CODE.items() if str(error_code) == code), "")
-    reason = f"{FAILURE_MESSAGES[status]}{f' (Twilio error {code})' if code else ''}. {advice}"
+    advice_by_code = {str(error_code): text for error_code, text in ADVICE_BY_ERROR_CODE.items()}
+    advice = advice_by_code.get(code, "")
+    code_note = f" (Twilio error {code})" if code else ""
+    reason = f"{FAILURE_MESSAGES[status]}{code_note}. {advice}"
     return MessageReceipt(get_sid(payload), arrived=False, reason=reason.strip())
 
 

@@ -47,10 +47,10 @@ class Backup(NamedTuple):
 
 
 def _build_auth_headers(access: ConnectionConfig) -> Mapping[str, str]:
-    basic_credentials = ":".join(
-        require_credential(access, name, "Upstash") for name in ("management_email", "management_key")
-    )
-    return {"Authorization": f"Basic {base64.b64encode(basic_credentials.encode()).decode()}"}
+    email = require_credential(access, "management_email", "Upstash")
+    key = require_credential(access, "management_key", "Upstash")
+    encoded_credentials = base64.b64encode(f"{email}:{key}".encode()).decode()
+    return {"Authorization": f"Basic {encoded_credentials}"}
 
 
 API = ApiClient("Upstash", DEVELOPER_API_URL, _build_auth_headers)
@@ -69,31 +69,31 @@ def is_configured(access: ConnectionConfig) -> bool:
 
 def validate_name(name: str) -> str:
     """Return an error message if the backup name is invalid, otherwise an empty string."""
-    return (
-        ""
-        if _BACKUP_NAME_RE.match(name)
-        else f"Invalid backup name “{sanitise_text(name)}”: use letters, digits, “.”, “_” and “-”."
-    )
+    if _BACKUP_NAME_RE.match(name):
+        return ""
+    return f"Invalid backup name “{sanitise_text(name)}”: use letters, digits, “.”, “_” and “-”."
 
 
 def get_step_backup_name(name: str, attempt: AttemptContext | None) -> str:
     """Return the backup name with run and step suffixes, which make it unique to this step."""
     if not (attempt and attempt.run):
         return name
-    return f"{name[:_MAX_BASE_NAME_LENGTH]}{_get_run_tag(attempt)}{attempt.marker[-_STEP_SUFFIX_LENGTH:]}"
+    base_name = name[:_MAX_BASE_NAME_LENGTH]
+    step_suffix = attempt.marker[-_STEP_SUFFIX_LENGTH:]
+    return f"{base_name}{_get_run_tag(attempt)}{step_suffix}"
 
 
 def observe_backup(access: ConnectionConfig, requested_name: str, attempt: AttemptContext | None) -> Observation:
     """Observe whether this step's backup has completed. Raises ProviderError."""
     name = get_step_backup_name(requested_name, attempt)
-    state = next((dig(backup, "state") for backup in _list_backups(access) if dig(backup, "name") == name), "none")
+    matches = [backup for backup in _list_backups(access) if dig(backup, "name") == name]
+    state = dig(matches[0], "state") if matches else "none"
     if state == "completed":
         return Observation(ObservedState.DESIRED, f"Backup “{name}” is complete.", {"backup": state})
-    text = (
-        f"Backup “{name}” has status {sanitise_text(state)}."
-        if state != "none"
-        else f"Backup “{name}” does not exist yet."
-    )
+    if state == "none":
+        text = f"Backup “{name}” does not exist yet."
+    else:
+        text = f"Backup “{name}” has status {sanitise_text(state)}."
     return Observation(ObservedState.OTHER, text, {"backup": state}, in_progress=state == "pending")
 
 
@@ -121,14 +121,19 @@ def find_latest(access: ConnectionConfig, name_contains: str = "") -> Backup | N
     backups = []
     for row in _list_backups(access):
         created_at = parse_timestamp(dig(row, "creation_time"), allow_epoch=True)
-        if created_at and dig(row, "state") == "completed" and name_contains in str(dig(row, "name")):
-            backups.append(Backup(str(dig(row, "name") or dig(row, "backup_id")), created_at))
+        if not created_at or dig(row, "state") != "completed":
+            continue
+        name = dig(row, "name")
+        if name_contains in str(name):
+            label = name or dig(row, "backup_id")
+            backups.append(Backup(str(label), created_at))
     return max(backups, key=lambda backup: backup.created_at, default=None)
 
 
 def check_run_backup(access: ConnectionConfig, attempt: AttemptContext) -> str:
     """Return an error message if this run has no recent backup, or an empty string. Raises ProviderError."""
-    latest = find_latest(access, _get_run_tag(attempt) if attempt.run else "")
+    run_tag = _get_run_tag(attempt) if attempt.run else ""
+    latest = find_latest(access, name_contains=run_tag)
     if latest and datetime.now(UTC) - latest.created_at <= MAX_BACKUP_AGE:
         return ""
     minutes = MAX_BACKUP_AGE.total_seconds() / 60
@@ -142,11 +147,9 @@ def describe_safety_copy(access: ConnectionConfig) -> str:
             "None: backups require a management API key. If you need one, create a backup in the Upstash console first."
         )
     latest = find_latest(access)
-    latest_text = (
-        f"latest: “{sanitise_text(latest.name)}”, {latest.created_at:%Y-%m-%d %H:%M} UTC"
-        if latest
-        else "no backups yet"
-    )
+    latest_text = "no backups yet"
+    if latest:
+        latest_text = f"latest: “{sanitise_text(latest.name)}”, {latest.created_at:%Y-%m-%d %H:%M} UTC"
     return f"A backup taken by an earlier step in this run ({latest_text}). The flush does not start without one."
 
 
@@ -157,8 +160,10 @@ def get_database_id(access: ConnectionConfig) -> str:
     host = (urlsplit(access.base_url).hostname or "").lower()
     token = access.credentials.get("rest_token")
     for database in _fetch_list(access, "/v2/redis/databases", "The database list"):
-        hostnames = {str(dig(database, "endpoint") or ""), f"{dig(database, 'endpoint')}.upstash.io"}
-        if (token and dig(database, "rest_token") == token) or host in hostnames:
+        endpoint = dig(database, "endpoint")  # either a hostname or only its subdomain
+        matches_host = host in (str(endpoint or ""), f"{endpoint}.upstash.io")
+        matches_token = bool(token) and dig(database, "rest_token") == token
+        if matches_token or matches_host:
             return quote_path_segment(dig(database, "database_id"), "a database ID")
     raise ProviderError(
         "No database with this URL found in the Upstash account. Add the database ID to the connection."
@@ -169,7 +174,8 @@ def fetch_database(access: ConnectionConfig) -> dict[str, object]:
     """Return the database's details without its credentials. Raises ProviderError."""
     path = f"/v2/redis/database/{get_database_id(access)}"
     response = API.read(_get_management_access(access), path, {"credentials": "hide"})
-    if not response.ok or not isinstance(payload := response.json(), dict):
+    payload = response.json() if response.ok else None
+    if not isinstance(payload, dict):
         raise API.build_read_error(access, response, "The database")
     return payload
 
@@ -184,6 +190,7 @@ def _list_backups(access: ConnectionConfig) -> list[object]:
 
 def _fetch_list(access: ConnectionConfig, path: str, subject: str) -> list[object]:
     response = API.read(_get_management_access(access), path)
-    if not response.ok or not isinstance(rows := response.json(), list):
+    rows = response.json() if response.ok else None
+    if not isinstance(rows, list):
         raise API.build_read_error(access, response, subject)
     return rows

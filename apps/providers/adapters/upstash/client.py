@@ -39,13 +39,15 @@ def run_read_command(access: ConnectionConfig, *command: str) -> Any:
     """
     headers = {SYNC_TOKEN_HEADER: _sync_tokens[access.base_url]} if access.base_url in _sync_tokens else {}
     response = API.read(access, "", method="POST", body=list(command), shown=_format_for_log(command), headers=headers)
-    if not response.ok or "result" not in (body := response.json()):
-        error = API.build_read_error(access, response, f"The result of {command[0]}")
-        error_text = API.extract_error_text(access, response)
-        if category := get_error_category(error_text):
-            error.cause = ErrorCause(category, response.status, error_text)
-        raise error
-    return body["result"]
+    body = response.json() if response.ok else {}
+    if "result" in body:
+        return body["result"]
+
+    error = API.build_read_error(access, response, f"The result of {command[0]}")
+    error_text = API.extract_error_text(access, response)
+    if category := get_error_category(error_text):
+        error.cause = ErrorCause(category, response.status, error_text)
+    raise error
 
 
 def get_error_category(error_text: str) -> ErrorCategory | None:
@@ -70,18 +72,24 @@ def scan_keys(access: ConnectionConfig, prefix: str, deadline: float) -> Iterato
     `deadline` is a time.monotonic() value. Keys are also filtered client-side, so a server that ignores the pattern
     cannot cause other keys to be deleted.
     """
-    cursor, seen_keys = "0", set[str]()
-    pattern = re.sub(r"([*?\[\]\\])", r"\\\1", prefix) + "*"
+    cursor = "0"  # Redis starts and ends a scan at cursor 0
+    seen_keys: set[str] = set()
+    escaped_prefix = re.sub(r"([*?\[\]\\])", r"\\\1", prefix)  # escape glob characters
+    pattern = f"{escaped_prefix}*"
     while True:
         result = run_read_command(access, "SCAN", cursor, "MATCH", pattern, "COUNT", str(SCAN_COUNT))
+        next_cursor = dig(result, 0)
         keys = dig(result, 1)
-        if dig(result, 0) is None or not isinstance(keys, list):
+        if next_cursor is None or not isinstance(keys, list):
             raise ProviderError("Unexpected SCAN response from Upstash: expected a cursor and a list of keys.")
-        new_keys = [key for key in keys if isinstance(key, str) and key.startswith(prefix) and key not in seen_keys]
+
+        matching_keys = [key for key in keys if isinstance(key, str) and key.startswith(prefix)]
+        new_keys = [key for key in dict.fromkeys(matching_keys) if key not in seen_keys]
         seen_keys.update(new_keys)
         if new_keys:
-            yield list(dict.fromkeys(new_keys))
-        cursor = str(dig(result, 0))
+            yield new_keys
+
+        cursor = str(next_cursor)
         if cursor == "0":
             return
         if time.monotonic() > deadline:

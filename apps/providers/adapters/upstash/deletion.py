@@ -54,23 +54,28 @@ def delete_by_prefix(access: ConnectionConfig, attempt: AttemptContext, prefix: 
     """
     deadline = time.monotonic() + attempt.deadline_seconds * WORK_TIME_FRACTION
     deleted_per_pass: list[int] = []
+    total_deleted = 0
     try:
         for _ in range(MAX_PASSES):
-            deleted_per_pass.append(0)
+            deleted_in_pass = 0
             for keys in _rebatch(scan_keys(access, prefix, deadline)):
-                deleted_per_pass[-1] += _unlink_keys(access, attempt, keys)
+                count = _unlink_keys(access, attempt, keys)
+                deleted_in_pass += count
+                total_deleted += count
                 if time.monotonic() > deadline:
                     raise ScanTimeoutError("The attempt timed out.")
-            if not deleted_per_pass[-1]:
-                return _build_success_outcome(prefix, sum(deleted_per_pass))
+            if not deleted_in_pass:
+                return _build_success_outcome(prefix, total_deleted)
+            deleted_per_pass.append(deleted_in_pass)
     except _DeletionAbortedError as aborted:
-        return _add_progress(aborted.outcome, prefix, sum(deleted_per_pass))
+        return _add_progress(aborted.outcome, prefix, total_deleted)
     except ResponseLostError as error:
-        return _add_progress(response_lost_outcome(error), prefix, sum(deleted_per_pass))
+        return _add_progress(response_lost_outcome(error), prefix, total_deleted)
     except ProviderError as error:
-        return _build_interrupted_outcome(prefix, sum(deleted_per_pass), error)
+        return _build_interrupted_outcome(prefix, total_deleted, error)
+
     if deleted_per_pass[-1] < deleted_per_pass[0]:
-        return _build_success_outcome(prefix, sum(deleted_per_pass))
+        return _build_success_outcome(prefix, total_deleted)
     text = (
         f"Upstash deleted keys with prefix “{prefix}”, but at least as many have reappeared. {UNKNOWN_EFFECT_MESSAGE}"
     )
@@ -113,29 +118,20 @@ def _unlink_keys(access: ConnectionConfig, attempt: AttemptContext, keys: list[s
     except InvalidResponseError as error:
         raise _DeletionAbortedError(response_lost_outcome(error)) from None
     if isinstance(count, bool) or not isinstance(count, int):
-        raise _DeletionAbortedError(
-            ambiguous_outcome(
-                f"Upstash returned {response.status} without the number of deleted keys. {UNKNOWN_EFFECT_MESSAGE}",
-                response,
-            )
-        )
+        text = f"Upstash returned {response.status} without the number of deleted keys. {UNKNOWN_EFFECT_MESSAGE}"
+        raise _DeletionAbortedError(ambiguous_outcome(text, response))
     return count
 
 
 def _classify_error(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
     error_text = API.extract_error_text(access, response)
     category = get_error_category(error_text)
+    rejection = f"Upstash rejected the request to {operation}: “{error_text}”. Nothing was changed."
     if category is ErrorCategory.PERMISSION:
-        text = (
-            f"Upstash rejected the request to {operation}: “{error_text}”. Nothing was changed. Use the standard "
-            "REST token."
-        )
+        text = f"{rejection} Use the standard REST token."
         return rejected_outcome(text, response=response, error_text=error_text, category=category)
     if category is ErrorCategory.QUOTA:
-        text = (
-            f"Upstash rejected the request to {operation}: “{error_text}”. Nothing was changed. Increase your "
-            "plan's limit."
-        )
+        text = f"{rejection} Increase your plan's limit."
         return rejected_outcome(text, needs_operator=True, response=response, error_text=error_text, category=category)
     return classify_error_response(response, operation, error_text)
 
@@ -155,11 +151,13 @@ def _add_progress(outcome: Outcome, prefix: str, count: int) -> Outcome:
 
 def _build_interrupted_outcome(prefix: str, count: int, error: ProviderError) -> Outcome:
     """Return the outcome of a deletion that stopped between requests, which is safe to resume."""
-    if not count and isinstance(error, AccessDeniedError):
-        return Outcome(OutcomeKind.REJECTED, f"{error} No keys were deleted.", cause=error.cause)
-    if not count:
+    if count == 0:
+        text = f"{error} No keys were deleted."
+        if isinstance(error, AccessDeniedError):
+            return Outcome(OutcomeKind.REJECTED, text, cause=error.cause)
         kind = OutcomeKind.NOT_SENT if isinstance(error, NotSentError) else OutcomeKind.RETRY_LATER
-        return Outcome(kind, f"{error} No keys were deleted.", retryable=True, cause=error.cause)
+        return Outcome(kind, text, retryable=True, cause=error.cause)
+
     if isinstance(error, NotSentError):
         return _add_progress(not_sent_outcome(error), prefix, count)
     outcome = Outcome(OutcomeKind.RETRY_LATER, str(error), retryable=True, cause=error.cause, partial=True)

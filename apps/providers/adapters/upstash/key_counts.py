@@ -34,22 +34,34 @@ def count_keys(access: ConnectionConfig, prefix: str) -> KeyCount:
 
 def check_key_count(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     """Count keys and compare the count with the check's bounds. Raises ProviderError."""
-    prefix, maximum, minimum = (call.parameters.get(name) for name in ("prefix", "at_most", "at_least"))
+    prefix = call.parameters.get("prefix")
+    maximum = call.parameters.get("at_most")
+    minimum = call.parameters.get("at_least")
     if prefix:
         subject = f"keys with prefix “{prefix}”"
         count, is_complete = count_keys(access, prefix)
     else:
         subject = "keys in the database"
-        count, is_complete = int(run_read_command(access, "DBSIZE")), True
-    bounds_text = " and ".join(
-        f"{label} {limit:g}" for label, limit in (("at most", maximum), ("at least", minimum)) if limit is not None
-    )
-    text = f"Found {'' if is_complete else 'at least '}{count} {subject}; expected {bounds_text}."
+        count = int(run_read_command(access, "DBSIZE"))
+        is_complete = True
+    count_text = str(count) if is_complete else f"at least {count}"
+    text = f"Found {count_text} {subject}; expected {_describe_bounds(minimum, maximum)}."
+
     too_many = maximum is not None and count > maximum
     enough = minimum is None or count >= minimum
     # A partial count is a lower bound: it can only prove "too many", or "enough" when there is no maximum.
-    is_conclusive = is_complete or too_many or (enough and maximum is None)
+    is_proven_enough = enough and maximum is None
+    is_conclusive = is_complete or too_many or is_proven_enough
     if not is_conclusive:
         return unknown_result(f"{text} The count timed out before finishing.")
     passed = enough and not too_many
     return CheckResult.from_message(passed, text)
+
+
+def _describe_bounds(minimum: float | None, maximum: float | None) -> str:
+    bounds = []
+    if maximum is not None:
+        bounds.append(f"at most {maximum:g}")
+    if minimum is not None:
+        bounds.append(f"at least {minimum:g}")
+    return " and ".join(bounds)

@@ -30,15 +30,13 @@ def _check_backups(access: ConnectionConfig) -> Finding:
     if not backups.is_configured(access):
         return Finding("ok", "No management API key is set, so no backup can be taken before a flush.", "backups")
     try:
-        database_info, latest_backup = backups.fetch_database(access), backups.find_latest(access)
+        database_info = backups.fetch_database(access)
+        latest_backup = backups.find_latest(access)
     except ProviderError as error:
         return Finding.from_error(error, "backups", "Check the account email and management API key.")
     latest_text = f"Latest backup: {latest_backup.created_at:%Y-%m-%d %H:%M} UTC" if latest_backup else "No backups yet"
     plan = sanitise_text(database_info.get("type") or "unknown")
     if database_info.get("state") not in (None, "active"):
-        return Finding(
-            "warning",
-            f"The database is {sanitise_text(database_info['state'])} ({plan} plan). {latest_text}.",
-            "backups",
-        )
+        state = sanitise_text(database_info["state"])
+        return Finding("warning", f"The database is {state} ({plan} plan). {latest_text}.", "backups")
     return Finding("ok", f"Backups are available ({plan} plan). {latest_text}.", "backups")

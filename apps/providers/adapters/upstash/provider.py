@@ -143,7 +143,8 @@ class Upstash(Provider):
         if errors := super().validate_action(call):
             return errors
         if call.action == BACKUP.name:
-            return [error for error in (backups.validate_name(call.parameters["name"]),) if error]
+            name_error = backups.validate_name(call.parameters["name"])
+            return [name_error] if name_error else []
         prefix = call.parameters.get("prefix")
         if prefix is None:
             return ()
@@ -169,17 +170,23 @@ class Upstash(Provider):
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Count the keys that the action would delete; the target is zero. A changing count is not drift."""
-        if call.action == "flush":
+        """Observe the backup, or count the keys that the action would delete, for which the target is zero.
+
+        The count is left out of `identity` so that a changing count is not reported as drift.
+        """
+        if call.action == FLUSH.name:
             size = int(run_read_command(access, "DBSIZE"))
             state = ObservedState.OTHER if size else ObservedState.DESIRED
-            return Observation(state, f"The database contains {size} keys.", {"keys": "all"}, {"keys": size})
+            return Observation(
+                state, f"The database contains {size} keys.", identity={"keys": "all"}, readings={"keys": size}
+            )
         if call.action == BACKUP.name:
             return backups.observe_backup(access, call.parameters["name"], attempt)
         prefix = call.parameters["prefix"]
         count, is_complete = key_counts.count_keys(access, prefix)
         if count:
-            text = f"Found {'' if is_complete else 'at least '}{count} keys with prefix “{prefix}”."
+            count_text = str(count) if is_complete else f"at least {count}"
+            text = f"Found {count_text} keys with prefix “{prefix}”."
         else:
             text = f"No keys with prefix “{prefix}”."
         state = ObservedState.OTHER if count else ObservedState.DESIRED
@@ -191,16 +198,18 @@ class Upstash(Provider):
         if call.action == BACKUP.name:
             return backups.create_backup(access, attempt, call.parameters["name"])
         if call.action == FLUSH.name:
-            if backups.is_configured(access) and (reason := backups.check_run_backup(access, attempt)):
-                return rejected_outcome(f"{reason} Nothing was changed.")
+            if backups.is_configured(access):
+                backup_error = backups.check_run_backup(access, attempt)
+                if backup_error:
+                    return rejected_outcome(f"{backup_error} Nothing was changed.")
             return deletion.flush_database(access, attempt)
         return deletion.delete_by_prefix(access, attempt, call.parameters["prefix"])
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Report the current key count.
 
-        `apply` rescans before it succeeds, so any keys present now are treated as written since: a cache in use
-        refills.
+        `apply` rescans before it succeeds, so any keys present now were written afterwards. That still counts as
+        success, because a cache in use refills.
         """
         if call.action == BACKUP.name:
             return super().verify(access, call, attempt)

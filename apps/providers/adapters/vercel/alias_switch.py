@@ -39,33 +39,33 @@ ADVICE_BY_ERROR_CODE = {
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe which deployment the alias points to."""
-    alias, target_id = call.parameters["alias"], call.parameters["deployment"]
+    alias = call.parameters["alias"]
+    target_id = call.parameters["deployment"]
     path = f"/v4/aliases/{quote_path_segment(alias, 'a domain', MAX_HOSTNAME_LENGTH)}"
-    response = API.read(access, path, {"projectId": access.settings.get("project_id"), **client.get_team_query(access)})
+    query = {"projectId": access.settings.get("project_id"), **client.get_team_query(access)}
+    response = API.read(access, path, query)
+    now = datetime.now(UTC)
     if response.status == 404:
         text = f"{alias} is not assigned to a deployment."
-        return Observation(
-            ObservedState.OTHER, text, {"serves": NO_DEPLOYMENT}, {alias: NO_DEPLOYMENT}, datetime.now(UTC)
-        )
+        return Observation(ObservedState.OTHER, text, {"serves": NO_DEPLOYMENT}, {alias: NO_DEPLOYMENT}, as_of=now)
+
     body = response.json() if response.ok else None
-    current_id = dig(body, "deploymentId") or dig(body, "deployment", "id")
     if redirect := dig(body, "redirect"):
         text = f"{alias} redirects to {redirect} and is not assigned to a deployment."
-        return Observation(
-            ObservedState.OTHER, text, {"serves": f"redirect {redirect}"}, {alias: redirect}, datetime.now(UTC)
-        )
+        return Observation(ObservedState.OTHER, text, {"serves": f"redirect {redirect}"}, {alias: redirect}, as_of=now)
+
+    current_id = dig(body, "deploymentId") or dig(body, "deployment", "id")
     if not isinstance(current_id, str):
         raise API.build_read_error(access, response, f"Domain {alias}")
     state = ObservedState.DESIRED if current_id == target_id else ObservedState.OTHER
-    return Observation(
-        state, f"{alias} serves {current_id}.", {"serves": current_id}, {alias: current_id}, datetime.now(UTC)
-    )
+    return Observation(state, f"{alias} serves {current_id}.", {"serves": current_id}, {alias: current_id}, as_of=now)
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Assign the alias to the deployment."""
-    alias, target_id = call.parameters["alias"], call.parameters["deployment"]
-    quote_path_segment(alias, "a domain", MAX_HOSTNAME_LENGTH)
+    alias = call.parameters["alias"]
+    target_id = call.parameters["deployment"]
+    quote_path_segment(alias, "a domain", MAX_HOSTNAME_LENGTH)  # only validates the alias
     path = f"/v2/deployments/{quote_path_segment(target_id, 'a deployment ID')}/aliases"
     body = {"alias": alias, "redirect": None}
     response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body=body)
@@ -78,21 +78,19 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
             response,
         )
     previous_id = dig(payload, "oldDeploymentId")
-    text = f"Switched {alias} to {target_id}" + (f" (previously {previous_id})." if previous_id else ".")
-    return Outcome(
-        OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"alias": alias, "was": previous_id or ""}
-    )
+    previous_note = f" (previously {previous_id})" if previous_id else ""
+    text = f"Switched {alias} to {target_id}{previous_note}."
+    evidence = {"alias": alias, "was": previous_id or ""}
+    return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence=evidence)
 
 
 def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
-    """Return the call that switches the alias back, or None if it served no deployment before."""
+    """Return the call that switches the alias back, or None if it served no other deployment before."""
     previous_id = str(baseline.identity.get("serves", ""))
-    if (
-        not previous_id
-        or previous_id == NO_DEPLOYMENT
-        or " " in previous_id  # "redirect …" is not a deployment ID
-        or previous_id == call.parameters.get("deployment")
-    ):
+    was_unassigned = previous_id in ("", NO_DEPLOYMENT)
+    was_redirect = " " in previous_id  # stored as "redirect <target>"
+    is_unchanged = previous_id == call.parameters.get("deployment")
+    if was_unassigned or was_redirect or is_unchanged:
         return None
     return ActionCall(SWITCH_ALIAS.name, {"alias": call.parameters["alias"], "deployment": previous_id})
 

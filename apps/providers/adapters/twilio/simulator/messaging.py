@@ -16,19 +16,28 @@ ACCOUNT_PATH = "/2010-04-01/Accounts/{account}"
 E164_RE = re.compile(r"\+[1-9][0-9]{6,14}")
 TOLL_FREE_RE = re.compile(r"\+18(00|33|44|55|66|77|88)")
 DELIVERY_DELAY_SECONDS = 5
+AUTHENTICATION_FAILED = 20003
+NOT_FOUND = 20404
+URL_REQUIRED = 21205
+INVALID_RECIPIENT = 21211
+BODY_REQUIRED = 21602
+RECIPIENT_UNSUBSCRIBED = 21610
+TOLL_FREE_UNVERIFIED = 30032
+LONG_CODE_UNREGISTERED = 30034
+TRIAL_TEMPLATE_REQUIRED = 572006
 ERROR_MESSAGES = {
-    20003: "Authenticate",
-    21211: "The 'To' number {to} is not a valid phone number.",
-    21602: "Message body is required.",
-    21205: "Url parameter is required.",
+    AUTHENTICATION_FAILED: "Authenticate",
+    INVALID_RECIPIENT: "The 'To' number {to} is not a valid phone number.",
+    BODY_REQUIRED: "Message body is required.",
+    URL_REQUIRED: "Url parameter is required.",
     21606: "The 'From' phone number provided is not a valid phone number for this account.",
     21210: "The source phone number provided is not yet verified for your account.",
     21408: "Permission to send an SMS has not been enabled for the region indicated by the 'To' number: {to}.",
     21215: "Account not authorized to call {to}. Perhaps you need to enable some international permissions.",
     21608: "The number {to} is unverified. Trial accounts cannot send messages to unverified numbers.",
     21219: "The number {to} is unverified. Trial accounts may only make calls to verified numbers.",
-    21610: "Attempt to send to unsubscribed recipient",
-    572006: "Invalid template name. Trial accounts can only use predefined SMS templates.",
+    RECIPIENT_UNSUBSCRIBED: "Attempt to send to unsubscribed recipient",
+    TRIAL_TEMPLATE_REQUIRED: "Invalid template name. Trial accounts can only use predefined SMS templates.",
 }
 
 
@@ -43,8 +52,9 @@ def get_account(world: World, request: Request, account: str) -> Response:
 
 @ROUTES.add("GET", f"{ACCOUNT_PATH}/IncomingPhoneNumbers.json")
 def list_phone_numbers(world: World, request: Request, account: str) -> Response:
-    """List the account's numbers that match the `PhoneNumber` filter."""
-    numbers = _list_numbers(world, _authenticate(world, request, account))
+    """List the account's numbers that match the `PhoneNumber` filter, or all of them if there is no filter."""
+    account_state = _authenticate(world, request, account)
+    numbers = _list_numbers(world, account_state)
     capabilities = {"voice": True, "sms": True, "mms": False, "fax": False}
     matches = [
         {"phone_number": number, "capabilities": capabilities}
@@ -56,14 +66,16 @@ def list_phone_numbers(world: World, request: Request, account: str) -> Response
 
 @ROUTES.add("POST", f"{ACCOUNT_PATH}/Messages.json")
 def create_message(world: World, request: Request, account: str) -> Response:
-    account_state, form = _authenticate(world, request, account), request.form()
+    """Queue an SMS, or reject it with the error code that Twilio would return."""
+    account_state = _authenticate(world, request, account)
+    form = request.form()
     _validate_numbers(world, account_state, form, sender_error=21606, region_error=21408, trial_error=21608)
     if form["To"] in world.settings("twilio")["stopped"]:
-        raise _api_error(400, 21610, form["To"])
+        raise _api_error(400, RECIPIENT_UNSUBSCRIBED, form["To"])
     if not form.get("Body"):
-        raise _api_error(400, 21602, form["To"])
+        raise _api_error(400, BODY_REQUIRED, form["To"])
     if world.settings("twilio")["trial"]:
-        raise _api_error(400, 572006, form["To"])
+        raise _api_error(400, TRIAL_TEMPLATE_REQUIRED, form["To"])
     sender = form.get("From", account_state["number"])
     return _queue_delivery(world, request, "SM", {"from": sender, "to": form["To"], "body": form["Body"]})
 
@@ -71,10 +83,11 @@ def create_message(world: World, request: Request, account: str) -> Response:
 @ROUTES.add("POST", f"{ACCOUNT_PATH}/Calls.json")
 def create_call(world: World, request: Request, account: str) -> Response:
     """Start a call that speaks the given TwiML."""
-    account_state, form = _authenticate(world, request, account), request.form()
+    account_state = _authenticate(world, request, account)
+    form = request.form()
     _validate_numbers(world, account_state, form, sender_error=21210, region_error=21215, trial_error=21219)
     if not form.get("Twiml") and not form.get("Url"):
-        raise _api_error(400, 21205, form["To"])
+        raise _api_error(400, URL_REQUIRED, form["To"])
     return _queue_delivery(
         world, request, "CA", {"from": account_state["number"], "to": form["To"]}, twiml=form.get("Twiml", "")
     )
@@ -86,52 +99,60 @@ def get_message_or_call(world: World, request: Request, account: str, sid: str) 
     _authenticate(world, request, account)
     delivery = world.state("twilio")["orders"].get(sid)
     if delivery is None:
-        raise _api_error(404, 20404, sid)
-    if world.now() - delivery["at"] < DELIVERY_DELAY_SECONDS:
-        return json_response(200, {**delivery["shown"], "status": "queued"})
+        raise _api_error(404, NOT_FOUND, sid)
+    resource = delivery["shown"]
+    age_seconds = world.now() - delivery["at"]
+    if age_seconds < DELIVERY_DELAY_SECONDS:
+        return json_response(200, {**resource, "status": "queued"})
     if delivery.get("error_code"):
-        return json_response(200, {**delivery["shown"], "status": "undelivered", "error_code": delivery["error_code"]})
-    return json_response(200, {**delivery["shown"], "status": "delivered" if sid.startswith("SM") else "completed"})
+        return json_response(200, {**resource, "status": "undelivered", "error_code": delivery["error_code"]})
+    is_sms = sid.startswith("SM")
+    return json_response(200, {**resource, "status": "delivered" if is_sms else "completed"})
 
 
 def build_status_callback(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: return the form and signature that Twilio would send for this status and URL."""
     delivery = world.state("twilio")["orders"][params["sid"]]
     kind = "Message" if params["sid"].startswith("SM") else "Call"
-    form = {f"{kind}Sid": params["sid"], f"{kind}Status": params["status"], "To": delivery["shown"]["to"]}
+    resource = delivery["shown"]
+    form = {f"{kind}Sid": params["sid"], f"{kind}Status": params["status"], "To": resource["to"]}
     if delivery.get("error_code"):
         form |= {"MessageStatus": "undelivered", "ErrorCode": str(delivery["error_code"])}
-    account_state = world.state("twilio")["accounts"][delivery["shown"]["account_sid"]]
+
+    account_state = world.state("twilio")["accounts"][resource["account_sid"]]
     signed_text = params["address"] + "".join(name + form[name] for name in sorted(form))
-    signature = base64.b64encode(
-        hmac.new(account_state["token"].encode(), signed_text.encode(), "sha1").digest()
-    ).decode()
-    return {"form": form, "signature": signature}
+    digest = hmac.new(account_state["token"].encode(), signed_text.encode(), "sha1").digest()
+    return {"form": form, "signature": base64.b64encode(digest).decode()}
 
 
 def _queue_delivery(
     world: World, request: Request, sid_prefix: str, resource: dict[str, Any], twiml: str = ""
 ) -> Response:
+    """Store a queued SMS (SID prefix "SM") or call ("CA"), and return Twilio's response."""
+    is_sms = sid_prefix == "SM"
     sid = f"{sid_prefix}{uuid.uuid4().hex}"
-    account_sid = request.path.split("/")[3]
+    account_sid = request.path.split("/")[3]  # /2010-04-01/Accounts/<account>/…
     resource = {"sid": sid, "account_sid": account_sid, "status": "queued", **resource}
     delivery = {
         "at": world.now(),
-        "shown": resource,
-        "said": twiml,
+        "shown": resource,  # what the API returns
+        "said": twiml,  # what a call speaks
         "report_to": request.form().get("StatusCallback", ""),
-        "error_code": _get_registration_error(world, resource) if sid_prefix == "SM" else None,
+        "error_code": _get_registration_error(world, resource) if is_sms else None,
     }
     world.state("twilio")["orders"][sid] = delivery
-    request.record_effect("text" if sid_prefix == "SM" else "call", sid=sid, to=resource["to"])
+    request.record_effect("text" if is_sms else "call", sid=sid, to=resource["to"])
     return json_response(201, {**resource, "date_created": formatdate(world.now())})
 
 
 def _get_registration_error(world: World, message: dict[str, Any]) -> int | None:
     """Return the error with which an SMS from an unregistered +1 number fails after Twilio has accepted it."""
-    if world.settings("twilio").get("registered", True) or not message["from"][:2] == message["to"][:2] == "+1":
+    if world.settings("twilio").get("registered", True):
         return None
-    return 30032 if TOLL_FREE_RE.match(message["from"]) else 30034
+    is_within_north_america = message["from"].startswith("+1") and message["to"].startswith("+1")
+    if not is_within_north_america:
+        return None
+    return TOLL_FREE_UNVERIFIED if TOLL_FREE_RE.match(message["from"]) else LONG_CODE_UNREGISTERED
 
 
 def _list_numbers(world: World, account_state: dict[str, Any]) -> list[str]:
@@ -140,12 +161,12 @@ def _list_numbers(world: World, account_state: dict[str, Any]) -> list[str]:
 
 def _authenticate(world: World, request: Request, account_sid: str) -> dict[str, object]:
     account_state: dict[str, Any] | None = world.state("twilio")["accounts"].get(account_sid)
-    encoded_credentials = (
-        base64.b64encode(f"{account_sid}:{account_state['token']}".encode()).decode() if account_state else ""
-    )
-    if account_state is None or request.headers.get("authorization") != f"Basic {encoded_credentials}":
-        raise _api_error(401, 20003, "")
-    return account_state
+    if account_state is not None:
+        credentials = f"{account_sid}:{account_state['token']}"
+        encoded_credentials = base64.b64encode(credentials.encode()).decode()
+        if request.headers.get("authorization") == f"Basic {encoded_credentials}":
+            return account_state
+    raise _api_error(401, AUTHENTICATION_FAILED, recipient="")
 
 
 def _validate_numbers(
@@ -157,9 +178,11 @@ def _validate_numbers(
     region_error: int,
     trial_error: int,
 ) -> None:
-    recipient, settings = form.get("To", ""), world.settings("twilio")
+    """Reject an unusable sender or recipient. The `*_error` codes differ between texts and calls."""
+    recipient = form.get("To", "")
+    settings = world.settings("twilio")
     if not E164_RE.fullmatch(recipient):
-        raise _api_error(400, 21211, recipient)
+        raise _api_error(400, INVALID_RECIPIENT, recipient)
     if form.get("From", account_state["number"]) not in _list_numbers(world, account_state):
         raise _api_error(400, sender_error, recipient)
     if any(recipient.startswith(prefix) for prefix in settings["countries_off"]):

@@ -18,9 +18,9 @@ def build_initial_state(epoch: float) -> State:
                 "token": get_auth_token(organisation),
                 "number": f"+1500555{number:04d}",
             }
-            for number, organisation in enumerate(ORGANISATIONS, start=6)
+            for number, organisation in enumerate(ORGANISATIONS, start=6)  # +15005550006 is Twilio's test number
         },
-        "orders": {},
+        "orders": {},  # queued texts and calls by SID
     }
 
 

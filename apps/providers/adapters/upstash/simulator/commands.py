@@ -15,7 +15,8 @@ def execute_command(command: list[str], keys: Keys, settings: dict[str, Any]) ->
     """Run one command against `keys`. Raises `CommandError`."""
     if not command:
         raise CommandError("ERR empty command")
-    name, arguments = str(command[0]).upper(), command[1:]
+    name = str(command[0]).upper()
+    arguments = command[1:]
     if name == "SCAN":
         return scan(arguments, keys, settings)
     require_known_command(name)
@@ -34,6 +35,7 @@ def require_known_command(name: str) -> None:
 
 
 def _set(keys: Keys, arguments: list[str]) -> str | None:
+    """Run SET. Return None if NX (only a new key) or XX (only an existing key) prevents the write."""
     key, value, *options = arguments
     blocking_option = "NX" if key in keys else "XX"
     if blocking_option in map(str.upper, options):
@@ -58,26 +60,29 @@ def _flush(keys: Keys, arguments: list[str]) -> str:
 
 def _make_increment_handler(sign: int) -> Callable[[Keys, list[str]], int]:
     def increment(keys: Keys, arguments: list[str]) -> int:
+        key = arguments[0]
         try:
-            step = sign * int(arguments[1]) if len(arguments) > 1 else sign
-            value = int(keys.get(arguments[0], 0)) + step
+            amount = int(arguments[1]) if len(arguments) > 1 else 1
+            value = int(keys.get(key, 0)) + sign * amount
         except ValueError:
             raise CommandError("ERR value is not an integer or out of range") from None
-        keys[arguments[0]] = str(value)
+        keys[key] = str(value)
         return value
 
     return increment
 
 
 def _append(keys: Keys, arguments: list[str]) -> int:
-    keys[arguments[0]] = str(keys.get(arguments[0], "")) + arguments[1]
-    return len(keys[arguments[0]])
+    key, suffix, *_ = arguments
+    keys[key] = str(keys.get(key, "")) + suffix
+    return len(keys[key])
 
 
 def _rename(keys: Keys, arguments: list[str]) -> str:
-    if arguments[0] not in keys:
+    old_key, new_key, *_ = arguments
+    if old_key not in keys:
         raise CommandError("ERR no such key")
-    keys[arguments[1]] = keys.pop(arguments[0])
+    keys[new_key] = keys.pop(old_key)
     return "OK"
 
 

@@ -37,21 +37,19 @@ def list_databases(world: World, request: Request) -> Response:
 def get_database(world: World, request: Request, database: str) -> Response:
     """Return a database, omitting its credentials if `credentials=hide` is set."""
     hide_credentials = request.query_param("credentials") == "hide"
-    return json_response(
-        200,
-        _serialize_database(
-            world, _require_database_owner(world, request, database), hide_credentials=hide_credentials
-        ),
-    )
+    organisation = _require_database_owner(world, request, database)
+    return json_response(200, _serialize_database(world, organisation, hide_credentials=hide_credentials))
 
 
 @ROUTES.add("GET", "/v2/redis/list-backup/{database}")
 def list_backups(world: World, request: Request, database: str) -> Response:
-    organisation, now = _require_database_owner(world, request, database), world.now()
+    organisation = _require_database_owner(world, request, database)
+    email, _, _key = get_basic_credentials(request).partition(":")
+    now = world.now()
     payload = [
         {
             "database_id": database,
-            "customer_id": get_basic_credentials(request).partition(":")[0],
+            "customer_id": email,
             "name": backup["name"],
             "backup_id": backup["id"],
             "creation_time": int(backup["at"]),
@@ -67,13 +65,16 @@ def list_backups(world: World, request: Request, database: str) -> Response:
 @ROUTES.add("POST", "/v2/redis/create-backup/{database}")
 def create_backup(world: World, request: Request, database: str) -> Response:
     """Start a backup. The response is a bare "OK" without an ID."""
-    organisation, state = _require_database_owner(world, request, database), world.state("upstash")
+    organisation = _require_database_owner(world, request, database)
+    state = world.state("upstash")
     if state["simulation"]["maintenance"]:
         raise HttpError(json_response(400, {"error": "database is in maintenance mode"}))
     name = request.json_object().get("name")
     if not isinstance(name, str) or not name:
         raise HttpError(json_response(400, {"error": "name is required"}))
-    backups, now = state["backups"][organisation], world.now()
+
+    backups = state["backups"][organisation]
+    now = world.now()
     keys = dict(state["databases"][organisation])
     completes_at = now + state["simulation"]["backup_seconds"]
     backups.append({"id": f"bak-{len(backups) + 1}", "name": name, "at": now, "due": completes_at, "keys": keys})
@@ -94,7 +95,8 @@ def restore_backup(world: World, request: Request, database: str) -> Response:
 @ROUTES.add("DELETE", "/v2/redis/delete-backup/{database}/{backup}")
 def delete_backup(world: World, request: Request, database: str, backup: str) -> Response:
     organisation = _require_database_owner(world, request, database)
-    world.state("upstash")["backups"][organisation].remove(_require_backup(world, organisation, backup))
+    stored_backup = _require_backup(world, organisation, backup)
+    world.state("upstash")["backups"][organisation].remove(stored_backup)
     request.record_effect("backup deleted", organisation=organisation)
     return json_response(200, "OK")
 
@@ -102,12 +104,15 @@ def delete_backup(world: World, request: Request, database: str, backup: str) ->
 @ROUTES.add("POST", "/v2/redis/reset-password/{database}")
 def reset_password(world: World, request: Request, database: str) -> Response:
     """Issue new credentials and revoke the previous tokens."""
-    organisation, state = _require_database_owner(world, request, database), world.state("upstash")
+    organisation = _require_database_owner(world, request, database)
+    state = world.state("upstash")
     for tokens in (state["tokens"], state["read_only_tokens"]):
-        for old_token in [token for token, owner in tokens.items() if owner == organisation]:
+        old_tokens = [token for token, owner in tokens.items() if owner == organisation]
+        for old_token in old_tokens:
             del tokens[old_token]
     new_token = f"upstash-simulated-{organisation}-{world.now_ms()}"
-    state["tokens"][new_token] = state["read_only_tokens"][f"{new_token}-read-only"] = organisation
+    state["tokens"][new_token] = organisation
+    state["read_only_tokens"][f"{new_token}-read-only"] = organisation
     request.record_effect("reset", organisation=organisation)
     return json_response(200, _serialize_database(world, organisation, hide_credentials=False))
 
@@ -126,12 +131,12 @@ def set_daily_backups(world: World, request: Request, switch: str, database: str
 
 
 def _require_backup(world: World, organisation: str, backup_id: object) -> dict[str, Any]:
-    matches = [
-        candidate for candidate in world.state("upstash")["backups"][organisation] if candidate["id"] == backup_id
-    ]
-    if not matches or matches[0]["due"] > world.now():
+    """Return the backup with this ID. Raises a 404 error if it is missing or has not completed yet."""
+    backups = world.state("upstash")["backups"][organisation]
+    backup = next((candidate for candidate in backups if candidate["id"] == backup_id), None)
+    if backup is None or backup["due"] > world.now():
         raise HttpError(json_response(404, {"error": "backup not found"}))
-    return matches[0]
+    return backup
 
 
 def _require_database_owner(world: World, request: Request, database_id: str) -> str:
@@ -142,10 +147,12 @@ def _require_database_owner(world: World, request: Request, database_id: str) ->
 
 
 def _serialize_database(world: World, organisation: str, *, hide_credentials: bool) -> dict[str, object]:
-    token = next(candidate for candidate, owner in world.state("upstash")["tokens"].items() if owner == organisation)
-    credentials = (
-        {} if hide_credentials else {"rest_token": token, "read_only_rest_token": f"{token}-read-only", "password": "x"}
-    )
+    state = world.state("upstash")
+    token = next(candidate for candidate, owner in state["tokens"].items() if owner == organisation)
+    credentials = {}
+    if not hide_credentials:
+        credentials = {"rest_token": token, "read_only_rest_token": f"{token}-read-only", "password": "x"}
+    daily_backups = state.get("daily_backups", {})
     return {
         "database_id": f"db-{organisation}",
         "database_name": organisation,
@@ -157,5 +164,5 @@ def _serialize_database(world: World, organisation: str, *, hide_credentials: bo
         "type": "payg",
         "tls": True,
         **credentials,
-        "daily_backup_enabled": world.state("upstash").get("daily_backups", {}).get(organisation, False),
+        "daily_backup_enabled": daily_backups.get(organisation, False),
     }

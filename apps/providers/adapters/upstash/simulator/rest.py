@@ -25,9 +25,11 @@ def is_write_request(request: Request) -> bool:
         return False
     is_single_command = request.path.strip("/") not in ("pipeline", "multi-exec")
     commands = [_parse_command(request, body)] if is_single_command else body
-    return any(
-        isinstance(command, list) and command and str(command[0]).upper() in WRITE_COMMANDS for command in commands
-    )
+    return any(isinstance(command, list) and _get_command_name(command) in WRITE_COMMANDS for command in commands)
+
+
+def _get_command_name(command: Sequence[object]) -> str:
+    return str(command[0]).upper() if command else ""
 
 
 def check_request(world: World, request: Request) -> Response | None:
@@ -49,13 +51,12 @@ def run_pipeline(world: World, request: Request) -> Response:
     commands = request.json()
     if not isinstance(commands, list) or not all(isinstance(command, list) and command for command in commands):
         return json_response(400, {"error": "ERR failed to parse pipeline request"})
-    if request.path == "/multi-exec" and (
-        queue_error := next((error for error in map(get_queue_error, commands) if error), None)
-    ):
-        return json_response(400, {"error": f"EXECABORT Transaction discarded because of: {queue_error}"})
-    return json_response(
-        200, [_run_command(world, request, command) for command in commands], **_build_sync_header(world)
-    )
+    if request.path == "/multi-exec":
+        for command in commands:
+            if queue_error := get_queue_error(command):
+                return json_response(400, {"error": f"EXECABORT Transaction discarded because of: {queue_error}"})
+    results = [_run_command(world, request, command) for command in commands]
+    return json_response(200, results, **_build_sync_header(world))
 
 
 @ROUTES.add("POST", "/")
@@ -87,6 +88,7 @@ def _get_token(request: Request) -> str:
 
 
 def _parse_command(request: Request, body: object) -> list[Any]:
+    """Return the command in the URL path, with any raw body as its last argument, or else the JSON `body`."""
     if request.path != "/":
         path_parts = request.path.strip("/").split("/")
         return [*path_parts, request.body.decode()] if request.body else path_parts
@@ -103,15 +105,19 @@ def get_queue_error(command: Sequence[object]) -> str:
 
 
 def _run_command(world: World, request: Request, command: Sequence[object]) -> dict[str, object]:
+    """Run a command on the token's database, and return its `result` or `error`."""
     state = world.state("upstash")
     token = _get_token(request)
     read_only = token in state["read_only_tokens"] or state["simulation"]["read_only"]
-    keys = state["databases"][state["tokens"].get(token) or state["read_only_tokens"][token]]
-    name = str(command[0]).upper() if command else ""
-    if read_only and (name in WRITE_COMMANDS or name in ("SCAN", "KEYS")):
+    organisation = state["tokens"].get(token) or state["read_only_tokens"][token]
+    keys = state["databases"][organisation]
+    name = _get_command_name(command)
+    needs_standard_token = name in WRITE_COMMANDS or name in ("SCAN", "KEYS")
+    if read_only and needs_standard_token:
         return {"error": f"NOPERM this user has no permissions to run the '{name.lower()}' command"}
     if state["simulation"]["exhausted"]:
         return {"error": "ERR max daily request limit exceeded. Limit: 10000, Usage: 10000."}
+
     keys_before = len(keys)
     try:
         result = execute_command([str(part) for part in command], keys, state["simulation"])

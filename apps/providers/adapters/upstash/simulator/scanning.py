@@ -17,25 +17,39 @@ class CommandError(ValueError):
 
 def scan(arguments: list[str], keys: Keys, settings: dict[str, Any]) -> list[object]:
     """Return the next cursor and a batch, which may be empty mid-scan or contain a duplicate."""
-    options = {arguments[i].upper(): arguments[i + 1] for i in range(1, len(arguments) - 1, 2)}
+    # The arguments are the cursor followed by pairs of option name and value.
+    option_pairs = zip(arguments[1::2], arguments[2::2], strict=False)
+    options = {name.upper(): value for name, value in option_pairs}
     try:
-        position = int(arguments[0])
-        count = min(int(options.get("COUNT", 10)), int(settings.get("batch", 100)))
+        cursor = int(arguments[0])
+        requested_count = int(options.get("COUNT", 10))
+        max_count = int(settings.get("batch", 100))
     except (IndexError, ValueError):
         raise CommandError("ERR invalid cursor") from None
     pattern = compile_glob(options.get("MATCH", "*"))
+
+    # The cursor encodes both the number of earlier batches and the slot to resume from.
+    iteration, start_slot = divmod(cursor, SLOT_COUNT)
+    next_iteration = iteration + 1
     # Redis iterates over a hash table, so deleting returned keys must not skip others. Slots are therefore fixed.
     sorted_keys = sorted(keys, key=lambda key: (_get_slot(key), key))
-    remaining_keys = [key for key in sorted_keys if _get_slot(key) >= position % SLOT_COUNT]
-    iteration = position // SLOT_COUNT
+    remaining_keys = [key for key in sorted_keys if _get_slot(key) >= start_slot]
     empty_every = int(settings.get("empty_every", 0))
-    if empty_every and iteration % empty_every == empty_every - 1:
-        return [str((iteration + 1) * SLOT_COUNT + position % SLOT_COUNT), []]
-    batch, next_slot = _take_batch(remaining_keys, count)
+    is_empty_batch = empty_every > 0 and next_iteration % empty_every == 0
+    if is_empty_batch:
+        return [_encode_cursor(next_iteration, start_slot), []]
+
+    batch, next_slot = _take_batch(remaining_keys, min(requested_count, max_count))
     matches = [key for key in batch if pattern.fullmatch(key)]
-    if settings.get("duplicates") and matches and iteration % 2:
+    repeats_a_key = settings.get("duplicates") and iteration % 2 == 1  # in every second batch
+    if repeats_a_key and matches:
         matches.append(matches[0])
-    return [str((iteration + 1) * SLOT_COUNT + next_slot) if next_slot is not None else "0", matches]
+    return [_encode_cursor(next_iteration, next_slot), matches]
+
+
+def _encode_cursor(iteration: int, slot: int | None) -> str:
+    """Return the cursor that resumes at `slot`, or "0" to end the scan if `slot` is None."""
+    return "0" if slot is None else str(iteration * SLOT_COUNT + slot)
 
 
 def _get_slot(key: str) -> int:
@@ -44,21 +58,25 @@ def _get_slot(key: str) -> int:
 
 
 def _take_batch(remaining_keys: list[str], count: int) -> tuple[list[str], int | None]:
-    """Return up to `count` keys and the next slot. Keys that share a slot are never split."""
+    """Return about `count` keys and the next slot, or None at the end. Keys that share a slot are never split."""
     if len(remaining_keys) <= count:
         return remaining_keys, None
     next_slot = _get_slot(remaining_keys[count])
     batch = [key for key in remaining_keys[: count + 1] if _get_slot(key) < next_slot]
     if batch:
         return batch, next_slot
+    # The first slot alone has more than `count` keys, so return all of them.
     same_slot_keys = [key for key in remaining_keys if _get_slot(key) == next_slot]
     later_keys = [key for key in remaining_keys if _get_slot(key) > next_slot]
-    return same_slot_keys, _get_slot(later_keys[0]) if later_keys else None
+    following_slot = _get_slot(later_keys[0]) if later_keys else None
+    return same_slot_keys, following_slot
 
 
 def compile_glob(pattern: str) -> re.Pattern[str]:
     """Compile a Redis glob pattern: `*`, `?`, `[a-z]`, `[^x]` and backslash escapes."""
-    regex, position = "", 0
+    wildcards = {"*": ".*", "?": "."}
+    regex = ""
+    position = 0
     while position < len(pattern):
         char = pattern[position]
         if char == "\\" and position + 1 < len(pattern):
@@ -66,10 +84,10 @@ def compile_glob(pattern: str) -> re.Pattern[str]:
             regex += re.escape(pattern[position])
         elif char == "[" and "]" in pattern[position:]:
             end = pattern.index("]", position)
-            regex += f"[{pattern[position + 1 : end]}]"
+            regex += pattern[position : end + 1]  # character classes have the same syntax in both
             position = end
         else:
-            regex += {"*": ".*", "?": "."}.get(char) or re.escape(char)
+            regex += wildcards.get(char, re.escape(char))
         position += 1
     try:
         return re.compile(regex, re.DOTALL)

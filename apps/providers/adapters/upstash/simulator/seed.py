@@ -46,6 +46,7 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
     for key in keys:
         prefix = key.partition(":")[0] + ":"
         counts_by_prefix[prefix] = counts_by_prefix.get(prefix, 0) + 1
+    email, management_key = get_management_credentials(organisation).split(":")
     return {
         "settings": {},
         "credentials": {"rest_token": get_rest_token(organisation)},
@@ -53,12 +54,13 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
             "keys": len(keys),
             "prefixes": counts_by_prefix,
             "database_id": f"db-{organisation.slug}",
-            "management": dict(zip(("email", "key"), get_management_credentials(organisation).split(":"), strict=True)),
+            "management": {"email": email, "key": management_key},
         },
     }
 
 
 def _build_keys(organisation: Organisation) -> dict[str, str]:
+    """Return sample sessions, rate limit counters and cached pages."""
     keys = {f"session:{organisation.slug}:{index:04d}": "signed-in" for index in range(214)}
     keys.update({f"rate:{organisation.slug}:{index:03d}": str(index % 60) for index in range(96)})
     if organisation is MOTION_MAVERICKS:
