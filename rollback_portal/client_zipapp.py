@@ -44,9 +44,14 @@ def build_archive(subpackage: str) -> bytes:
     """Return the zipapp of `client` or `runner`. The bytes are identical for the same version."""
     buffer = io.BytesIO()
     buffer.write(SHEBANG)
-    paths = [*(PACKAGE / name for name in SHARED_MODULES), *(PACKAGE / subpackage).rglob("*.py")]
+    source_dir = PACKAGE / subpackage
+    paths = [PACKAGE / name for name in SHARED_MODULES]
+    paths.extend(source_dir.rglob("*.py"))
     with zipfile.ZipFile(buffer, "w") as zip_file:
-        zip_file.writestr(zipfile.ZipInfo("__main__.py"), (PACKAGE / subpackage / "__main__.py").read_bytes())
+        # A bare ZipInfo has a fixed timestamp, which keeps the archive reproducible.
+        entry_point = source_dir / "__main__.py"
+        zip_file.writestr(zipfile.ZipInfo("__main__.py"), entry_point.read_bytes())
         for path in sorted(paths):
-            zip_file.writestr(zipfile.ZipInfo(path.relative_to(PACKAGE.parent).as_posix()), path.read_bytes())
+            member_name = path.relative_to(PACKAGE.parent).as_posix()
+            zip_file.writestr(zipfile.ZipInfo(member_name), path.read_bytes())
     return buffer.getvalue()

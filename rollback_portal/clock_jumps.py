@@ -34,14 +34,15 @@ class ClockMonitor:
         """Reschedule work if the clock has jumped backwards. Idempotent and safe to run concurrently."""
         last_heartbeat_at = Worker.objects.aggregate(at=Max("heartbeat_at"))["at"]
         now = database_now()
-        latest = max(filter(None, (now, last_heartbeat_at, self.last_seen_at)))
-        if latest - now > JUMP_THRESHOLD:
+        observed_times = [moment for moment in (now, last_heartbeat_at, self.last_seen_at) if moment is not None]
+        backward_jump = max(observed_times) - now
+        if backward_jump > JUMP_THRESHOLD:
             reschedule_after_jump(now)
             logger.warning(
                 "The PostgreSQL clock jumped backwards by %s. Rollbacks, probes and notifications were "
                 "rescheduled. Earlier events keep their order but have incorrect timestamps. Synchronise the "
                 "clock with NTP.",
-                timedelta(seconds=round((latest - now).total_seconds())),
+                timedelta(seconds=round(backward_jump.total_seconds())),
             )
         self.last_seen_at = now
 

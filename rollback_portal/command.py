@@ -23,7 +23,8 @@ Run `rollback-portal COMMAND --help` for details on a command.
 
 def main() -> None:
     """Dispatch the subcommand, importing only what it needs."""
-    subcommand, arguments = (sys.argv[1:2] or ["--help"])[0], sys.argv[2:]
+    subcommand = sys.argv[1] if len(sys.argv) > 1 else "--help"
+    arguments = sys.argv[2:]
     # Relative paths resolve against the caller's directory, whatever working directory the child processes use.
     with contextlib.suppress(FileNotFoundError):  # the working directory was deleted
         os.environ["PORTAL_CALLED_FROM"] = os.getcwd()

@@ -47,6 +47,7 @@ def page_shell(request: Request) -> dict[str, object]:
         return base_context
     menu = build_menu(person, request.path)
     pending_items = SimpleLazyObject(lambda: list(_iter_pending_items(person, request)))
+    mobile_menu = SimpleLazyObject(lambda: _sort_approvals_first(menu) if pending_items else menu)
     return {
         **base_context,
         "shell": {**_get_shell_urls(), "links": _list_demo_links(person)},
@@ -57,7 +58,7 @@ def page_shell(request: Request) -> dict[str, object]:
             for organisation in request.organisations
         ],
         "nav": menu,
-        "mobile_nav": SimpleLazyObject(lambda: _sort_approvals_first(menu) if pending_items else menu),
+        "mobile_nav": mobile_menu,
         "section_tabs": build_section_tabs(person, request.path),
         "pending_items": pending_items,
         "search_limit": {"length": MAX_QUERY_LENGTH, "message": QUERY_TOO_LONG_MESSAGE},
@@ -68,7 +69,7 @@ def _iter_pending_items(person: Person, request: Request) -> Iterator[PendingIte
     for approval in lifecycle.list_awaiting_vote(person):
         yield PendingItem(approval.decision_title, approval.url, approval.current_deadline, approval.expires_at)
     for acknowledgement in acknowledgements.get_pending_for_person(person):
-        url = f"{reverse('approvals:list')}#debts"
+        url = reverse("approvals:list") + "#debts"  # the anchor of the pending acknowledgements
         yield PendingItem(f"Acknowledge: {acknowledgement.approval_request.title}", url)
     for invitee in request.invitations:
         yield PendingItem(f"Invitation to join {invitee.organisation.name}", reverse("accounts:invitations"))

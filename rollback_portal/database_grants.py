@@ -15,13 +15,17 @@ def grant_privileges(owner_alias: str) -> None:
     Uses one transaction, because a running application must never be able to modify the audit log, even briefly.
     """
     role = sql.Identifier(connections["default"].settings_dict["USER"] or "portal")
+    statements = [
+        "GRANT USAGE ON SCHEMA public TO {role}",
+        "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {role}",
+        "GRANT USAGE, SELECT ON ALL SEQUENCES IN SCHEMA public TO {role}",
+        "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO {role}",
+        f"REVOKE UPDATE, DELETE, TRUNCATE ON {AUDIT_LOG_TABLE} FROM {{role}}",
+    ]
+    for table in READ_ONLY_TABLES:
+        statements.append(f"REVOKE INSERT, UPDATE, DELETE, TRUNCATE ON {table} FROM {{role}}")
+
     with transaction.atomic(using=owner_alias), connections[owner_alias].cursor() as cursor:
-        for statement in (
-            "GRANT USAGE ON SCHEMA public TO {role}",
-            "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {role}",
-            "GRANT USAGE, SELECT ON ALL SEQUENCES IN SCHEMA public TO {role}",
-            "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO {role}",
-            f"REVOKE UPDATE, DELETE, TRUNCATE ON {AUDIT_LOG_TABLE} FROM {{role}}",
-            *(f"REVOKE INSERT, UPDATE, DELETE, TRUNCATE ON {table} FROM {{role}}" for table in READ_ONLY_TABLES),
-        ):
-            cursor.execute(sql.SQL(statement).format(role=role).as_string(cursor.connection))
+        for statement in statements:
+            query = sql.SQL(statement).format(role=role)
+            cursor.execute(query.as_string(cursor.connection))

@@ -18,7 +18,7 @@ def major_version(alias: str = "default") -> int:
     Uses a connection of its own, because Django raises an error on connecting to a server older than 14.
     """
     with connections[alias].wrap_database_errors, closing(open_raw_connection(alias)) as direct_connection:
-        return direct_connection.info.server_version // 10000
+        return direct_connection.info.server_version // 10000  # version 16.4 is reported as 160004
 
 
 def version_error(version: int) -> str:

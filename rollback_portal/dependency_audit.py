@@ -22,6 +22,7 @@ from rollback_portal.sdk.contract import ProviderError
 NOT_AUDITED = "unknown"  # an extra `doctor` level; never treated as OK
 EXIT_CLEAN, EXIT_VULNERABLE, EXIT_INCOMPLETE = 0, 1, 3  # 2 is a usage error
 BATCH_SIZE = 200  # packages per request
+MAX_SUMMARY_LENGTH = 200
 LIMITS = http_client.Limits(total_seconds=30)
 
 
@@ -44,7 +45,11 @@ class AuditReport:
 
 def audit_packages(packages: Sequence[Package] | None = None) -> AuditReport:
     """Look up advisories for `packages`, or for all installed packages by default."""
-    packages = list_installed_packages() if packages is None else packages
+    if packages is None:
+        packages = list_installed_packages()
+    if not packages:
+        return AuditReport((Finding(NOT_AUDITED, "No packages to audit."),), EXIT_INCOMPLETE)
+
     findings: list[Finding] = []
     for package in packages:
         if package.skip_reason:
@@ -54,16 +59,14 @@ def audit_packages(packages: Sequence[Package] | None = None) -> AuditReport:
     auditable = [package for package in packages if not package.skip_reason]
     for start in range(0, len(auditable), BATCH_SIZE):
         findings += _audit_batch(auditable[start : start + BATCH_SIZE])
+    if not findings:
+        message = f"Audited {len(auditable)} packages against {_get_advisory_host()}: no known vulnerabilities."
+        findings.append(Finding(OK, message))
+
     levels = {finding.level for finding in findings}
-    if not levels and auditable:
-        findings.append(
-            Finding(OK, f"Audited {len(auditable)} packages against {_get_advisory_host()}: no known vulnerabilities.")
-        )
-    elif not levels:
-        findings.append(Finding(NOT_AUDITED, "No packages to audit."))
     if ERROR in levels:
         exit_code = EXIT_VULNERABLE
-    elif NOT_AUDITED in levels or not auditable:
+    elif NOT_AUDITED in levels:
         exit_code = EXIT_INCOMPLETE
     else:
         exit_code = EXIT_CLEAN
@@ -72,21 +75,23 @@ def audit_packages(packages: Sequence[Package] | None = None) -> AuditReport:
 
 def list_installed_packages() -> list[Package]:
     """Return every importable package once, sorted by name."""
-    by_name = {
-        package.name.lower(): package for distribution in distributions() if (package := _build_package(distribution))
-    }
+    by_name = {}
+    for distribution in distributions():
+        if package := _build_package(distribution):
+            by_name[package.name.lower()] = package
     return [by_name[name] for name in sorted(by_name)]
 
 
 def _build_package(distribution: Distribution) -> Package | None:
-    name, version = distribution.metadata["Name"] or "", distribution.version or ""
+    name = distribution.metadata["Name"] or ""
+    version = distribution.version or ""
     if not name:
         return None
     if name == "rollback-portal":
         return None  # our own package
     if not version:
         return Package(name, "?", skip_reason="the package metadata has no version.")
-    if distribution.read_text("direct_url.json"):
+    if distribution.read_text("direct_url.json"):  # written for an install from a URL or a local path (PEP 610)
         return Package(name, version, skip_reason="advisories only cover packages installed from PyPI.")
     return Package(name, version)
 
@@ -135,10 +140,13 @@ def _describe_advisory(package: Package, advisory_id: str) -> str:
         advisory = _request_json("GET", f"/v1/vulns/{quote(advisory_id, safe='')}")
     except ProviderError:
         advisory = {}
-    advisory = advisory if isinstance(advisory, dict) else {}
+    if not isinstance(advisory, dict):
+        advisory = {}
     if advisory.get("withdrawn"):
         return ""
-    summary = str(advisory.get("summary") or "details unavailable").splitlines()[0][:200]
+    full_summary = str(advisory.get("summary") or "details unavailable")
+    first_line = full_summary.splitlines()[0]
+    summary = first_line[:MAX_SUMMARY_LENGTH]
     fixed_versions = sorted(set(_iter_fixed_versions(advisory, package.name)))
     advice = f" Fixed in {', '.join(fixed_versions)}." if fixed_versions else ""
     return f"{package.name} {package.version} has a known vulnerability ({advisory_id}): {summary}.{advice}"
@@ -146,9 +154,14 @@ def _describe_advisory(package: Package, advisory_id: str) -> str:
 
 def _iter_fixed_versions(advisory: dict[str, Any], package_name: str) -> Iterator[str]:
     for affected in advisory.get("affected") or []:
-        if str(affected.get("package", {}).get("name", "")).lower() == package_name.lower():
-            for version_range in affected.get("ranges") or []:
-                yield from (str(event["fixed"]) for event in version_range.get("events") or [] if "fixed" in event)
+        affected_package = affected.get("package", {})
+        affected_name = str(affected_package.get("name", ""))
+        if affected_name.lower() != package_name.lower():
+            continue
+        for version_range in affected.get("ranges") or []:
+            for event in version_range.get("events") or []:
+                if "fixed" in event:
+                    yield str(event["fixed"])
 
 
 def _request_json(method: str, path: str, body: bytes = b"") -> Any:

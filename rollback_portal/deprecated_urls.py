@@ -271,19 +271,19 @@ class DeprecatedUrlMiddleware(MiddlewareMixin):
     """Serves a deprecated path with its successor's view. Must precede all middleware that reads the path."""
 
     def process_request(self, request: Any) -> None:
-        """Rewrite a deprecated path.
+        """Rewrite a deprecated path to the standard one.
 
-        Idempotency keys are matched on the released path, so a retry is recognised on either path and across an
-        upgrade.
+        Also set `request.released_path` to the endpoint's path before it was renamed. Idempotency keys are matched on
+        that path, so a retry is recognised on either path and across an upgrade.
         """
         script_name = request.path.removesuffix(request.path_info)
         if standard_path := TO_STANDARD.rewrite(without_base_path(request.path_info)):
             request.path_info = with_base_path(standard_path)
             request.path = script_name + request.path_info
             request.uses_deprecated_path = True
-        if "Idempotency-Key" in request.headers and (
-            released_path := TO_RELEASED.rewrite(without_base_path(request.path_info))
-        ):
+        if "Idempotency-Key" not in request.headers:
+            return
+        if released_path := TO_RELEASED.rewrite(without_base_path(request.path_info)):
             request.released_path = script_name + with_base_path(released_path)
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
@@ -291,21 +291,24 @@ class DeprecatedUrlMiddleware(MiddlewareMixin):
         if getattr(request, "uses_deprecated_path", False):
             link = f'<{escape_uri_path(request.path)}>; rel="successor-version"'
             response["Deprecation"] = DEPRECATED_SINCE
-            response["Link"] = f"{response['Link']}, {link}" if response.has_header("Link") else link
+            if response.has_header("Link"):
+                link = f"{response['Link']}, {link}"
+            response["Link"] = link
         return response
 
 
 def add_deprecated_operations(document: dict[str, Any]) -> None:
-    """Add each deprecated API path to the OpenAPI document, as a copy of its successor with the released IDs."""
+    """Add each deprecated API path to the OpenAPI document, as a copy of its successor with the old operation IDs."""
     api_root = with_base_path(API_ROOT)
     for path in API_PATHS:
-        document["paths"][api_root + path.old] = {
-            method: {
-                **copy.deepcopy(operation),
-                "operationId": path.operation_ids[operation["operationId"]],
-                "description": f"Deprecated. Use `{method.upper()} {API_ROOT}{path.new}`.",
-                "deprecated": True,
-            }
-            for method, operation in document["paths"][api_root + path.new].items()
-            if operation["operationId"] in path.operation_ids
-        }
+        current_operations = document["paths"][api_root + path.new]
+        deprecated_operations = {}
+        for method, operation in current_operations.items():
+            if old_operation_id := path.operation_ids.get(operation["operationId"]):
+                deprecated_operations[method] = {
+                    **copy.deepcopy(operation),
+                    "operationId": old_operation_id,
+                    "description": f"Deprecated. Use `{method.upper()} {API_ROOT}{path.new}`.",
+                    "deprecated": True,
+                }
+        document["paths"][api_root + path.old] = deprecated_operations

@@ -14,10 +14,12 @@ ROOT = BUNDLED_ROOT if INSTALLED else PACKAGE.parent
 
 def format_command(command: str) -> str:
     """Return the command line that a user types for `demo`, `up` or `portal` with its arguments."""
-    words = command.split()
-    if (ROOT / "bin" / words[0]).exists():
+    script, *arguments = command.split()
+    if (ROOT / "bin" / script).exists():  # running from a checkout
         return f"bin/{command}"
-    arguments = words[1:] if command.startswith("portal") else words
+    # In an installed package, `rollback-portal` replaces `portal`, and `demo` and `up` are its subcommands.
+    if not command.startswith("portal"):
+        arguments.insert(0, script)
     return " ".join(["rollback-portal", *arguments])
 
 
@@ -30,6 +32,8 @@ def get_default_data_dirs() -> DataDirs:
     """Return the default data directories of an installation and of a demo."""
     if not INSTALLED:
         return DataDirs(ROOT / ".data", ROOT / ".data-demo")
-    xdg_data_home = Path(os.environ.get("XDG_DATA_HOME", ""))  # the XDG spec ignores relative paths
-    base_dir = (xdg_data_home if xdg_data_home.is_absolute() else Path.home() / ".local" / "share") / "rollback-portal"
+    data_home = Path(os.environ.get("XDG_DATA_HOME", ""))
+    if not data_home.is_absolute():  # the XDG spec ignores relative paths
+        data_home = Path.home() / ".local" / "share"
+    base_dir = data_home / "rollback-portal"
     return DataDirs(base_dir / "data", base_dir / "demo")

@@ -53,7 +53,10 @@ class Review:
 
 
 def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
-    """Propose a rollback. If no other approval is needed this starts it, so accept its losses and risks first."""
+    """Propose a rollback, or a coordinated rollback with --stage.
+
+    A rollback that needs no other approval starts at once, so the user may be asked to accept its data loss and risks.
+    """
     incident = lookup.resolve_incident(portal, args.incident)
     inputs = _parse_inputs(args.input)
     if args.stage:
@@ -61,9 +64,10 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
         group: RollbackGroup = portal.post(f"/incidents/{incident['id']}/rollback-groups", {"stages": stages})
         return group
     location = {"service": args.service, "environment": args.environment}
+    playbook = args.playbook or _choose_playbook(portal, incident, location)
     body = {
         **location,
-        "playbook": args.playbook or _choose_playbook(portal, incident, location),
+        "playbook": playbook,
         "target": args.target,
         "reason": args.reason,
         "inputs": inputs,
@@ -85,7 +89,8 @@ def _choose_playbook(portal: PortalClient, incident: Incident, location: dict[st
 def _format_option(option: RecoveryOption) -> str:
     duration = "no time estimate"
     if option["run_minutes"] is not None:
-        duration = f"{option['approval_minutes'] + option['run_minutes']}m including approval"
+        total_minutes = option["approval_minutes"] + option["run_minutes"]
+        duration = f"{total_minutes}m including approval"
     data_loss = option["data_loss_description"] or "none"
     return f"{option['playbook']}  ({duration}; {option['approvers']}; data loss: {data_loss})"
 
@@ -106,13 +111,17 @@ def format_proposal(rollback: Rollback | RollbackGroup) -> str:
         return groups.format_proposal(rollback)
     reference = rollback["reference"]
     target_notes = [finding["text"] for finding in rollback.get("findings", ()) if _is_about_target(finding)]
-    impact = "".join(f"{line}\n" for line in (*target_notes, *iter_impact_lines(rollback)))
-    return (
-        f"{format_title(rollback)}: "
-        f"{format_status(rollback['approvals'], rollback['state'])}.\n{impact}{rollback['html_url']}\n"
-        f"Next: {format_command(f'portal watch {reference}')}. Approvers: "
-        f"{format_command(f'portal approve {reference}')}."
-    )
+    status = format_status(rollback["approvals"], rollback["state"])
+    watch_command = format_command(f"portal watch {reference}")
+    approve_command = format_command(f"portal approve {reference}")
+    lines = [
+        f"{format_title(rollback)}: {status}.",
+        *target_notes,
+        *iter_impact_lines(rollback),
+        rollback["html_url"],
+        f"Next: {watch_command}. Approvers: {approve_command}.",
+    ]
+    return "\n".join(lines)
 
 
 def _is_about_target(finding: Finding) -> bool:
@@ -129,22 +138,25 @@ def format_status(approvals: Approvals, state: str) -> str:
     """Return the approval count and the missing roles, or the state once approval is over."""
     if state not in {"awaiting_approval", "open"}:
         return STATE_LABELS.get(state, state)
-    required_count = sum(slot["needed"] for slot in approvals["required"])
+    approver_slots = approvals["required"]
+    required_count = sum(slot["needed"] for slot in approver_slots)
     approving_votes = [vote for vote in approvals["given"] if vote["decision"] == "approve"]
     approving_roles = [vote["role"] for vote in approving_votes]
-    missing_roles = [
-        slot["role"].replace("|", " or ") for slot in approvals["required"] if _is_unfilled(slot, approving_roles)
-    ]
+    unfilled_slots = [slot for slot in approver_slots if _is_unfilled(slot, approving_roles)]
+    # A slot's role can list alternatives, such as "sre|owner".
+    missing_roles = " and ".join(slot["role"].replace("|", " or ") for slot in unfilled_slots)
     deadline = approvals["due_at"] or approvals["expires_at"]
     return sanitise(
-        f"{len(approving_votes)} of {required_count} approvals, waiting for {' and '.join(missing_roles)}, "
+        f"{len(approving_votes)} of {required_count} approvals, waiting for {missing_roles}, "
         f"due {format_time(deadline)}"
     )
 
 
 def _is_unfilled(slot: RequiredRole, approving_roles: list[str]) -> bool:
     """Whether an approver slot needs more approvals. Its `role` may list alternatives separated by "|"."""
-    return sum(role in slot["role"].split("|") for role in approving_roles) < slot["needed"]
+    eligible_roles = slot["role"].split("|")
+    matching_roles = [role for role in approving_roles if role in eligible_roles]
+    return len(matching_roles) < slot["needed"]
 
 
 def approve(portal: PortalClient, args: Namespace) -> VoteSubject:
@@ -157,9 +169,12 @@ def approve(portal: PortalClient, args: Namespace) -> VoteSubject:
         )
     heading = f"{review.title}, requested by {subject['requester']}"
     print_message("\n".join([heading, *review.details, subject["html_url"]]))
+
     decision = "reject" if args.reject else "approve"
-    needs_acceptance = decision == "approve" and (subject["losses"] or subject.get("risks") or subject["confirm"])
-    if is_interactive() and not args.yes and not needs_acceptance:
+    # Accepting data loss or risks has its own prompts, which replace the generic confirmation.
+    needs_acceptance = decision == "approve" and _requires_acceptance(subject)
+    skip_confirmation = args.yes or needs_acceptance
+    if is_interactive() and not skip_confirmation:
         reply = prompt(f"{decision.capitalize()} this request? Type yes to confirm:")
         if reply != "yes":
             raise UsageError("Cancelled. No decision was recorded.")
@@ -168,12 +183,17 @@ def approve(portal: PortalClient, args: Namespace) -> VoteSubject:
     return result
 
 
+def _requires_acceptance(subject: VoteSubject) -> bool:
+    """Return True if an approver must accept data loss or risks, or type the service name."""
+    return bool(subject["losses"] or subject.get("risks") or subject["confirm"])
+
+
 def _load_review(portal: PortalClient, reference: str | None) -> Review:
     """Load the named rollback, or else a pending request that the user chooses."""
     if reference is None:
         approval_request = _choose_request(portal)
         reference = _find_rollback_id(portal, approval_request)
-        if reference is None:
+        if reference is None:  # no rollback matches, so vote on the request itself
             facts = [f"  {fact['label']}: {fact['text']}" for fact in approval_request.get("facts", ())]
             path = f"/approvals/{approval_request['id']}/votes"
             return Review(approval_request, approval_request["title"], facts, path)
@@ -181,7 +201,8 @@ def _load_review(portal: PortalClient, reference: str | None) -> Review:
     if groups.is_group(rollback):
         return _load_group_review(portal, rollback)
     if membership := rollback.get("group"):  # a member is only approved with its group
-        return _load_group_review(portal, portal.get(f"/rollback-groups/{membership['id']}"))
+        group = portal.get(f"/rollback-groups/{membership['id']}")
+        return _load_group_review(portal, group)
     plan_lines = [f"  {line}" for line in iter_plan_lines(rollback)]
     details = [*_describe_situation(portal, rollback), *iter_impact_lines(rollback), *plan_lines]
     return Review(rollback, format_title(rollback), details, f"/rollbacks/{rollback['id']}/approvals")
@@ -207,7 +228,7 @@ def _find_rollback_id(portal: PortalClient, approval_request: ApprovalRequest) -
     if approval_request["kind"] != "rollback.start":
         return None
     for run in portal.paginate("/rollbacks", state="awaiting_approval"):
-        plan_owner = run.get("group") or run
+        plan_owner = run.get("group") or run  # a member of a coordinated rollback is approved by its group's plan
         if plan_owner["plan_hash"] == approval_request["plan_hash"]:
             return str(run["id"])
     return None
@@ -218,11 +239,12 @@ def _describe_situation(portal: PortalClient, rollback: Rollback) -> list[str]:
     incident = portal.get(f"/incidents/{rollback['incident']}")
     environments = portal.get(f"/services/{rollback['service']}")["environments"]
     live = next((entry["live"] for entry in environments if entry["name"] == rollback["environment"]), None)
+    live_version = groups.format_live_release(live) if live else "unknown"
     error_percent = incident.get("error_percent")
     error_rate = "unknown (no recent data)" if error_percent is None else f"{error_percent:.3g}%"
     return [
         f"Incident: {lookup.format_incident(incident)}",
-        f"Live version: {groups.format_live_release(live) if live else 'unknown'}",
+        f"Live version: {live_version}",
         f"Error rate: {error_rate}",
     ]
 
@@ -235,9 +257,9 @@ def _format_request(approval_request: ApprovalRequest) -> str:
 def format_vote_result(subject: VoteSubject) -> str:
     if groups.is_group(subject):
         status = groups.format_status(subject)
-    elif "approvals" in subject:
+    elif "approvals" in subject:  # a single rollback
         status = format_status(subject["approvals"], subject["state"])
-    else:
+    else:  # an approval request, which has the approval fields at its top level
         status = format_status(subject, subject["state"])
     return f"Decision recorded: {status}.\n{subject['html_url']}"
 
@@ -259,19 +281,25 @@ def _post_with_acceptance(portal: PortalClient, path: str, body: Mapping[str, ob
 def _prompt_for_acceptance(rejection: RejectedError, args: Namespace) -> dict[str, object]:
     """Prompt for the `accepts` and `confirm` fields. Raises UsageError if there is no terminal."""
     problem = rejection.problem
-    statements, confirm = problem.get("required", []), problem.get("confirm", "")
-    needs_service_name = bool(confirm) and args.confirm.casefold() != confirm.casefold()
+    statements = problem.get("required", [])  # the data loss and risks to accept
+    service_name = problem.get("confirm", "")  # empty unless the user must type it
+    needs_service_name = bool(service_name) and args.confirm.casefold() != service_name.casefold()
     if not is_interactive():
         options = [f"--accept {shlex.quote(statement)}" for statement in statements]
         if needs_service_name:
-            options.append(f"--confirm {shlex.quote(confirm)}")
+            options.append(f"--confirm {shlex.quote(service_name)}")
+        option_lines = " \\\n  ".join(options)
         raise UsageError(
             "Confirmation required. Nothing was changed. Review the consequences, then run the command again "
-            "with:\n  " + " \\\n  ".join(options)
+            f"with:\n  {option_lines}"
         )
+
     for statement in statements:
         label = "Risk" if statement in problem.get("risks", ()) else "Data loss"
-        if prompt(f"{label}: {statement}\nType yes to accept:") != "yes":
+        reply = prompt(f"{label}: {statement}\nType yes to accept:")
+        if reply != "yes":
             raise UsageError("Cancelled. Nothing was changed.")
-    confirmation = prompt(f"Type the service name ({confirm}) to confirm:") if needs_service_name else args.confirm
+    confirmation = args.confirm
+    if needs_service_name:
+        confirmation = prompt(f"Type the service name ({service_name}) to confirm:")
     return {"accepts": [*args.accept, *statements], "confirm": confirmation}

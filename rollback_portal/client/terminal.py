@@ -36,11 +36,13 @@ def format_table(headers: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     table = [headers]
     for row in rows:
         table.append([sanitise(cell) for cell in row])
-    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    columns = zip(*table, strict=True)
+    widths = [max(map(len, column)) for column in columns]
     lines = []
     for row in table:
         padded_cells = [cell.ljust(width) for cell, width in zip(row, widths, strict=True)]
-        lines.append(fit_to_width("  ".join(padded_cells).rstrip()))
+        line = "  ".join(padded_cells).rstrip()
+        lines.append(fit_to_width(line))
     return "\n".join(lines)
 
 
@@ -50,22 +52,26 @@ def format_time(timestamp: str | None, *, seconds: bool = False) -> str:
         return ""
     local_time = datetime.fromisoformat(timestamp).astimezone()
     time_format = "%H:%M:%S" if seconds else "%H:%M"
-    return local_time.strftime(
-        time_format if local_time.date() == datetime.now().astimezone().date() else f"%d %b {time_format}"
-    )
+    today = datetime.now().astimezone().date()
+    if local_time.date() != today:
+        time_format = f"%d %b {time_format}"
+    return local_time.strftime(time_format)
 
 
 def parse_time(text: str) -> str:
-    """Add the local time zone to an ISO timestamp without one, or to a time of day, meaning its latest occurrence.
+    """Convert an ISO timestamp or a time of day to an ISO timestamp with the local time zone.
 
-    Any other text is returned unchanged for the portal to parse.
+    A time of day means its most recent occurrence. Any other text is returned unchanged for the portal to parse.
     """
     text = text.strip()
     try:
         if TIME_OF_DAY_RE.fullmatch(text):
             now = datetime.now()
-            time_of_day = time.fromisoformat(text if text[2] == ":" else f"0{text}")
-            day = now.date() if time_of_day <= now.time() else now.date() - timedelta(days=1)
+            hour, _, minutes_and_seconds = text.partition(":")
+            time_of_day = time.fromisoformat(f"{hour.zfill(2)}:{minutes_and_seconds}")
+            day = now.date()
+            if time_of_day > now.time():
+                day -= timedelta(days=1)
             return datetime.combine(day, time_of_day).astimezone().isoformat()
         return datetime.fromisoformat(text).astimezone().isoformat()
     except (ValueError, OverflowError):
@@ -74,13 +80,17 @@ def parse_time(text: str) -> str:
 
 def format_age(timestamp: str) -> str:
     """Format the time since a timestamp in its largest unit: `40s`, `3m`, `2h` or `5 days`."""
-    seconds = max(int((datetime.now(UTC) - datetime.fromisoformat(timestamp)).total_seconds()), 0)
+    age = datetime.now(UTC) - datetime.fromisoformat(timestamp)
+    seconds = max(int(age.total_seconds()), 0)
     if seconds < 60:
         return f"{seconds}s"
-    minutes, hours = seconds // 60, seconds // 3600
+    minutes = seconds // 60
     if minutes < 60:
         return f"{minutes}m"
-    return f"{hours}h" if hours < 48 else f"{hours // 24} days"
+    hours = minutes // 60
+    if hours < 48:
+        return f"{hours}h"
+    return f"{hours // 24} days"
 
 
 def is_interactive() -> bool:

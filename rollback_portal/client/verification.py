@@ -49,7 +49,8 @@ def parse_duration(text: str) -> int:
     match = DURATION_RE.fullmatch(text)
     if match is None:
         raise ArgumentTypeError(f"expected a duration such as 90s, 45m or 2h, not {text!r}")
-    return int(match[1]) * SECONDS_BY_UNIT[match[2]]
+    amount, unit = match.groups()
+    return int(amount) * SECONDS_BY_UNIT[unit]
 
 
 def verify(portal: PortalClient, args: Namespace) -> VerificationResult:
@@ -78,7 +79,7 @@ def format_result(deployment: VerificationResult) -> str:
 
 
 def _find_override(deployment: VerificationResult) -> str:
-    """Return why a verified release is bad after all: an incident, a rollback or a user's mark. Otherwise ""."""
+    """Return why a release that passed verification now counts as bad, such as a later rollback, or "" if none."""
     if deployment["verification"]["state"] != VERIFIED:
         return ""
     target_status = deployment["target_status"]
@@ -86,7 +87,7 @@ def _find_override(deployment: VerificationResult) -> str:
 
 
 def _fetch_deployment(portal: PortalClient, args: Namespace) -> VerificationResult:
-    # The names are stored, so that a service or environment is chosen only once while waiting.
+    # Save the resolved names in `args`, so that repeated polls do not prompt the user again.
     args.service, args.environment = lookup.resolve_environment(portal, args.service, args.environment)
     deployment: VerificationResult = portal.get(
         "/verification", service=args.service, environment=args.environment, version=args.version, commit=args.commit

@@ -32,15 +32,18 @@ def watch(portal: PortalClient, args: Namespace) -> bool:
     for event in portal.paginate(f"/incidents/{target.incident['id']}/timeline"):
         backlog.append(event)
         last_seq = event["seq"]
-    screen.show([*backlog], target.format_status_lines())
+    screen.show(list(backlog), target.format_status_lines())
     if target.is_finished:
         return target.has_succeeded
+
+    # An update is an event, None for a heartbeat, or the error that interrupted the stream.
     for update in _stream_with_reconnect(portal, target, last_seq):
         if isinstance(update, UnavailableError):
             screen.show([], [f"Reconnecting: {update}", *target.format_status_lines()])
             continue
         target.refresh(has_new_event=update is not None)
-        screen.show([update] if update else [], target.format_status_lines())
+        new_events = [update] if update else []
+        screen.show(new_events, target.format_status_lines())
         if target.is_finished:
             break
     return target.has_succeeded
@@ -54,6 +57,7 @@ class WatchTarget:
         self._rollback_path: str | None = None  # set if the user named a rollback
         self.rollback: Rollback | RollbackGroup | None = None
         self.incident: Incident
+        # RB-7 names a rollback and CR-3 a coordinated rollback. Any other reference names an incident.
         if reference and reference.upper().startswith(("RB-", "CR-")):
             self.rollback = lookup.resolve_rollback(portal, reference)
             collection = "rollback-groups" if groups.is_group(self.rollback) else "rollbacks"
@@ -61,13 +65,17 @@ class WatchTarget:
             self.incident = portal.get(f"/incidents/{self.rollback['incident']}")
         else:
             self.incident = lookup.resolve_incident(portal, reference)
-        self._refreshed_at, self._is_stale = 0.0, True
+        self._refreshed_at = 0.0
+        self._is_stale = True
         self.refresh(has_new_event=True)
 
     def refresh(self, has_new_event: bool) -> None:
         """Reload the status if it is stale. Throttled: a skipped reload happens at the next event or heartbeat."""
-        self._is_stale = self._is_stale or has_new_event
-        if not self._is_stale or time.monotonic() - self._refreshed_at < MIN_REFRESH_SECONDS:
+        if has_new_event:
+            self._is_stale = True
+        if not self._is_stale:
+            return
+        if time.monotonic() - self._refreshed_at < MIN_REFRESH_SECONDS:
             return
         try:
             self.incident = self._portal.get(f"/incidents/{self.incident['id']}")
@@ -75,16 +83,20 @@ class WatchTarget:
             self.rollback = self._portal.get(rollback_path) if rollback_path else None
         except UnavailableError:
             return  # the stream reports the outage and reconnects
-        self._refreshed_at, self._is_stale = time.monotonic(), False
+        self._refreshed_at = time.monotonic()
+        self._is_stale = False
 
     def _get_latest_rollback_path(self) -> str | None:
         try:
             runs = self._portal.get("/rollbacks", incident=self.incident["id"], limit=1)["items"]
         except RejectedError:  # stakeholders may not read rollbacks
             return None
-        if runs and runs[0].get("group"):
-            return f"/rollback-groups/{runs[0]['group']['id']}"
-        return f"/rollbacks/{runs[0]['id']}" if runs else None
+        if not runs:
+            return None
+        latest_run = runs[0]
+        if group := latest_run.get("group"):
+            return f"/rollback-groups/{group['id']}"
+        return f"/rollbacks/{latest_run['id']}"
 
     @property
     def is_finished(self) -> bool:
@@ -96,10 +108,13 @@ class WatchTarget:
     @property
     def has_succeeded(self) -> bool:
         """Whether the named rollback succeeded. Always true when watching an incident."""
-        return self.rollback["state"] == "succeeded" if self._rollback_path and self.rollback else True
+        if self._rollback_path and self.rollback:
+            return self.rollback["state"] == "succeeded"
+        return True
 
     def format_status_lines(self) -> list[str]:
-        lines = [f"{lookup.format_incident(self.incident)} ({self.incident['state'].replace('_', ' ')})"]
+        state = self.incident["state"].replace("_", " ")
+        lines = [f"{lookup.format_incident(self.incident)} ({state})"]
         if self.rollback is None:
             return lines
         if groups.is_group(self.rollback):
@@ -109,16 +124,19 @@ class WatchTarget:
 
 def run_lines(run: Rollback) -> list[str]:
     """Return a run's state and steps, followed by a summary if it is stuck, failed or was cancelled."""
-    lines = [f"{format_title(run)}: {format_status(run['approvals'], run['state'])}"]
+    status = format_status(run["approvals"], run["state"])
+    lines = [f"{format_title(run)}: {status}"]
     for step in run["steps"]:
-        not_run = run["state"] in FINAL_STATES and step["state"] == "pending"
-        message = step["message"] or ("Not run" if not_run else "")
-        lines.append(
-            f"  {STEP_SYMBOLS.get(step['state'], '·')} {step['position']:2}  {step['name']}  {message}".rstrip()
-        )
+        never_started = run["state"] in FINAL_STATES and step["state"] == "pending"
+        default_message = "Not run" if never_started else ""
+        message = step["message"] or default_message
+        symbol = STEP_SYMBOLS.get(step["state"], "·")
+        line = f"  {symbol} {step['position']:2}  {step['name']}  {message}"
+        lines.append(line.rstrip())
     if failure := run.get("failure_summary"):
         lines += _format_failure(failure)
-    elif run["state"] in {"needs_operator", "failed", "cancelled"}:  # withdrawn before approval, or an older portal
+    elif run["state"] in {"needs_operator", "failed", "cancelled"}:
+        # There is no summary if the run was withdrawn before approval, or if the portal is an older version.
         lines += [run["reason"], run["html_url"]]
     return lines
 
@@ -127,8 +145,10 @@ def _format_failure(failure: FailureSummary) -> list[str]:
     lines = list(failure["lines"])
     if failure["connection_url"]:
         lines.append(f"Connection: {failure['connection_url']}")
-    if labels := [option["label"] for option in failure["options"] if not option["unavailable_reason"]]:
-        lines += [f"Options: {', '.join(labels)}", f"Action needed: {failure['html_url']}"]
+    available_options = [option for option in failure["options"] if not option["unavailable_reason"]]
+    if available_options:
+        labels = ", ".join(option["label"] for option in available_options)
+        lines += [f"Options: {labels}", f"Action needed: {failure['html_url']}"]
     return [sanitise(line) for line in lines]
 
 
@@ -136,30 +156,45 @@ class Screen:
     """Prints events. On a terminal, the status lines below them are redrawn each time."""
 
     def __init__(self, *, as_json: bool) -> None:
-        self._as_json, self._is_live = as_json, sys.stdout.isatty() and not as_json
+        self._as_json = as_json
+        self._is_live = sys.stdout.isatty() and not as_json
         self._status_height = 0
         self._last_status: Sequence[str] = ()
 
     def show(self, events: Sequence[Event], status_lines: Sequence[str]) -> None:
         """Print new events and the current status."""
         if self._as_json:
-            lines = [json.dumps(event, ensure_ascii=False) for event in events]
-        else:
-            lines = [
-                f"{format_time(event['occurred_at'], seconds=True)}  {sanitise(event['text'])}" for event in events
-            ]
-        if not self._is_live:
-            headlines = [line for line in status_lines if not line.startswith(" ")]  # events already cover the steps
-            new_headlines = [] if self._as_json else [line for line in headlines if line not in self._last_status]
-            self._last_status = status_lines
-            self._write([*lines, *new_headlines])
+            self._write([json.dumps(event, ensure_ascii=False) for event in events])
             return
+        event_lines = []
+        for event in events:
+            timestamp = format_time(event["occurred_at"], seconds=True)
+            event_lines.append(f"{timestamp}  {sanitise(event['text'])}")
+        if self._is_live:
+            self._redraw(event_lines, status_lines)
+        else:
+            self._append(event_lines, status_lines)
+
+    def _append(self, event_lines: Sequence[str], status_lines: Sequence[str]) -> None:
+        """Print the events and the status lines that have changed, for output that cannot be redrawn."""
+        # Skip the indented lines: they list the steps, which the events already cover.
+        headlines = [line for line in status_lines if not line.startswith(" ")]
+        new_headlines = [line for line in headlines if line not in self._last_status]
+        self._last_status = status_lines
+        self._write([*event_lines, *new_headlines])
+
+    def _redraw(self, event_lines: Sequence[str], status_lines: Sequence[str]) -> None:
+        """Erase the previous status, print the events, then print as much of the new status as fits the terminal."""
         max_rows = shutil.get_terminal_size().lines - 2
-        visible_status = [fit_to_width(sanitise(line).replace("\n", " ")) for line in ["", *status_lines][:max_rows]]
+        rows = ["", *status_lines]  # a blank line separates the status from the events
+        visible_status = []
+        for row in rows[:max_rows]:
+            single_line = sanitise(row).replace("\n", " ")
+            visible_status.append(fit_to_width(single_line))
         # ANSI escapes: move the cursor up over the previous status, then clear to the end of the screen.
         erase_sequence = f"\x1b[{self._status_height}A\x1b[J" if self._status_height else ""
         self._status_height = len(visible_status)
-        self._write([*lines, *visible_status], erase_sequence)
+        self._write([*event_lines, *visible_status], erase_sequence)
 
     def _write(self, lines: Sequence[str], erase_sequence: str = "") -> None:
         if lines or erase_sequence:
@@ -172,22 +207,25 @@ def _stream_with_reconnect(
 ) -> Iterator[Event | UnavailableError | None]:
     """Yield events, None for heartbeats, and the error while reconnecting with exponential backoff.
 
-    If the incident is merged, the stream continues with its survivor.
+    `after` is the sequence number of the last event seen. If the incident is merged into another, follow that one.
     """
-    delay, was_disconnected = MIN_RECONNECT_SECONDS, False
+    delay = MIN_RECONNECT_SECONDS
+    was_disconnected = False
     while True:
         incident_id = target.incident["id"]
         try:
             for event in portal.stream(f"/incidents/{incident_id}/stream", after):
-                delay, was_disconnected = MIN_RECONNECT_SECONDS, False
-                after = event["seq"] if event else after
+                delay = MIN_RECONNECT_SECONDS
+                was_disconnected = False
+                if event:
+                    after = event["seq"]
                 yield event
-                if target.incident["id"] != incident_id:
+                if target.incident["id"] != incident_id:  # the caller refreshed the target and found it merged
                     break
         except RejectedError as rejection:
             if rejection.problem.get("status") != MOVED_STATUS:
                 raise
-            target.incident = portal.get(f"/incidents/{incident_id}")
+            target.incident = portal.get(f"/incidents/{incident_id}")  # get() follows the merge
         except UnavailableError as error:
             if was_disconnected:  # streams end routinely; the first retry is immediate
                 yield error
