@@ -5,6 +5,8 @@ The counters are allauth's and live in the Postgres-backed cache, so losing Valk
 
 from __future__ import annotations
 
+from itertools import chain
+
 from allauth.account.adapter import get_adapter
 from django.core.exceptions import PermissionDenied
 from django.forms import BaseForm
@@ -27,8 +29,10 @@ def get_client_ip(request: HttpRequest) -> str:
 
 def apply_rate_limit_status(response: HttpResponse, form: BaseForm | None) -> HttpResponse:
     """Set status 429 and Retry-After on the response if `form` has a rate limit error."""
-    error_lists = form.errors.as_data().values() if form is not None else ()
-    if any(error.code == RATE_LIMIT_ERROR_CODE for errors in error_lists for error in errors):
+    if form is None:
+        return response
+    errors = chain.from_iterable(form.errors.as_data().values())
+    if any(error.code == RATE_LIMIT_ERROR_CODE for error in errors):
         response.status_code = 429
         response["Retry-After"] = str(RETRY_AFTER_SECONDS)
     return response

@@ -48,7 +48,8 @@ class ReauthenticationRequiredError(ForbiddenError):
 
     def __init__(self, next_url: str, *, keep: bool = True) -> None:
         super().__init__("You last signed in more than 5 minutes ago. Nothing was changed. Sign in again to continue.")
-        self.next_url, self.save_form = next_url, keep
+        self.next_url = next_url
+        self.save_form = keep
 
 
 def has_recent_sign_in(request: HttpRequest) -> bool:
@@ -83,7 +84,8 @@ def redirect_to_reauthentication(request: HttpRequest, error: ReauthenticationRe
         for name in UNSAVED_FIELDS:
             form_data.pop(name, None)
         request.session[PENDING_FORM_KEY] = {"path": request.path, "form": form_data.urlencode()}
-    url = f"{reverse('account_reauthenticate')}?{urlencode({'next': error.next_url})}"
+    query = urlencode({"next": error.next_url})
+    url = f"{reverse('account_reauthenticate')}?{query}"
     if request.headers.get("HX-Request") == "true":
         return HttpResponse(status=204, headers={"HX-Redirect": url})
     return redirect(url)
@@ -110,8 +112,8 @@ def get_methods(user: Any) -> ReauthenticationMethods:
     factor_types = set(Authenticator.objects.filter(user=user).values_list("type", flat=True))
     availability = {
         "password": user.has_usable_password(),
-        "code": bool(factor_types - {Authenticator.Type.WEBAUTHN}),
-        "credential": Authenticator.Type.WEBAUTHN in factor_types,
+        "code": any(factor_type != Authenticator.Type.WEBAUTHN for factor_type in factor_types),
+        "credential": Authenticator.Type.WEBAUTHN in factor_types,  # a passkey
     }
     form_fields = tuple(name for name, available in availability.items() if available)
     sso_provider = settings.SINGLE_SIGN_ON
@@ -119,9 +121,10 @@ def get_methods(user: Any) -> ReauthenticationMethods:
         return ReauthenticationMethods(form_fields, sso_provider=None)
     if sso_provider.supports_reauthentication:
         return ReauthenticationMethods(form_fields, sso_provider=sso_provider)
-    return ReauthenticationMethods(
-        form_fields, sso_provider=None, silent_sso_provider=None if form_fields else sso_provider
-    )
+    if form_fields:
+        return ReauthenticationMethods(form_fields, sso_provider=None)
+    # The user's only sign-in method is a provider that never prompts for credentials again.
+    return ReauthenticationMethods(form_fields, sso_provider=None, silent_sso_provider=sso_provider)
 
 
 def may_enrol_first_factor(request: HttpRequest) -> bool:

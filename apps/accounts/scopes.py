@@ -52,7 +52,9 @@ def get_scope(instance: Any) -> Scope:
         return get_scope(instance.environment)
     for name in PARENT_FIELDS:
         parent = getattr(instance, name, None)
-        if parent is not None and (scope := get_scope(parent)):
+        if parent is None:
+            continue
+        if scope := get_scope(parent):
             return scope
     return ORGANISATION_SCOPE
 

@@ -14,7 +14,8 @@ from apps.core.pickers.picker import MAX_QUERY_LENGTH, MAX_SUGGESTIONS
 @require_GET
 def search(request: Request, name: str) -> HttpResponse:
     """Return the choices that match the query, limited to those the form would accept from this person."""
-    context_key, query = (sanitise_input(request.GET.get(param, ""))[:MAX_QUERY_LENGTH] for param in ("of", "q"))
+    context_key = sanitise_input(request.GET.get("of", ""))[:MAX_QUERY_LENGTH]
+    query = sanitise_input(request.GET.get("q", ""))[:MAX_QUERY_LENGTH]
     picker = get_authorised_picker(name, request.person, context_key)
     matches = picker.search(query) if query else picker.suggestions
     choices = [

@@ -55,7 +55,7 @@ class BearerAuth(HttpBearer):
         if api_token is None:
             raise UnauthenticatedError("Invalid API token. It may have expired or been revoked.")
         tokens.count_call(api_token)
-        untyped_request: Any = request
+        untyped_request: Any = request  # HttpRequest does not declare these attributes
         untyped_request.token = api_token
         untyped_request.person = api_token.person
         untyped_request.organisation = api_token.organisation
@@ -64,7 +64,8 @@ class BearerAuth(HttpBearer):
         if api_token.person is not None:
             mfa_policy.may_proceed(api_token.person).raise_if_denied()
         is_write = request.method not in SAFE_METHODS and not self.is_read_only
-        if is_write and not {WRITE, APPROVE, ADMIN} & set(api_token.scopes):
+        has_write_scope = any(scope in api_token.scopes for scope in (WRITE, APPROVE, ADMIN))
+        if is_write and not has_write_scope:
             raise _build_missing_scope_error(api_token, WRITE)
         return api_token
 
@@ -72,7 +73,8 @@ class BearerAuth(HttpBearer):
 def require_scope(request: HttpRequest, *scopes: str) -> None:
     """Raise ForbiddenError unless the token has one of `scopes`. Every valid token can read."""
     token = cast(Request, request).token
-    if READ not in scopes and not set(scopes) & set(token.scopes):
+    has_scope = READ in scopes or any(scope in token.scopes for scope in scopes)
+    if not has_scope:
         raise _build_missing_scope_error(token, " or ".join(scopes))
 
 
@@ -94,15 +96,16 @@ def _reject_undeclared_parameters(request: HttpRequest) -> None:
     declared_names = cast(Request, request).declared_parameters
     for name, value in request.GET.items():
         if name not in declared_names:
-            raise InvalidInputError(f"{name!a}: unknown query parameter.", field=ascii(name)[1:-1])
+            escaped_name = ascii(name)[1:-1]  # without the quotes that ascii() adds
+            raise InvalidInputError(f"{name!a}: unknown query parameter.", field=escaped_name)
         if "\x00" in value:
             raise InvalidInputError(f"{name}: must not contain null characters.", field=name)
 
 
 def _build_service_account(token: Token) -> ServiceAccount:
-    permissions = {permission_codes.SEE}.union(
-        *(SERVICE_PERMISSIONS_BY_SCOPE.get(scope, set()) for scope in token.scopes)
-    )
+    permissions = {permission_codes.SEE}
+    for scope in token.scopes:
+        permissions.update(SERVICE_PERMISSIONS_BY_SCOPE.get(scope, ()))
     return ServiceAccount(token.name, token.organisation_id, frozenset(permissions))
 
 

@@ -36,7 +36,10 @@ def idempotent(view: Callable[..., object]) -> Callable[..., object]:
     stored, so a corrected request can be retried.
     """
 
-    return _wrap_view(view, lambda *args, **kwargs: lambda: view(*args, **kwargs))
+    def defer_view(*args: object, **kwargs: object) -> Callable[[], object]:
+        return functools.partial(view, *args, **kwargs)
+
+    return _wrap_view(view, prepare_action=defer_view)
 
 
 def idempotent_after_reading(view: Callable[..., Callable[[], object]]) -> Callable[..., object]:
@@ -44,7 +47,7 @@ def idempotent_after_reading(view: Callable[..., Callable[[], object]]) -> Calla
 
     The view runs outside any transaction and must not write. Only the returned function runs in a transaction.
     """
-    return _wrap_view(view, view)
+    return _wrap_view(view, prepare_action=view)
 
 
 def created_with_secret(body: ResponseSchema, *, one_time_field: str) -> HttpResponse:
@@ -72,11 +75,13 @@ def _wrap_view(
             with transaction.atomic():
                 return _to_response(action())
         claim = _claim_key(request.token, key, _hash_request(request))
-        if claim.status is not None:
+        if claim.status is not None:  # an earlier request completed, so replay its response
             return _json_response(claim.status, claim.body)
         try:
-            return _run_and_store(claim, prepare_action(request, *args, **kwargs))
+            action = prepare_action(request, *args, **kwargs)
+            return _run_and_store(claim, action)
         except BaseException:
+            # Release the key so that the request can be retried.
             IdempotentResponse.objects.filter(pk=claim.pk, status=None).delete()
             raise
 
@@ -86,11 +91,13 @@ def _wrap_view(
 
 
 def _run_and_store(claim: IdempotentResponse, action: Callable[[], object]) -> HttpResponse:
+    """Run the action and store its response in one transaction. Roll back if another request took over the key."""
     with transaction.atomic():
         response = _to_response(action())
         pending_claim = IdempotentResponse.objects.filter(pk=claim.pk, status=None)
         body = getattr(response, "replay_body", response.content.decode())  # one-time secrets are not stored
-        if not pending_claim.update(status=response.status_code, body=body):
+        updated_count = pending_claim.update(status=response.status_code, body=body)
+        if not updated_count:
             raise ApplicationError(
                 "A newer request with the same idempotency key superseded this one. This request made no changes.",
                 code="in_flight",
@@ -111,21 +118,26 @@ def _claim_key(token: Token, key: str, digest: str) -> IdempotentResponse:
             code="idempotency_key_reused",
             field=HEADER_NAME,
         )
-    if stored_claim.pk != new_claim.pk and stored_claim.status is None:
-        if stored_claim.created_at > timezone.now() - ABANDONED_AFTER:
-            raise ApplicationError(
-                "A request with this idempotency key is still in progress. Retry shortly.", code="in_flight"
-            )
-        stored_claim.delete()
-        return _claim_key(token, key, digest)
-    return stored_claim
+    is_own_claim = stored_claim.pk == new_claim.pk
+    is_completed = stored_claim.status is not None
+    if is_own_claim or is_completed:
+        return stored_claim
+
+    if stored_claim.created_at > timezone.now() - ABANDONED_AFTER:
+        raise ApplicationError(
+            "A request with this idempotency key is still in progress. Retry shortly.", code="in_flight"
+        )
+    stored_claim.delete()  # its request was abandoned
+    return _claim_key(token, key, digest)
 
 
 def _get_key(request: HttpRequest) -> str | None:
     key = request.headers.get(HEADER_NAME)
     if key is None:
         return None
-    if not 1 <= len(key) <= MAX_KEY_LENGTH or not (key.isascii() and key.isprintable()):
+    has_valid_length = 1 <= len(key) <= MAX_KEY_LENGTH
+    is_printable_ascii = key.isascii() and key.isprintable()
+    if not has_valid_length or not is_printable_ascii:
         raise InvalidInputError(
             f"{HEADER_NAME}: must be 1 to {MAX_KEY_LENGTH} printable ASCII characters.", field=HEADER_NAME
         )
@@ -133,28 +145,29 @@ def _get_key(request: HttpRequest) -> str | None:
 
 
 def _hash_request(request: HttpRequest) -> str:
+    """Return a digest of the request's method, URL and body, to detect a key that is reused for another request."""
     _, separator, query = request.get_full_path().partition("?")
-    path = escape_uri_path(getattr(request, "released_path", request.path))  # the same for a path and its old name
-    request_line = f"{request.method} {path}{separator}{query}\n".encode()
+    # A renamed endpoint has the same `released_path` under its old and its new URL.
+    path = escape_uri_path(getattr(request, "released_path", request.path))
+    digest = hashlib.sha256(f"{request.method} {path}{separator}{query}\n".encode())
     try:
-        return hashlib.sha256(request_line + request.body).hexdigest()
+        digest.update(request.body)
     except RawPostDataException:
-        digest = hashlib.sha256(request_line)  # multipart: already parsed, and the boundary varies
-    for field, files in sorted(request.FILES.lists()):
-        for file in files:
-            digest.update(f"{field} {file.name} {file.size}\n".encode())
-            digest.update(file.read())
-            file.seek(0)
+        # A multipart body has already been parsed, and its boundary varies, so hash the files instead.
+        for field, files in sorted(request.FILES.lists()):
+            for file in files:
+                digest.update(f"{field} {file.name} {file.size}\n".encode())
+                digest.update(file.read())
+                file.seek(0)
     return digest.hexdigest()
 
 
 def _to_response(view_result: object) -> HttpResponse:
     if isinstance(view_result, HttpResponse):
         return view_result
-    status, payload = (
-        (view_result.status_code, view_result.value) if isinstance(view_result, Status) else (200, view_result)
-    )
-    return _json_response(status, json.dumps(payload, cls=NinjaJSONEncoder))
+    if isinstance(view_result, Status):
+        return _json_response(view_result.status_code, json.dumps(view_result.value, cls=NinjaJSONEncoder))
+    return _json_response(200, json.dumps(view_result, cls=NinjaJSONEncoder))
 
 
 def _json_response(status: int, body: str) -> HttpResponse:

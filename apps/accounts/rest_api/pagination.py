@@ -40,8 +40,6 @@ def paginate_history(
 ) -> ListPage:
     """Return one page of a history that is too large to count, for an HTML page."""
     page = get_keyset_page(request, queryset, order=order, default_limit=default_limit)
-    return ListPage(
-        page.rows,
-        previous_url=update_query_string(request, after="") if request.GET.get("after") else "",
-        next_url=update_query_string(request, after=page.next_cursor) if page.next_cursor else "",
-    )
+    first_page_url = update_query_string(request, after="") if request.GET.get("after") else ""
+    next_page_url = update_query_string(request, after=page.next_cursor) if page.next_cursor else ""
+    return ListPage(page.rows, previous_url=first_page_url, next_url=next_page_url)

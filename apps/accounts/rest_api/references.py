@@ -47,6 +47,7 @@ def get_viewer(request: HttpRequest) -> Principal:
 def _find_visible(
     model_or_queryset: type[ModelT] | QuerySet[ModelT], viewer: Principal, lookup: dict[str, object]
 ) -> ModelT | None:
+    """Return the matching row, or None if it is missing, hidden from the viewer or the lookup value is malformed."""
     if any(isinstance(value, str) and not value.isprintable() for value in lookup.values()):
         return None
     queryset = (

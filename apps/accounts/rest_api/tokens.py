@@ -24,7 +24,8 @@ SCOPES = ("read", "write", "approve", "admin")
 RATE_LIMIT_WINDOW = timedelta(seconds=60)
 MAX_CALLS_PER_WINDOW = getattr(settings, "API_CALLS_PER_MINUTE", 3000)
 MAX_FAILURES_PER_WINDOW = 100
-MAX_GUESSES, GUESS_WINDOW = 10, timedelta(minutes=15)  # per token and IP address
+MAX_GUESSES = 10  # per token and IP address
+GUESS_WINDOW = timedelta(minutes=15)
 
 
 class GeneratedSecret(NamedTuple):
@@ -36,7 +37,8 @@ class GeneratedSecret(NamedTuple):
 
 
 def generate_secret() -> GeneratedSecret:
-    prefix, secret = secrets.token_hex(6), secrets.token_hex(32)
+    prefix = secrets.token_hex(6)
+    secret = secrets.token_hex(32)
     return GeneratedSecret(prefix, f"rb_{prefix}_{secret}", hash_secret(secret))
 
 
@@ -46,22 +48,26 @@ def hash_secret(secret: str) -> str:
 
 
 def authenticate(raw_token: str, request: HttpRequest) -> Token | None:
-    """Return the valid token matching `raw_token`, or None.
+    """Return the valid token matching `raw_token`, which has the form `rb_<prefix>_<secret>`, or None.
 
     Raises RateLimitError after repeated failures from an IP.
     """
     marker, _, remainder = raw_token.partition("_")
     prefix, _, secret = remainder.partition("_")
-    token = _find_by_prefix(prefix) if marker == "rb" and prefix.isalnum() and prefix.isascii() else None
+    is_well_formed = marker == "rb" and prefix.isalnum() and prefix.isascii()
+    token = _find_by_prefix(prefix) if is_well_formed else None
+    if token is None:
+        _count_failure(request)
+        return None
+
     guess_counter_key = f"wrong-secrets:{prefix}:{rate_limits.get_client_ip(request)}"
-    if token is not None and attempt_counter.get_count(guess_counter_key) >= MAX_GUESSES:
+    if attempt_counter.get_count(guess_counter_key) >= MAX_GUESSES:
         raise _build_rate_limit_error(
             GUESS_WINDOW, "Too many failed authentication attempts for this token from your IP address."
         )
-    if token is not None and hmac.compare_digest(token.secret_hash, hash_secret(secret)):
+    if hmac.compare_digest(token.secret_hash, hash_secret(secret)):
         return token if is_valid(token) else None
-    if token is not None:
-        attempt_counter.increment(guess_counter_key, GUESS_WINDOW)
+    attempt_counter.increment(guess_counter_key, GUESS_WINDOW)
     _count_failure(request)
     return None
 
@@ -85,13 +91,15 @@ def count_call(token: Token) -> None:
     # A window that starts in the future comes from a wrong clock, so it is treated as expired.
     if window_start is not None and now - RATE_LIMIT_WINDOW < window_start <= now:
         if token.calls_in_window >= MAX_CALLS_PER_WINDOW:
-            retry_after = max(1, int((window_start + RATE_LIMIT_WINDOW - now).total_seconds()) + 1)
+            time_left = window_start + RATE_LIMIT_WINDOW - now
+            retry_after = int(time_left.total_seconds()) + 1  # rounded up
             raise RateLimitError(
                 f"Rate limit of {MAX_CALLS_PER_WINDOW} requests per minute exceeded. Try again in {retry_after}s.",
                 retry_after=retry_after,
             )
         Token.objects.filter(pk=token.pk).update(calls_in_window=F("calls_in_window") + 1, last_used_at=now)
     else:
+        # Start a new window, unless a concurrent request has already done so.
         unchanged_token = Token.objects.filter(Q(window_started_at=window_start), pk=token.pk)
         unchanged_token.update(calls_in_window=1, window_started_at=now, last_used_at=now)
 
@@ -107,10 +115,9 @@ def _find_by_prefix(prefix: str) -> Token | None:
 
 
 def _count_failure(request: HttpRequest) -> None:
-    if (
-        attempt_counter.increment(f"failed-tokens:{rate_limits.get_client_ip(request)}", RATE_LIMIT_WINDOW)
-        > MAX_FAILURES_PER_WINDOW
-    ):
+    client_ip = rate_limits.get_client_ip(request)
+    failure_count = attempt_counter.increment(f"failed-tokens:{client_ip}", RATE_LIMIT_WINDOW)
+    if failure_count > MAX_FAILURES_PER_WINDOW:
         raise _build_rate_limit_error(RATE_LIMIT_WINDOW, "Too many requests with invalid tokens.")
 
 

@@ -141,9 +141,8 @@ def set_grant(request: Request, slug: str, body: RoleGrantChange) -> ChangedRole
 def set_backup_approvers(request: Request, slug: str, body: BackupApproversChange) -> ChangedRoleResponse:
     """Replaces the whole ordered list. An empty list removes all backup approvers."""
     role = _get_role_for_update(request, slug)
-    people = [
-        rest_api.resolve_reference(Person, request, "people", pk=person_id) for person_id in dict.fromkeys(body.people)
-    ]
+    unique_person_ids = dict.fromkeys(body.people)
+    people = [rest_api.resolve_reference(Person, request, "people", pk=person_id) for person_id in unique_person_ids]
     changes.set_substitutes(role, people, by=rest_api.require_person(request))
     return _reload_changed_role(request, role)
 
@@ -173,8 +172,12 @@ def set_contact(request: Request, id: str, body: ContactChange) -> PersonRespons
     """Updating your own details requires the `write` scope. Administrators can update any user with `admin`."""
     actor = rest_api.require_person(request)
     person = rest_api.get_or_404(Person, request, pk=id)
-    rest_api.require_scope(request, *((rest_api.WRITE, rest_api.ADMIN) if actor.pk == person.pk else (rest_api.ADMIN,)))
-    return PersonResponse.from_model(lifecycle.change_contact(person, phone=body.phone, by=actor), actor)
+    if actor.pk == person.pk:
+        rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
+    else:
+        rest_api.require_scope(request, rest_api.ADMIN)
+    person = lifecycle.change_contact(person, phone=body.phone, by=actor)
+    return PersonResponse.from_model(person, actor)
 
 
 def _load_role(request: Request, slug: str) -> RoleResponse:

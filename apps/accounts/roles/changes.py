@@ -49,7 +49,8 @@ def create_role(
     except IntegrityError as error:
         raise InvalidInputError(f"slug: a role with the slug {role.slug} already exists.", field="slug") from error
     grants.sync_permissions([role])
-    record_event(ROLE_CREATED, role, by=by, name=role.name, deeds=_format_permissions(role.permission_codes))
+    permission_labels = _format_permissions(role.permission_codes)
+    record_event(ROLE_CREATED, role, by=by, name=role.name, deeds=permission_labels)
     return role
 
 
@@ -62,9 +63,10 @@ def change_role(role: Role, *, name: str, duties: str, permission_codes: Iterabl
     """
     may(by, ADMINISTER, role).raise_if_denied()
     role = _lock_role(role)
-    gained_permissions = _get_effective_gain(
-        role, set(_clean_permissions(permission_codes, ALL_PERMISSIONS)) - set(role.permission_codes)
-    )
+    requested_permissions = set(_clean_permissions(permission_codes, ALL_PERMISSIONS))
+    added_permissions = requested_permissions - set(role.permission_codes)
+    gained_permissions = _get_effective_gain(role, added_permissions)
+
     arguments = {"role": str(role.pk), "name": name, "duties": duties, "rights": sorted(permission_codes)}
     change = SensitiveChange(
         action="role.change",
@@ -75,7 +77,10 @@ def change_role(role: Role, *, name: str, duties: str, permission_codes: Iterabl
     )
     if gained_permissions:
         reject_self_escalation(by, role, gained_permissions)
-    return role if request_second_approval(change, by=by) else _apply_change(role, name, duties, permission_codes, by)
+    pending_change = request_second_approval(change, by=by)
+    if pending_change:
+        return role
+    return _apply_change(role, name, duties, permission_codes, by)
 
 
 def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
@@ -86,16 +91,15 @@ def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
 
 
 def _apply_change(role: Role, name: str, duties: str, permission_codes: Iterable[str], by: Person | System) -> Role:
-    old_name, role.name, role.duties = role.name, name.strip(), duties.strip()
-    old_permissions, role.permission_codes = (
-        set(role.permission_codes),
-        _clean_permissions(permission_codes, ALL_PERMISSIONS),
-    )
+    old_name = role.name
+    old_permissions = set(role.permission_codes)
+    role.name = name.strip()
+    role.duties = duties.strip()
+    role.permission_codes = _clean_permissions(permission_codes, ALL_PERMISSIONS)
     _validate_role(role)
-    gained_permissions, lost_permissions = (
-        set(role.permission_codes) - old_permissions,
-        old_permissions - set(role.permission_codes),
-    )
+
+    gained_permissions = set(role.permission_codes) - old_permissions
+    lost_permissions = old_permissions - set(role.permission_codes)
     if ADMINISTER in lost_permissions:
         _require_other_admin_role(role)
     role.save(update_fields=["name", "duties", "permission_codes"])
@@ -125,11 +129,14 @@ def set_grant(role: Role, target: Any, *, permission_codes: Iterable[str], by: P
     role = _lock_role(role)
     scope_field = "service" if get_model_label(target) == SERVICE_LABEL else "environment"
     grant = Grant.objects.filter(role=role, **{scope_field: target}).first()
-    added_permissions = set(_clean_permissions(permission_codes, SCOPED_PERMISSIONS)) - set(
-        grant.permission_codes if grant else ()
-    )
+
+    current_permissions = grant.permission_codes if grant else []
+    requested_permissions = _clean_permissions(permission_codes, SCOPED_PERMISSIONS)
+    added_permissions = set(requested_permissions) - set(current_permissions)
     reject_self_escalation(by, role, added_permissions)
+    # A permission that the role already has organisation-wide is not a gain.
     gained_permissions = _get_effective_gain(role, added_permissions - set(role.permission_codes))
+
     arguments = {"role": str(role.pk), "place": scope_field, "id": str(target.pk), "rights": sorted(permission_codes)}
     change = SensitiveChange(
         action="role.grant",
@@ -138,7 +145,8 @@ def set_grant(role: Role, target: Any, *, permission_codes: Iterable[str], by: P
         arguments=arguments,
         affected_permissions=gained_permissions,
     )
-    if request_second_approval(change, by=by):
+    pending_change = request_second_approval(change, by=by)
+    if pending_change:
         return grant
     return _apply_grant(role, scope_field, target, permission_codes, by)
 
@@ -147,25 +155,26 @@ def apply_approved_grant(by: Person, arguments: Mapping[str, Any]) -> None:
     """Set the scoped permissions after a second person has approved them."""
     role = _lock_role(_get_role_from_arguments(by, arguments))
     may(by, ADMINISTER, role).raise_if_denied()
-    target_model = apps.get_model(SERVICE_LABEL if arguments["place"] == "service" else ENVIRONMENT_LABEL)
+    scope_field = arguments["place"]
+    target_model = apps.get_model(SERVICE_LABEL if scope_field == "service" else ENVIRONMENT_LABEL)
     target = target_model.objects.filter(pk=arguments["id"], organisation_id=by.organisation_id).first()
     if target is None:
         raise ApplicationError("The service or environment no longer exists. Nothing was changed.")
-    _apply_grant(role, arguments["place"], target, arguments["rights"], by)
+    _apply_grant(role, scope_field, target, permission_codes=arguments["rights"], by=by)
 
 
 def _apply_grant(
     role: Role, scope_field: str, target: OrganisationRow, permission_codes: Iterable[str], by: Person | System
 ) -> Grant | None:
-    grant = Grant.objects.filter(role=role, **{scope_field: target}).first() or Grant(
-        organisation_id=role.organisation_id, role=role, **{scope_field: target}
-    )
+    """Save the role's grant for a service or environment. Without permissions, delete it and return None."""
+    existing_grant = Grant.objects.filter(role=role, **{scope_field: target}).first()
+    grant = existing_grant or Grant(organisation_id=role.organisation_id, role=role, **{scope_field: target})
     old_permissions = set(grant.permission_codes)
     grant.permission_codes = _clean_permissions(permission_codes, SCOPED_PERMISSIONS)
     if grant.permission_codes:
         grant.save()
-    elif not grant._state.adding:
-        grant.delete()
+    elif existing_grant:
+        existing_grant.delete()
     grants.sync_permissions([role])
     record_event(
         ROLE_GRANT_CHANGED,
@@ -194,32 +203,36 @@ def set_substitutes(role: Role, people: Sequence[Person], *, by: Person | System
     for person in substitutes:
         if person.organisation_id != role.organisation_id or not person.active:
             raise InvalidInputError("people: not found.", code="unknown_reference", field="people")
+
     existing_ids = set(Substitute.objects.filter(role=role).values_list("person_id", flat=True))
-    if any(person.pk == by.pk and person.pk not in existing_ids for person in substitutes):
+    added_people = [person for person in substitutes if person.pk not in existing_ids]
+    if any(person.pk == by.pk for person in added_people):
         reject_self_escalation(by, role, set(role.permission_codes), self_assigning=True)
-    added_names = [person.name for person in substitutes if person.pk not in existing_ids]
-    affected_permissions = frozenset(role.permission_codes) if added_names else frozenset()
+
+    added_names = " and ".join(person.name for person in added_people)
+    affected_permissions = frozenset(role.permission_codes) if added_people else frozenset()
     arguments = {"role": str(role.pk), "people": [str(person.pk) for person in substitutes]}
     change = SensitiveChange(
         action="role.substitutes",
         subject=role,
-        title=f"Add {' and '.join(added_names)} to the backup approvers for {role.name}",
+        title=f"Add {added_names} to the backup approvers for {role.name}",
         arguments=arguments,
         affected_permissions=affected_permissions,
     )
-    return role if request_second_approval(change, by=by) else _replace_substitutes(role, substitutes, by)
+    pending_change = request_second_approval(change, by=by)
+    if pending_change:
+        return role
+    return _replace_substitutes(role, substitutes, by)
 
 
 def apply_approved_substitutes(by: Person, arguments: Mapping[str, Any]) -> None:
     """Set the approved substitutes, skipping any who have since been deactivated."""
     role = _lock_role(_get_role_from_arguments(by, arguments))
     may(by, ADMINISTER, role).raise_if_denied()
-    active_by_id = {
-        str(person.pk): person for person in Person.objects.filter(organisation_id=by.organisation_id, active=True)
-    }
-    _replace_substitutes(
-        role, [active_by_id[person_id] for person_id in arguments["people"] if person_id in active_by_id], by
-    )
+    active_people = Person.objects.filter(organisation_id=by.organisation_id, active=True)
+    active_by_id = {str(person.pk): person for person in active_people}
+    substitutes = [active_by_id[person_id] for person_id in arguments["people"] if person_id in active_by_id]
+    _replace_substitutes(role, substitutes, by)
 
 
 def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Person | System) -> Role:
@@ -241,11 +254,8 @@ def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Person |
 def _get_effective_gain(role: Role, permission_codes: Iterable[str]) -> frozenset[str]:
     """Return the given permissions, or none if the role has no holders, group mappings or substitutes."""
     referencing_models = (RoleAssignment, GroupMapping, Substitute)
-    return (
-        frozenset(permission_codes)
-        if any(model.objects.filter(role=role).exists() for model in referencing_models)
-        else frozenset()
-    )
+    is_in_use = any(model.objects.filter(role=role).exists() for model in referencing_models)
+    return frozenset(permission_codes) if is_in_use else frozenset()
 
 
 def _get_role_from_arguments(by: Person, arguments: Mapping[str, Any]) -> Role:
@@ -286,12 +296,9 @@ def _require_other_admin_role(role: Role) -> None:
 
 
 def _format_permissions(permission_codes: Iterable[str]) -> str:
-    return (
-        "; ".join(
-            PERMISSION_LABELS[permission] for permission in PERMISSION_LABELS if permission in set(permission_codes)
-        )
-        or "none"
-    )
+    codes = set(permission_codes)
+    labels = [label for code, label in PERMISSION_LABELS.items() if code in codes]
+    return "; ".join(labels) or "none"
 
 
 def _validate_role(role: Role) -> None:

@@ -39,7 +39,10 @@ def add_mapping(organisation: Organisation, *, group: str, role: Role, by: Actor
     arguments = {"group": group_name, "role": str(role.pk)}
     title = f"Map the SSO group {group_name} to the {role.name} role"
     change = SensitiveChange("group.map", organisation, title, arguments, frozenset(get_role_permissions(role)))
-    return None if request_second_approval(change, by=by) else _create_mapping(organisation, group_name, role, by)
+    pending_change = request_second_approval(change, by=by)
+    if pending_change:
+        return None
+    return _create_mapping(organisation, group_name, role, by)
 
 
 def apply_approved_mapping(by: Person, arguments: Mapping[str, str]) -> None:
@@ -72,8 +75,8 @@ def remove_mapping(mapping: GroupMapping, *, by: Principal) -> None:
     record_event(GROUP_UNMAPPED, role, by=by, role=role.name, group=mapping.group)
     if GroupMapping.objects.filter(role=role, provider=PROVIDER).exists():
         return
-    for holding in RoleAssignment.objects.filter(role=role, source=PROVIDER).select_related("person"):
-        _revoke_sso_role(holding.person, role, by)
+    for assignment in RoleAssignment.objects.filter(role=role, source=PROVIDER).select_related("person"):
+        _revoke_sso_role(assignment.person, role, by)
 
 
 def sync_roles(person: Person, *, groups: frozenset[str] | None) -> None:

@@ -16,7 +16,8 @@ SCOPED_PERMISSION_CHOICES = [
     for permission, label in PERMISSION_LABELS.items()
     if permission in SCOPED_PERMISSIONS
 ]
-SUBSTITUTE_FIELD_COUNT = 3
+SUBSTITUTE_LABELS = ("First backup", "Second backup", "Third backup")
+SUBSTITUTE_FIELD_COUNT = len(SUBSTITUTE_LABELS)
 
 
 class RoleForm(forms.Form):
@@ -63,7 +64,7 @@ class SubstitutesForm(forms.Form):
         people_picker = get_picker("people", person)
         substitute_ids = list(role.substitutes.values_list("person_id", flat=True))
         people_picker.preload(substitute_ids)
-        for index, label in enumerate(("First backup", "Second backup", "Third backup")[:SUBSTITUTE_FIELD_COUNT]):
+        for index, label in enumerate(SUBSTITUTE_LABELS):
             name = f"person_{index}"
             initial = substitute_ids[index] if index < len(substitute_ids) else None
             self.fields[name] = PickerField(label=label, required=False, empty="No one", initial=initial)

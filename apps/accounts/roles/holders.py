@@ -33,7 +33,5 @@ def list_holders(organisation_id: UUID) -> list[Holder]:
     """Return the organisation's active people, ordered by name. One query."""
     people = Person.objects.filter(organisation_id=organisation_id, active=True).order_by("name", "pk")
     role_ids = ArrayAgg("role_assignments__role", filter=Q(role_assignments__isnull=False), default=[])
-    rows = people.values_list("pk", "name", "email", "phone", "user", "user__last_login").annotate(
-        frozen_connections=role_ids
-    )
-    return list(map(Holder._make, rows))
+    rows = people.values_list("pk", "name", "email", "phone", "user", "user__last_login").annotate(role_ids=role_ids)
+    return [Holder._make(row) for row in rows]

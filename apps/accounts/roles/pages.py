@@ -36,6 +36,7 @@ class RoleOverview(NamedTuple):
 
 
 def build_overview(viewer: Person) -> RoleOverview:
+    """Split the roles into those that have or need members and the unused ones, and collect all staffing gaps."""
     all_staffing = _list_role_staffing(viewer)
     return RoleOverview(
         held=[staffing for staffing in all_staffing if staffing.holders or staffing.is_needed],
@@ -48,15 +49,12 @@ def build_role_context(role: Role, viewer: Person) -> dict[str, Any]:
     """Return the context of a role's page: holders, substitutes, and organisation-wide and scoped permissions."""
     all_staffing = _list_role_staffing(viewer)
     staffing = next(candidate for candidate in all_staffing if candidate.role == role)
-    prefetched_role: Any = staffing.role
+    prefetched_role: Any = staffing.role  # Role does not declare `prefetched_grants`
+    visible_grants = [grant for grant in prefetched_role.prefetched_grants if can_see(viewer, grant)]
     return {
         "staffing": staffing,
         "permission_labels": _get_permission_labels(staffing.role.permission_codes),
-        "scoped_grants": [
-            (grant, _get_permission_labels(grant.permission_codes))
-            for grant in prefetched_role.prefetched_grants
-            if can_see(viewer, grant)
-        ],
+        "scoped_grants": [(grant, _get_permission_labels(grant.permission_codes)) for grant in visible_grants],
         "may_administer": may(viewer, ADMINISTER),
         "pending_changes": list_pending_changes(role),
     }

@@ -92,7 +92,7 @@ class RoleResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, role: Any, viewer: Principal) -> Self:
-        """Needs `annotate_holder_ids`."""
+        """Serialise a role that was loaded through `annotate_holder_ids`."""
         return cls(
             id=role.pk,
             slug=role.slug,

@@ -57,12 +57,10 @@ def register_role_requirements(provider: RequirementProvider) -> None:
 def list_requirements(viewer: Person) -> list[RoleRequirement]:
     """Return all role requirements that are visible to `viewer`."""
     visibility = get_visibility(viewer)
-    return [
-        requirement
-        for provider in _providers
-        for requirement in provider(viewer.organisation_id)
-        if visibility.includes(requirement.scope)
-    ]
+    requirements: list[RoleRequirement] = []
+    for provider in _providers:
+        requirements.extend(provider(viewer.organisation_id))
+    return [requirement for requirement in requirements if visibility.includes(requirement.scope)]
 
 
 def assess_staffing(
@@ -75,10 +73,12 @@ def assess_staffing(
         for role_id in person.role_ids:
             holders_by_role[role_id].append(person)
     filled_slugs = {slug for slug, role in roles_by_slug.items() if holders_by_role[role.pk]}
-    requirements_by_slug: dict[str, list[RoleRequirement]] = {slug: [] for slug in roles_by_slug}
+
+    requirements_by_slug: dict[str, list[RoleRequirement]] = defaultdict(list)
     for requirement in requirements:
-        for slug in roles_by_slug.keys() & requirement.roles:
+        for slug in set(requirement.roles):
             requirements_by_slug[slug].append(requirement)
+
     return [
         _assess_role(role, holders_by_role[role.pk], requirements_by_slug[slug], filled_slugs)
         for slug, role in roles_by_slug.items()
@@ -92,13 +92,18 @@ def _assess_role(
     sources = sorted({requirement.source for requirement in requirements})
     substitutes = [substitute.person for substitute in role.prefetched_substitutes if substitute.person.active]
     staffing = RoleStaffing(role, holders, substitutes, sources)
-    exclusive_sources = [requirement.source for requirement in requirements if requirement.roles == (role.slug,)]
+
+    # A requirement is met by a holder of any one of its roles.
     unmet_sources = [requirement.source for requirement in requirements if filled_slugs.isdisjoint(requirement.roles)]
     if unmet_sources:
         staffing.gaps.append(f"This role has no members but is required by {_summarise_names(unmet_sources)}.")
-    if len(holders) == 1 and not substitutes and exclusive_sources:
+
+    has_no_alternative_role = any(requirement.roles == (role.slug,) for requirement in requirements)
+    depends_on_one_person = len(holders) == 1 and not substitutes
+    if has_no_alternative_role and depends_on_one_person:
         staffing.gaps.append(f"{holders[0].name} is the only member, and the role has no backup approver.")
-    if sources:
+
+    if staffing.is_needed:
         staffing.gaps += [
             f"{person.name} is unreachable: they have no phone number and have never signed in."
             for person in holders
