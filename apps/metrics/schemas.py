@@ -65,10 +65,8 @@ class MetricGroup(ResponseSchema):
 
     @classmethod
     def from_row(cls, row: ReportRow) -> Self:
-        return cls(
-            group=f"{row.group:%Y-%m}" if isinstance(row.group, date) else row.group or None,
-            metrics=[MetricValue.from_result(result) for result in row.metrics],
-        )
+        group = f"{row.group:%Y-%m}" if isinstance(row.group, date) else row.group
+        return cls(group=group or None, metrics=[MetricValue.from_result(result) for result in row.metrics])
 
 
 class ServiceDeliveryMetrics(ResponseSchema):

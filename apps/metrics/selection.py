@@ -70,10 +70,10 @@ class Selection:
 def build_selection(organisation: Organisation, visibility: Visibility, params: Mapping[str, Any]) -> Selection:
     """Build a selection from request parameters. Raises `InvalidInputError` for an invalid period."""
     filters: dict[str, Any] = {name: params.get(name) or "" for name in ("service", "severity", "playbook")}
-    since, until = resolve_period(
-        params.get("since"), params.get("until"), timezone.localdate(timezone=get_organisation_time_zone(organisation))
-    )
-    return Selection(organisation, visibility, since, until, practice=params.get("of") == PRACTICE, **filters)
+    today = timezone.localdate(timezone=get_organisation_time_zone(organisation))
+    since, until = resolve_period(params.get("since"), params.get("until"), today)
+    environment_kind = params.get("of")
+    return Selection(organisation, visibility, since, until, practice=environment_kind == PRACTICE, **filters)
 
 
 class Period(NamedTuple):

@@ -30,7 +30,8 @@ def metric_list(request: Request) -> HttpResponse:
     """Show every metric by month; `?format=csv` exports the same rows."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     form = MetricFilterForm(request.GET, person=request.person)
-    grouping = next((option for option in GROUPINGS if option == request.GET.get("by")), MONTH)
+    requested_grouping = request.GET.get("by", "")
+    grouping = requested_grouping if requested_grouping in GROUPINGS else MONTH
     metrics_report = build_report(form.get_selection(), grouping)
     delivery = build_delivery_metrics(metrics_report.selection)
     if request.GET.get("format") == "csv":
@@ -61,7 +62,8 @@ def metric_detail(request: Request, name: str) -> HttpResponse:
     form = MetricFilterForm(request.GET, person=request.person)
     selection = form.get_selection()
     target = metric_targets.get_effective_targets(request.organisation, selection.playbook)[name]
-    missed_target = target.value if request.GET.get("missing") else None
+    only_missed = bool(request.GET.get("missing"))  # list only the cases that miss the target
+    missed_target = target.value if only_missed else None
     page = paginate_history(
         request,
         select_cases(selection, metric, missed_target),
@@ -73,7 +75,7 @@ def metric_detail(request: Request, name: str) -> HttpResponse:
         "target_label": metric.format_value(target.value),
         "form": form,
         "cases": page.with_rows([export.build_case(row, metric, target) for row in page]),
-        "only_missed": missed_target is not None,
+        "only_missed": only_missed,
         "all_cases_url": update_query_string(request, missing="", after=""),
         "missed_cases_url": update_query_string(request, missing=1, after=""),
         "filter_query": update_query_string(request, missing="", after=""),
@@ -90,7 +92,8 @@ def edit_targets(request: Request) -> HttpResponse:
         try:
             metric_targets.set_targets(request.organisation, by=request.person, targets=form.cleaned_data)
         except InvalidInputError as error:
-            form.add_error(str(error.extra.get("field", "")) or None, error.message)
+            field_name = str(error.extra.get("field", ""))
+            form.add_error(field_name or None, error.message)
         else:
             messages.success(request, "Targets saved.")
             return redirect("metrics:list")

@@ -41,10 +41,9 @@ class PlaybooksConfig(AppConfig):
             pickers.available_playbooks,
             permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL),
         )
-        all_playbooks_picker = pickers.all_published_playbooks
         register_picker(
             "playbooks-of-all-times",
-            all_playbooks_picker,
+            pickers.all_published_playbooks,
             permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL),
         )
 

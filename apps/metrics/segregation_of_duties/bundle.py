@@ -58,7 +58,10 @@ def build_zip_response(filename: str, files: Iterable[BundleFile]) -> HttpRespon
     """Return the files as a zip download, with a SHA256SUMS file."""
     buffer = io.BytesIO()
     with ZipFile(buffer, "w", ZIP_DEFLATED) as archive:
-        checksums = [f"{_write_entry(archive, name, chunks)}  {name}\n" for name, chunks in files]
+        checksums = []
+        for name, chunks in files:
+            digest = _write_entry(archive, name, chunks)
+            checksums.append(f"{digest}  {name}\n")
         archive.writestr("SHA256SUMS", "".join(checksums))
     response = HttpResponse(buffer.getvalue(), content_type="application/zip")
     response["Content-Disposition"] = f'attachment; filename="{filename}"'
@@ -87,13 +90,14 @@ def _iter_files(selection: Selection) -> Iterator[BundleFile]:
     )
     yield BundleFile("README.txt", [readme.encode()])
     yield BundleFile("changes.csv", [as_csv(CSV_COLUMNS, iter_csv_rows(changes)).encode()])
-    yield BundleFile("changes.json", [to_json_bytes([AuditedChangeResponse.from_change(change) for change in changes])])
+    change_responses = [AuditedChangeResponse.from_change(change) for change in changes]
+    yield BundleFile("changes.json", [to_json_bytes(change_responses)])
     for change in changes:
         yield from iter_rollback_files(change.rollback)
-    yield BundleFile(
-        "record.jsonl", (line.encode() for line in export.iter_lines(selection.organisation, *selection.bounds))
-    )
-    yield BundleFile("access-reviews.json", [to_json_bytes(list(_iter_access_reviews(selection)))])
+    audit_log_lines = export.iter_lines(selection.organisation, *selection.bounds)
+    yield BundleFile("record.jsonl", (line.encode() for line in audit_log_lines))
+    access_reviews = list(_iter_access_reviews(selection))
+    yield BundleFile("access-reviews.json", [to_json_bytes(access_reviews)])
 
 
 def iter_rollback_files(rollback: Rollback) -> Iterator[BundleFile]:

@@ -68,7 +68,8 @@ class Change:
     @property
     def remarks(self) -> list[str]:
         """Sentences that flag where one person performed duties meant for two."""
-        requester_id, publisher_id = self.rollback.requester_id, self.rollback.revision.published_by_id
+        requester_id = self.rollback.requester_id
+        publisher_id = self.rollback.revision.published_by_id
         approver_names = {vote.person_id: vote.person.name for vote in self.votes}
         rule_editor_id = self.rule_change.actor_id if self.rule_change else None
         remarks = []
@@ -103,16 +104,19 @@ def select_rollbacks(selection: Selection) -> QuerySet[Rollback]:
     rollbacks = Rollback.objects.filter(
         organisation=selection.organisation, approved_at__gte=start, approved_at__lt=end
     )
-    related = {field_path.rpartition("__")[0] for field_path in LOADED_FIELDS} - {""}
+    # Join the relation of every loaded field, such as "service" for "service__slug".
+    related = {path.rsplit("__", 1)[0] for path in LOADED_FIELDS if "__" in path}
     return rollbacks.select_related(*sorted(related)).only(*LOADED_FIELDS).order_by("-approved_at", "-pk")
 
 
 def build_changes(organisation: Organisation, rollbacks: Iterable[Rollback]) -> list[Change]:
     """Return a `Change` for each rollback. One query for the rules and one for the votes in total."""
+    # The votes for a pre-approved rollback were cast on its pre-approval.
     request_ids = {
         rollback: rollback.approval_request.pre_approval_id or rollback.approval_request_id for rollback in rollbacks
     }
-    rule_events, votes = _list_rule_events(organisation), _get_approving_votes(request_ids.values())
+    rule_events = _list_rule_events(organisation)
+    votes = _get_approving_votes(request_ids.values())
     return [
         _build_change(rollback, tuple(votes[request_id]), rule_events) for rollback, request_id in request_ids.items()
     ]
@@ -129,10 +133,8 @@ def _get_approving_votes(request_ids: Iterable[UUID]) -> Mapping[UUID, Sequence[
 
 def _build_change(rollback: Rollback, votes: tuple[Vote, ...], rule_events: Sequence[Event]) -> Change:
     """Build a `Change` with the rule edits that preceded the rollback's approval request."""
-    rule_name, requested_at = (
-        str(rollback.approval_request.rule.get("name", "")),
-        rollback.approval_request.requested_at,
-    )
+    rule_name = str(rollback.approval_request.rule.get("name", ""))
+    requested_at = rollback.approval_request.requested_at
     earlier_events = [event for event in rule_events if event.occurred_at <= requested_at]
     same_rule_events = [event for event in earlier_events if RuleDetails.parse(event.details).name == rule_name]
     recent_edits = [
@@ -140,7 +142,8 @@ def _build_change(rollback: Rollback, votes: tuple[Vote, ...], rule_events: Sequ
         for event in earlier_events
         if event.kind in RULE_EDIT_VERBS and requested_at - event.occurred_at < RULE_EDIT_LOOKBACK
     ]
-    return Change(rollback, votes, same_rule_events[-1] if same_rule_events else None, tuple(recent_edits))
+    last_rule_change = same_rule_events[-1] if same_rule_events else None
+    return Change(rollback, votes, last_rule_change, tuple(recent_edits))
 
 
 def _list_rule_events(organisation: Organisation) -> list[Event]:

@@ -77,8 +77,7 @@ def iter_csv_rows(changes: Iterable[Change]) -> Iterator[dict[str, str]]:
     for change in changes:
         response = AuditedChangeResponse.from_change(change)
         values = response.model_dump()
-        yield {
-            **{column: str(values[column] or "") for column in CSV_COLUMNS},
-            "approved_by": "; ".join(f"{approval.name} ({approval.role})" for approval in response.approved_by),
-            "remarks": "; ".join(response.remarks),
-        }
+        row = {column: str(values[column] or "") for column in CSV_COLUMNS}
+        row["approved_by"] = "; ".join(f"{approval.name} ({approval.role})" for approval in response.approved_by)
+        row["remarks"] = "; ".join(response.remarks)
+        yield row

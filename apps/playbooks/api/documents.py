@@ -192,9 +192,9 @@ def get_document(request: Request, id: str) -> DocumentResponse:
     """Returns a document's outline, the importer's questions, the drafts and the outcome of every line."""
     actor = rest_api.get_actor(request)
     permissions.may_read(actor).raise_if_denied()
-    return DocumentResponse.from_model(
-        rest_api.get_or_404(Document, request, pk=id), actor if isinstance(actor, Person) else None
-    )
+    document = rest_api.get_or_404(Document, request, pk=id)
+    viewer = actor if isinstance(actor, Person) else None
+    return DocumentResponse.from_model(document, viewer)
 
 
 class DocumentCorrection(rest_api.Body):
@@ -237,7 +237,8 @@ def create_document_choices(request: Request, id: str, body: DocumentChoices) ->
     person = _require_editor(request)
     document = rest_api.get_or_404(Document, request, pk=id)
     changes = document_import.ChoiceChanges(body.roles, body.answers, discard=body.discard, restore=body.restore)
-    return DocumentResponse.from_model(document_import.choose(document, by=person, changes=changes), person)
+    document = document_import.choose(document, by=person, changes=changes)
+    return DocumentResponse.from_model(document, person)
 
 
 def _require_editor(request: Request) -> Person:

@@ -107,16 +107,19 @@ def push_playbook_files(request: Request, body: PlaybookPush) -> PlaybookPushRes
 
     A 409 (`push_conflict`) or 422 (`invalid_files`, `reasons_missing`) has the details in `files`.
     """
-    rest_api.require_scope(request, *([rest_api.ADMIN] if body.publish else [rest_api.WRITE, rest_api.ADMIN]))
+    accepted_scopes = [rest_api.ADMIN] if body.publish else [rest_api.WRITE, rest_api.ADMIN]
+    rest_api.require_scope(request, *accepted_scopes)
     person = rest_api.require_person(request)
     justifications = Justifications(body.reasons, body.reason)
     options = push.PushOptions(body.publish, body.force, body.comment, justifications, frozenset(body.publish_drafts))
     try:
         comparisons = push.push_files(_read_files(body), _read_checkout(body), options, by=person)
     except push.PushRejectedError as rejection:
+        # Raise the same kind of error again, with the status of each file added.
         error = rejection.error
         files = [PlaybookFileStatus.from_comparison(entry).model_dump() for entry in rejection.comparisons]
-        raise type(error)(error.message, code=error.code, files=files) from rejection
+        error_class = type(error)
+        raise error_class(error.message, code=error.code, files=files) from rejection
     return PlaybookPushResponse(files=[PushedPlaybookFile.from_comparison(entry) for entry in comparisons])
 
 
@@ -136,7 +139,9 @@ def _read_checkout(body: PlaybookFileSet) -> Checkout:
 def _read_files(body: PlaybookFileSet) -> Sequence[PlaybookFile]:
     paths = [file.path for file in body.files]
     for index, path in enumerate(paths):
-        if not path.isprintable() or {"", ".", ".."} & set(path.split("/")) or path in paths[:index]:
+        has_invalid_segment = any(segment in ("", ".", "..") for segment in path.split("/"))
+        is_duplicate = path in paths[:index]
+        if not path.isprintable() or has_invalid_segment or is_duplicate:
             raise InvalidInputError(
                 "Each path must be unique, printable and relative to the repository. Nothing was changed.",
                 field=f"files.{index}.path",

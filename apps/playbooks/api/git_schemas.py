@@ -48,7 +48,8 @@ class PlaybookFileResponse(rest_api.ResponseSchema):
     def from_model(cls, playbook: Playbook, latest: Revision, organisation: Organisation) -> Self:
         file_source = None
         if source := sources.find_source(playbook):
-            file_source = PlaybookFileSource(**dict(PlaybookSource.from_model(source, latest)), content=source.content)
+            source_fields = dict(PlaybookSource.from_model(source, latest))
+            file_source = PlaybookFileSource(**source_fields, content=source.content)
         return cls(
             organisation=organisation.slug,
             slug=playbook.slug,
@@ -174,7 +175,8 @@ class PlaybookPushResponse(rest_api.ResponseSchema):
 def _list_publication_changes(comparison: Comparison) -> list[str]:
     """Describe how the file differs from the published revision, which includes the changes in a pulled draft."""
     playbook = comparison.playbook
-    if comparison.definition is None or (playbook and playbook.retired_at):
+    is_retired = playbook is not None and playbook.retired_at is not None
+    if comparison.definition is None or is_retired:
         return []
     if playbook is None or playbook.published is None:
         return ["The playbook is published for the first time."]

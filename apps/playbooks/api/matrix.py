@@ -122,14 +122,19 @@ def list_matrix(request: Request, listing: Query[DecisionMatrixListing]) -> rest
     are limited to some services match only if `service` is one of them.
     """
     permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
-    all_rows = matching_rows = get_decision_matrix(request.organisation.pk)
-    known_slugs = resolve_service(request, listing.service).known_slugs if listing.service else frozenset()
-    if (answers := listing.merge_into(Symptoms())) != Symptoms():
-        matching_rows = tuple(
-            row for row in filter_by_service(all_rows, known_slugs) if rule_matches(row.rule, answers)
-        )
-    elif known_slugs:
-        matching_rows = filter_by_service(all_rows, known_slugs)
+    all_rows = get_decision_matrix(request.organisation.pk)
+    service_slugs = resolve_service(request, listing.service).known_slugs if listing.service else frozenset()
+    no_answers = Symptoms()
+    answers = listing.merge_into(no_answers)
+
+    if answers != no_answers:
+        service_rows = filter_by_service(all_rows, service_slugs)
+        matching_rows = tuple(row for row in service_rows if rule_matches(row.rule, answers))
+    elif service_slugs:
+        matching_rows = filter_by_service(all_rows, service_slugs)
+    else:
+        matching_rows = all_rows
+
     page = rest_api.paginate_list(request, matching_rows, render=lambda row: row)
     lines = build_lines(request.organisation, page.items, get_conflicts_by_row(all_rows))
     return rest_api.Page(items=[DecisionRuleResponse.from_line(line) for line in lines], next=page.next)

@@ -138,7 +138,8 @@ def get_playbook(request: Request, slug: str) -> PlaybookDetailResponse:
     permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
     playbook = _get_playbook_or_404(request, slug)
     definition = writer.to_document(library.get_definition(playbook.published)) if playbook.published else None
-    return PlaybookDetailResponse(**dict(PlaybookResponse.from_model(playbook)), definition=definition)
+    playbook_fields = dict(PlaybookResponse.from_model(playbook))
+    return PlaybookDetailResponse(**playbook_fields, definition=definition)
 
 
 @router.get("/playbooks/{slug}/revisions/{number}", response=RevisionResponse, summary="Get a revision")
@@ -226,8 +227,9 @@ def _get_content_type(request: Request) -> str:
 
 
 def _read_body(request: Request) -> bytes:
-    # Reading a very large body would fail with the general 1 MB limit, which is not the limit that applies here.
-    if int(request.META.get("CONTENT_LENGTH") or 0) > MAX_PLAYBOOK_BYTES or len(request.body) > MAX_PLAYBOOK_BYTES:
+    # Check the header first: reading a very large body would fail with the message of the general 1 MB limit.
+    declared_length = int(request.META.get("CONTENT_LENGTH") or 0)
+    if declared_length > MAX_PLAYBOOK_BYTES or len(request.body) > MAX_PLAYBOOK_BYTES:
         raise rest_api.BodyTooLargeError("The playbook exceeds the 256 KB limit. Nothing was saved.")
     return request.body
 
