@@ -58,10 +58,13 @@ def collect_justifications(
 
     The caller saves them. Raises `JustificationsMissingError` listing the warnings that have none.
     """
-    previous, collected, unjustified = get_previous_justifications(revision.playbook), [], []
+    previous = get_previous_justifications(revision.playbook)
+    collected = []
+    unjustified = []
     for finding in warnings:
         reason = justifications.get_for(finding)
-        if finding.key in previous and not justifications.by_finding.get(finding.key, "").strip():
+        has_specific_reason = bool(justifications.by_finding.get(finding.key, "").strip())
+        if finding.key in previous and not has_specific_reason:
             collected.append(previous[finding.key])
         elif reason:
             collected.append(_build_justification(finding, reason, by))
@@ -73,7 +76,8 @@ def collect_justifications(
 
 
 def _build_justification(finding: Finding, reason: str, by: Person | System) -> StoredJustification:
-    if len(reason) > MAX_REASON_LENGTH or not reason.replace("\n", " ").replace("\r", " ").isprintable():
+    without_line_breaks = reason.replace("\n", " ").replace("\r", " ")
+    if len(reason) > MAX_REASON_LENGTH or not without_line_breaks.isprintable():
         raise InvalidInputError(
             f"A justification must be plain text of at most {MAX_REASON_LENGTH} characters.", field="reasons"
         )
@@ -82,7 +86,8 @@ def _build_justification(finding: Finding, reason: str, by: Person | System) -> 
 
 
 def _build_missing_error(findings: list[Finding]) -> JustificationsMissingError:
-    first_finding, more_suffix = findings[0], f" ({len(findings) - 1} more)" if len(findings) > 1 else ""
+    first_finding, *other_findings = findings
+    more_suffix = f" ({len(other_findings)} more)" if other_findings else ""
     return JustificationsMissingError(
         (
             f"Justification required: {first_finding.message}{more_suffix} Nothing was published. Enter a "

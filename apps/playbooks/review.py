@@ -52,7 +52,9 @@ class OpenReview:
     def reviewer_names(self) -> list[str]:
         """The names of the users who can give a missing approval. One query."""
         slots = list_open_slots(self.approval_request)
-        roles = [role for slot in slots for role in slot.roles] if all(slot.roles for slot in slots) else []
+        accepts_any_role = any(not slot.roles for slot in slots)
+        slot_roles = [role for slot in slots for role in slot.roles]
+        roles = [] if accepts_any_role else slot_roles  # an empty list does not filter by role
         voter_ids = [vote.person_id for vote in self.approval_request.votes.all()]
         holdings = get_eligible_holdings(self.approval_request, roles).exclude(person__in=voter_ids)
         return sorted(set(holdings.values_list("person__name", flat=True)))
@@ -99,12 +101,14 @@ def needs_review(content: str, playbook: Playbook, *, by: Person) -> bool:
 
 
 def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by: Person) -> PolicyDecision:
+    """Decide who must approve publication. `weakening` describes how the draft relaxes its approvals, or is empty."""
     requirement: ApprovalRequirement = {"all_of": list_reviewer_roles(revision, playbook)}
     # Weakening needs an extra approver, but only if there is one other than the publisher.
     if weakening and get_approvers(playbook.organisation_id).exclude(pk=by.pk).exists():
         requirement |= {"any_of": list_approver_roles(playbook.organisation_id), "needed": 1}
+    names_approvers = any(requirement.values())
     default_rule = SubjectPolicy(
-        DEFAULT_RULE_NAME, requirement, DUE_MINUTES, EXPIRES_MINUTES, fallback=not any(requirement.values()), floor=True
+        DEFAULT_RULE_NAME, requirement, DUE_MINUTES, EXPIRES_MINUTES, fallback=not names_approvers, floor=True
     )
     return evaluate_policy(
         playbook.organisation_id,
@@ -132,25 +136,22 @@ def list_facts(approval_request: ApprovalRequest) -> list[lifecycle.Fact]:
     """Return the facts shown to approvers."""
     revision = find_reviewed_revision(approval_request)
     weakening = describe_weakening(revision, revision.playbook) if revision else ""
-    base_facts = [lifecycle.Fact("Reason", approval_request.rule_reason)] if approval_request.rule_reason else []
-    return (
-        [
-            *base_facts,
-            lifecycle.Fact("Approval requirements", f"This revision weakens the approval requirements: {weakening}."),
-        ]
-        if weakening
-        else base_facts
-    )
+    facts = []
+    if approval_request.rule_reason:
+        facts.append(lifecycle.Fact("Reason", approval_request.rule_reason))
+    if weakening:
+        warning = f"This revision weakens the approval requirements: {weakening}."
+        facts.append(lifecycle.Fact("Approval requirements", warning))
+    return facts
 
 
 def list_reviewer_roles(revision: Revision, playbook: Playbook) -> list[str]:
     """Return the reviewer roles of both the draft and the published revision, so that a draft cannot drop any."""
-    revisions = [candidate for candidate in (revision, playbook.published) if candidate]
-    named_roles = dict.fromkeys(
-        role for source_revision in revisions for role in get_definition(source_revision).reviewers
-    )
+    named_roles = list(get_definition(revision).reviewers)
+    if playbook.published:
+        named_roles.extend(get_definition(playbook.published).reviewers)
     existing_roles = set(Role.objects.filter(organisation_id=playbook.organisation_id).values_list("slug", flat=True))
-    return [role for role in named_roles if role in existing_roles]
+    return [role for role in dict.fromkeys(named_roles) if role in existing_roles]
 
 
 def get_approval_content(revision: Revision) -> dict[str, object]:
@@ -199,7 +200,8 @@ def list_open_reviews(playbooks: Collection[Playbook]) -> list[OpenReview]:
     for revision in revisions.defer("content"):
         approval_request = requests_by_revision[str(revision.pk)]
         slot_labels = dict.fromkeys(_describe_slot(slot, role_names) for slot in list_open_slots(approval_request))
-        reviews.append(OpenReview(approval_request, revision, join_names(list(slot_labels), "and")))
+        awaited_roles = join_names(list(slot_labels), "and")
+        reviews.append(OpenReview(approval_request, revision, awaited_roles))
     return reviews
 
 

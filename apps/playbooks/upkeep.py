@@ -42,7 +42,7 @@ def confirm(playbook: Playbook, *, by: Person) -> Playbook:
     Raises `ForbiddenError` or `ApplicationError`.
     """
     permissions.may_edit(by, playbook).raise_if_denied()
-    Playbook.objects.select_for_update(no_key=True).get(pk=playbook.pk)
+    _lock_playbook(playbook)
     playbook = Playbook.objects.select_related("published").get(pk=playbook.pk)
     if playbook.published is None:
         raise ApplicationError("This playbook has no published revision to review.")
@@ -105,7 +105,9 @@ def retire(playbook: Playbook, *, by: Person | System, reason: str) -> Playbook:
         raise ApplicationError(
             f"{playbook.name} is already retired: {playbook.retirement_reason}", code="already_retired"
         )
-    playbook.retired_at, playbook.retired_by_id, playbook.retirement_reason = database_now(), by.pk, reason
+    playbook.retired_at = database_now()
+    playbook.retired_by_id = by.pk
+    playbook.retirement_reason = reason
     playbook.save(update_fields=["retired_at", "retired_by", "retirement_reason"])
     record_event(events.RETIRED, playbook, by=by, playbook=playbook.name, reason=reason)
     return playbook
@@ -118,7 +120,9 @@ def reinstate(playbook: Playbook, *, by: Person) -> Playbook:
     playbook = _lock_playbook(playbook)
     if not playbook.retired_at:
         raise ApplicationError(f"{playbook.name} is not retired.", code="not_retired")
-    playbook.retired_at, playbook.retired_by, playbook.retirement_reason = None, None, ""
+    playbook.retired_at = None
+    playbook.retired_by = None
+    playbook.retirement_reason = ""
     playbook.save(update_fields=["retired_at", "retired_by", "retirement_reason"])
     record_event(events.REINSTATED, playbook, by=by, playbook=playbook.name)
     return playbook

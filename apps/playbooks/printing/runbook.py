@@ -47,9 +47,10 @@ def to_markdown(definition: Definition, *, origin: str = "", connections: Sequen
     An automated step is printed as the commands for `connections`, or for every provider if none of them supports it.
     """
     printer = _MarkdownRenderer(definition, connections)
-    parts = [
-        f"# {definition.name}\n",
-        *([f"{definition.summary.strip()}\n"] if definition.summary else []),
+    parts = [f"# {definition.name}\n"]
+    if definition.summary:
+        parts.append(f"{definition.summary.strip()}\n")
+    parts += [
         *_render_metadata(definition),
         *printer.render_preamble(),
         *printer.render_steps(),
@@ -74,11 +75,12 @@ def _render_metadata(definition: Definition) -> Iterator[str]:
     """Yield the owner, version and time targets."""
     metadata = {"Owner": definition.owner, "Version": definition.edition}
     lines = [f"**{name}**: {value}  " for name, value in metadata.items() if value]
-    lines += [f"Target duration ≤ {definition.target_minutes} minutes.  "] if definition.target_minutes else []
-    lines += (
-        [f"Updates every {definition.update_cadence_minutes} minutes.  "] if definition.update_cadence_minutes else []
-    )
-    lines += [f"RTO ≤ {definition.rto_minutes} minutes.  "] if definition.rto_minutes else []
+    if definition.target_minutes:
+        lines.append(f"Target duration ≤ {definition.target_minutes} minutes.  ")
+    if definition.update_cadence_minutes:
+        lines.append(f"Updates every {definition.update_cadence_minutes} minutes.  ")
+    if definition.rto_minutes:
+        lines.append(f"RTO ≤ {definition.rto_minutes} minutes.  ")
     if lines:
         yield "\n".join(lines) + "\n"
 
@@ -95,11 +97,12 @@ class _MarkdownRenderer:
         self.definition = definition
         self.connections = connections
         cadence = definition.update_cadence_minutes
-        self.placeholder_labels = {name: f"<{label}>" for name, label in PLACEHOLDER_LABELS.items()} | {
-            "playbook.name": definition.name,
-            "playbook.update_cadence_minutes": str(cadence) if cadence else "<minutes>",
-            **{f"inputs.{playbook_input.name}": f"<{playbook_input.title}>" for playbook_input in definition.inputs},
-        }
+        labels = {name: f"<{label}>" for name, label in PLACEHOLDER_LABELS.items()}
+        labels["playbook.name"] = definition.name
+        labels["playbook.update_cadence_minutes"] = str(cadence) if cadence else "<minutes>"
+        for playbook_input in definition.inputs:
+            labels[f"inputs.{playbook_input.name}"] = f"<{playbook_input.title}>"
+        self.placeholder_labels = labels
 
     def fill_placeholders(self, template: object) -> Any:
         """Replace placeholders with their labels in a string or in nested mappings and lists."""
@@ -108,32 +111,40 @@ class _MarkdownRenderer:
     def render_preamble(self) -> Iterator[str]:
         """Yield the sections to read before starting."""
         definition = self.definition
-        yield from _render_section("When to use", [*definition.when_to_use, *map(_format_trigger, definition.triggers)])
+        triggers = [_format_trigger(trigger) for trigger in definition.triggers]
+        yield from _render_section("When to use", [*definition.when_to_use, *triggers])
         yield from _render_section("When not to use", definition.when_not_to_use)
         yield from _render_decision_table(definition)
         yield from _render_section("Prerequisites", definition.safeguards)
         yield from _render_section("Required approvers", _render_approval_rules(definition))
-        escalation_levels = [
-            f"{' and '.join(map(format_role, level.roles))} ({level.minutes} min)"
-            for level in definition.approvals.ladder
-        ]
+
+        escalation_levels = []
+        for level in definition.approvals.ladder:
+            roles = " and ".join(map(format_role, level.roles))
+            escalation_levels.append(f"{roles} ({level.minutes} min)")
         yield from _render_section("Escalation policy", escalation_levels)
-        yield from _render_section(
-            "Data loss", [self.fill_placeholders(loss.text) for loss in definition.losses], checkboxes=True
-        )
-        all_steps = (*definition.steps, *(check for stage in definition.verification for check in stage.checks))
-        uses_environment_url = any(isinstance(step, CheckStep) and step.check.path for step in all_steps)
-        placeholders = ["environment.url"] if uses_environment_url else []
-        placeholders += [
-            name for name in iter_nested_names(to_document(definition)) if name not in SEND_TIME_PLACEHOLDERS
-        ]
-        labels = [PLACEHOLDER_LABELS[name] for name in dict.fromkeys(placeholders) if name in PLACEHOLDER_LABELS]
-        prompts = [
-            *(label[:1].upper() + label[1:] for label in labels),
-            *(playbook_input.title for playbook_input in definition.inputs),
-        ]
-        yield from _render_section("Values to fill in", [f"{label}: {'_' * 24}" for label in prompts], checkboxes=True)
+
+        losses = [self.fill_placeholders(loss.text) for loss in definition.losses]
+        yield from _render_section("Data loss", losses, checkboxes=True)
+        write_in_line = "_" * 24
+        prompts = [f"{label}: {write_in_line}" for label in self._list_value_labels()]
+        yield from _render_section("Values to fill in", prompts, checkboxes=True)
         yield from _render_section("Contacts", map(_format_contact, definition.contacts))
+
+    def _list_value_labels(self) -> list[str]:
+        """Return the labels of the placeholders and inputs that the reader must fill in before starting."""
+        definition = self.definition
+        check_steps = [step for step in definition.steps if isinstance(step, CheckStep)]
+        for stage in definition.verification:
+            check_steps.extend(stage.checks)
+        uses_environment_url = any(step.check.path for step in check_steps)
+        placeholders = ["environment.url"] if uses_environment_url else []
+        used_names = iter_nested_names(to_document(definition))
+        placeholders += [name for name in used_names if name not in SEND_TIME_PLACEHOLDERS]
+
+        labels = [PLACEHOLDER_LABELS[name] for name in dict.fromkeys(placeholders) if name in PLACEHOLDER_LABELS]
+        capitalised_labels = [label[:1].upper() + label[1:] for label in labels]
+        return capitalised_labels + [playbook_input.title for playbook_input in definition.inputs]
 
     def render_steps(self) -> Iterator[str]:
         """Yield the steps, preceded by their duration, downtime and impact."""
@@ -160,10 +171,10 @@ class _MarkdownRenderer:
         if definition.messages:
             yield "## Message templates\n"
             yield from map(self._render_message, definition.messages)
-        yield from (part for checklist in definition.checklists for part in _render_checklist(checklist))
-        yield from _render_section(
-            "Follow-up checks", [text for stage in definition.verification for text in self._render_stage(stage)]
-        )
+        for checklist in definition.checklists:
+            yield from _render_checklist(checklist)
+        checks = [text for stage in definition.verification for text in self._render_stage(stage)]
+        yield from _render_section("Follow-up checks", checks)
         yield from _render_section("Records", definition.records, checkboxes=True)
         yield from _render_section("Related links", map(_format_link, definition.links))
         if definition.background:
@@ -172,40 +183,51 @@ class _MarkdownRenderer:
     def _render_step(self, position: int, step: Step) -> str:
         lines = [f"Only if {condition.describe()}." for condition in step.only_if]
         if step.approvals:
-            lines.append(f"Requires approval from {' and '.join(map(format_role, step.approvals.roles))}.")
+            approvers = " and ".join(map(format_role, step.approvals.roles))
+            lines.append(f"Requires approval from {approvers}.")
         lines += [f"Data loss: {self.fill_placeholders(loss.text)}" for loss in step.losses]
         lines += self._render_instructions(step)
         if step.if_it_fails:
             lines.append(f"If this step fails, use playbook `{step.if_it_fails}`.")
+
         marker = f"{position}. "
         indent = " " * len(marker)  # align nested content with the item's text
-        bullets = [f"{indent}- {line.replace(chr(10), chr(10) + indent + '  ')}" for line in lines]
-        return "\n".join([f"{marker}**{step.name}**", *bullets]) + "\n"
+        markdown = f"{marker}**{step.name}**\n"
+        for line in lines:
+            indented_line = line.replace("\n", f"\n{indent}  ")
+            markdown += f"{indent}- {indented_line}\n"
+        return markdown
 
     def _render_instructions(self, step: Step) -> list[str]:
         if isinstance(step, ActionStep):
             return format_fallbacks(step.use, self.fill_placeholders(step.parameters), self.connections)
         if isinstance(step, CheckStep):
             return [self._render_check(step.check)]
-        if isinstance(step, HumanStep):
-            text = self.fill_placeholders(step.instructions)
-            lines = [text] if "```" in text else [line.strip().removeprefix("- ") for line in text.split("\n")]
-            lines += [f"Effect: {step.changes}"] if step.changes else []
-            lines += [f"Expected result: {step.expect}"] if step.expect else []
-            return [*filter(None, lines), *([EVIDENCE_MESSAGE] if step.evidence else [])]
-        return []
+        if not isinstance(step, HumanStep):
+            return []
+
+        text = self.fill_placeholders(step.instructions)
+        has_code_block = "```" in text  # a code block must not be split into bullets
+        lines = [text] if has_code_block else [line.strip().removeprefix("- ") for line in text.split("\n")]
+        if step.changes:
+            lines.append(f"Effect: {step.changes}")
+        if step.expect:
+            lines.append(f"Expected result: {step.expect}")
+        if step.evidence:
+            lines.append(EVIDENCE_MESSAGE)
+        return [line for line in lines if line]
 
     def _render_check(self, check: Check) -> str:
         """Return instructions for running the check manually."""
         if check.use:
             return format_manual_instruction(check.use, self.fill_placeholders(check.parameters), verb="Run")
-        url = (
-            self.fill_placeholders(check.url)
-            or f"{self.placeholder_labels['environment.url']}{self.fill_placeholders(check.path)}"
-        )
-        expectations = [f"returns {check.status}" if check.status else "responds"]
-        expectations += [f"contains “{self.fill_placeholders(check.contains)}”"] if check.contains else []
-        return f"Run `curl -sSi '{url}'` or open the URL. Verify that the page {' and '.join(expectations)}."
+        url = self.fill_placeholders(check.url)
+        if not url:
+            url = self.placeholder_labels["environment.url"] + self.fill_placeholders(check.path)
+        expectation = f"returns {check.status}" if check.status else "responds"
+        if check.contains:
+            expectation += f" and contains “{self.fill_placeholders(check.contains)}”"
+        return f"Run `curl -sSi '{url}'` or open the URL. Verify that the page {expectation}."
 
     def _render_message(self, message: Message) -> str:
         subject = f"Subject: {self.fill_placeholders(message.subject)}\n\n" if message.subject else ""
@@ -214,19 +236,22 @@ class _MarkdownRenderer:
         return f"### {message.name}\n\nAudience: {message.audience}{channel_suffix}\n\n{fence_code(text)}\n"
 
     def _render_stage(self, stage: Stage) -> Iterator[str]:
-        texts = [item.text for item in stage.items] + [
-            f"{check_step.name}. {self._render_check(check_step.check)}" for check_step in stage.checks
-        ]
+        texts = [item.text for item in stage.items]
+        texts += [f"{check_step.name}. {self._render_check(check_step.check)}" for check_step in stage.checks]
         for text in texts:
             yield f"{stage.title} ({stage.from_minutes}-{stage.until_minutes} minutes): {text}"
 
 
 def _format_minutes(amount: int | None) -> str:
-    return "" if amount is None else f"{amount} minute{'' if amount == 1 else 's'}"
+    if amount is None:
+        return ""
+    unit = "minute" if amount == 1 else "minutes"
+    return f"{amount} {unit}"
 
 
 def _render_section(title: str, entries: Iterable[str], *, checkboxes: bool = False) -> Iterator[str]:
-    lines = [f"- {'[ ] ' if checkboxes else ''}{' '.join(entry.split())}" for entry in entries]
+    bullet = "- [ ] " if checkboxes else "- "
+    lines = [bullet + " ".join(entry.split()) for entry in entries]
     if lines:
         yield f"## {title}\n\n" + "\n".join(lines) + "\n"
 
@@ -246,8 +271,10 @@ def _render_decision_table(definition: Definition) -> Iterator[str]:
         response_time = "" if rule.respond_minutes is None else f"{rule.respond_minutes} minutes"
         error_rate = format_percent_range(rule.error_rate_above_percent, rule.error_rate_up_to_percent)
         issue = f"{rule.issue} (error rate {error_rate})" if error_rate else rule.issue
-        cells = (issue, rule.severity, f"{above} {up_to}".strip(), choice_labels[rule.choose], response_time)
-        yield f"| {' | '.join(cell.replace('|', '/') for cell in cells)} |"
+        affected_users = f"{above} {up_to}".strip()
+        cells = (issue, rule.severity, affected_users, choice_labels[rule.choose], response_time)
+        row = " | ".join(cell.replace("|", "/") for cell in cells)  # a pipe would end the cell
+        yield f"| {row} |"
     yield ""
 
 
@@ -281,8 +308,11 @@ def _format_trigger(trigger: Trigger) -> str:
         "in {} minutes": trigger.within_minutes,
     }
     threshold_text = " ".join(template.format(value) for template, value in thresholds.items() if value is not None)
-    signal = f"{trigger.signal.replace('_', ' ')} {threshold_text}".strip()
-    return f"{trigger.text} ({signal})" if trigger.text and signal else trigger.text or signal
+    signal_name = trigger.signal.replace("_", " ")
+    condition = f"{signal_name} {threshold_text}".strip()
+    if trigger.text and condition:
+        return f"{trigger.text} ({condition})"
+    return trigger.text or condition
 
 
 def _format_contact(contact: Contact) -> str:
@@ -313,13 +343,16 @@ def _render_checklist(checklist: Checklist) -> Iterator[str]:
 
 
 def _format_checklist_item(item: ChecklistItem) -> str:
+    details = []
+    if item.role:
+        details.append(format_role(item.role))
     minutes = item.due_minutes or 0
     if minutes > 60 and minutes % 60 == 0:
-        due = f"within {minutes // 60} hours"
+        details.append(f"within {minutes // 60} hours")
     elif minutes:
-        due = f"within {minutes} minutes"
-    else:
-        due = f"within {item.due_business_days} business days" if item.due_business_days else ""
-    automation_note = f"skip if step “{item.proven_by}” succeeded in the portal" if item.proven_by else ""
-    details = ", ".join(filter(None, (item.role and format_role(item.role), due, automation_note)))
-    return f"{item.text} ({details})" if details else item.text
+        details.append(f"within {minutes} minutes")
+    elif item.due_business_days:
+        details.append(f"within {item.due_business_days} business days")
+    if item.proven_by:
+        details.append(f"skip if step “{item.proven_by}” succeeded in the portal")
+    return f"{item.text} ({', '.join(details)})" if details else item.text

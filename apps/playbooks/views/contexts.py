@@ -44,7 +44,8 @@ LIVE_PREVIEW_ATTRS = {
 
 
 def build_list_context(playbooks: ListPage, person: Person) -> dict[str, object]:
-    drafts, role_labels = library.find_latest_drafts(playbooks), get_role_names(person.organisation_id)
+    drafts = library.find_latest_drafts(playbooks)
+    role_labels = get_role_names(person.organisation_id)
     reviews = {review.revision.playbook_id: review for review in list_open_reviews(list(playbooks))}
     rows = [
         _build_list_row(playbook, drafts.get(playbook.pk), reviews.get(playbook.pk), role_labels)
@@ -58,13 +59,17 @@ def _build_list_row(
 ) -> dict[str, object]:
     revision = playbook.published or draft
     definition = library.get_definition(revision) if revision else None
+    approvers = ""
+    if definition:
+        default_rule = presenters.build_approval_rows(definition, role_labels)[0]
+        approvers = default_rule.approvers
     return {
         "playbook": playbook,
         "draft": draft,
         "review": review,
         "definition": definition,
         "stale": list(upkeep.list_current_stale_reasons(playbook).values()),
-        "approvers": presenters.build_approval_rows(definition, role_labels)[0].approvers if definition else "",
+        "approvers": approvers,
     }
 
 
@@ -72,7 +77,7 @@ def build_detail_context(playbook: Playbook, draft: Revision | None, person: Per
     """Return the context of a playbook's page: its steps, approvals, triggers and revisions."""
     revision = playbook.published or draft
     reviews = list_open_reviews([playbook])
-    return {
+    context: dict[str, object] = {
         "playbook": playbook,
         "draft": draft,
         "reviews": reviews,
@@ -82,8 +87,10 @@ def build_detail_context(playbook: Playbook, draft: Revision | None, person: Per
         "may_publish": permissions.may_publish(person),
         "may_drill": may_in_any_scope(person, DECLARE),
         "stale_reasons": list(upkeep.list_current_stale_reasons(playbook).values()),
-        **(_build_definition_context(playbook, revision) if revision else {}),
     }
+    if revision:
+        context |= _build_definition_context(playbook, revision)
+    return context
 
 
 def build_revision_context(
@@ -91,20 +98,22 @@ def build_revision_context(
 ) -> dict[str, object]:
     """Return the context of a revision's page: its content, its diff and the publication form."""
     playbook = revision.playbook
+    is_draft = revision.state == "draft"
+    justifications = [{**reason, "at": datetime.fromisoformat(reason["at"])} for reason in revision.reasons]
     return {
         "playbook": playbook,
         "revision": revision,
         **_build_changes_context(revision),
         "form": form,
         "publish_error": error,
-        "justifications": [{**reason, "at": datetime.fromisoformat(reason["at"])} for reason in revision.reasons],
+        "justifications": justifications,
         "may_edit": permissions.may_edit(person),
         "may_publish": permissions.may_publish(person),
         "is_live": playbook.published_id == revision.pk,
-        "is_latest_draft": revision.state == "draft" and revision == library.find_latest_draft(playbook),
-        "needs_review": revision.state != "published" and needs_review(revision.content, playbook, by=person),
-        "weakening": describe_weakening(revision, playbook) if revision.state == "draft" else "",
-        "unsaved_tabs": publishing.list_unsaved_tabs(revision, person) if revision.state == "draft" else [],
+        "is_latest_draft": is_draft and revision == library.find_latest_draft(playbook),
+        "needs_review": is_draft and needs_review(revision.content, playbook, by=person),
+        "weakening": describe_weakening(revision, playbook) if is_draft else "",
+        "unsaved_tabs": publishing.list_unsaved_tabs(revision, person) if is_draft else [],
         **publishing.build_review_context(revision),
         **_build_definition_context(playbook, revision),
     }
@@ -131,19 +140,26 @@ def build_editor_context(
     playbook: Playbook | None, form: DraftForm, person: Person, error: ApplicationError | None
 ) -> dict[str, object]:
     """Return the context of the YAML editor, including the preview."""
-    number = form["number"].value()
-    preview_url = reverse("playbooks:preview", args=[playbook.slug]) if playbook else reverse("playbooks:preview_new")
+    if playbook:
+        preview_url = reverse("playbooks:preview", args=[playbook.slug])
+        save_url = reverse("playbooks:draft", args=[playbook.slug])
+        draft_number = form["number"].value()
+        draft = library.find_latest_draft(playbook) if draft_number else None
+    else:
+        preview_url = reverse("playbooks:preview_new")
+        save_url = reverse("playbooks:create")
+        draft = None
     form.fields["content"].widget.attrs |= LIVE_PREVIEW_ATTRS | {"hx-post": preview_url}
     return {
         "playbook": playbook,
         "sections": SECTIONS,
         "active_tab": "text",
         "form": form,
-        "draft": library.find_latest_draft(playbook) if playbook and number else None,
+        "draft": draft,
         "save_error": error,
         "autosave_url": preview_url,
         "conflicting_changes": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
-        "action": reverse("playbooks:draft", args=[playbook.slug]) if playbook else reverse("playbooks:create"),
+        "action": save_url,
         **build_preview_context(playbook, form.text, person, form, error),
     }
 
@@ -186,10 +202,16 @@ def build_preview_context(
     """
     draft = library.find_latest_draft(playbook) if playbook else None
     review_context = publishing.build_review_context(draft)
+    is_draft_unchanged = draft is not None and draft.content == content.replace("\r\n", "\n")
+
     catalogue = library.build_catalogue(person.organisation_id)
-    preview = drafts.build_preview(content, playbook.published if playbook else None, catalogue)
+    published = playbook.published if playbook else None
+    preview = drafts.build_preview(content, published, catalogue)
     editor_url = reverse("playbooks:draft", args=[playbook.slug]) if playbook else ""
     findings = presenters.build_finding_rows(preview, editor_url)
+    valid_content = content if preview.definition else None
+    save_error = None if preview.blocker_count else error  # blocking findings are listed instead
+
     definition = preview.definition
     if definition is None and playbook:
         # While the input is invalid, the saved content supplies the steps and the inputs.
@@ -200,19 +222,20 @@ def build_preview_context(
     for step in steps:
         finding_states = (finding.state for finding in findings if finding.step == step.position)  # errors first
         step.finding_state = next(finding_states, "")
+
     return {
         "playbook": playbook,
         "preview": preview,
         "findings": findings,
-        "input_errors": _list_input_errors(form, None if preview.blocker_count else error),
+        "input_errors": _list_input_errors(form, save_error),
         **_build_message_context(definition, preview, person, form),
         **review_context,
-        "is_in_review": bool(draft and review_context["review"] and draft.content == content.replace("\r\n", "\n")),
+        "is_in_review": is_draft_unchanged and bool(review_context["review"]),
         "steps": steps,
         "diff": _build_diff_context(preview.difference),
         "next_number": draft.number if draft else _get_next_revision_number(playbook),
         "may_publish": permissions.may_publish(person),
-        "needs_review": _needs_review(playbook, content if preview.definition else None, person),
+        "needs_review": _needs_review(playbook, valid_content, person),
     }
 
 
@@ -272,7 +295,8 @@ def _build_definition_context(playbook: Playbook, revision: Revision) -> dict[st
 def _build_diff_context(diff: Difference | None) -> dict[str, object] | None:
     if diff is None:
         return None
-    sentences, lines = presenters.build_change_rows(diff.sentences), presenters.build_diff_rows(diff)
+    sentences = presenters.build_change_rows(diff.sentences)
+    lines = presenters.build_diff_rows(diff)
     return {"sentences": sentences, "lines": lines, "is_empty": diff.is_empty}
 
 

@@ -52,7 +52,8 @@ def convert_step(request: Request, slug: str, position: int) -> HttpResponse:
     """Show the actions that can replace a manual step. A POST converts the step and opens the new one."""
     playbook = get_editable_playbook(request, slug)
     content = drafts.get_editor_content(playbook).text
-    form = ConversionForm(request.POST if request.method == "POST" else request.GET, len(parse(content).steps))
+    data = request.POST if request.method == "POST" else request.GET
+    form = ConversionForm(data, step_count=len(parse(content).steps))
     try:
         if request.method == "GET":
             return _render_picker(request, playbook, content, position, form)
@@ -84,7 +85,7 @@ def undo_conversion(request: Request, slug: str) -> HttpResponse:
 
 
 def add_conversion_context(context: dict[str, Any], request: Request, playbook: Playbook, content: str) -> None:
-    """Add each manual step's offers to the step editor's context, and the conversion that this step can undo."""
+    """Add to the step editor's context the actions that can replace each manual step, and any conversion to undo."""
     steps = parse(content).steps
     for row, step in zip(context["steps"], steps, strict=False):  # there are no rows while the form's input is invalid
         surroundings = conversion_choices.get_surroundings(steps, row.position)

@@ -52,16 +52,27 @@ def build_line_rows(
     block_lines = document_import.list_block_lines(outline) if outline else set()
     revisions = {draft.revision.playbook.slug: draft.revision for draft in drafts}
     rows: list[LineRow] = []
+    # Each entry reports one source line. Consecutive lines with the same outcome are merged into one row.
     for entry in document.import_report["lines"]:
         line = entry["line"]
-        row = LineRow(line, entry["became"], entry["text"], revisions.get(entry["draft"]), line in block_lines)
+        row = LineRow(
+            line=line,
+            outcome=entry["became"],
+            text=entry["text"],
+            revision=revisions.get(entry["draft"]),
+            starts_block=line in block_lines,
+        )
         if not rows or not _continues(rows[-1], row):
             rows.append(row)
-        rows[-1].lines.append((line, lines[line - 1]))
-        if outline and line == changed_line and row.starts_block:
+        source_text = lines[line - 1]
+        rows[-1].lines.append((line, source_text))
+        is_being_changed = row.starts_block and line == changed_line
+        if outline and is_being_changed:
             is_heading = any(section.line == line for section in outline.root.walk())
             row.choices = (*HEADING_CHOICES, *CATEGORY_CHOICES) if is_heading else CATEGORY_CHOICES
-    return [row for row in rows if outcome in ("", row.outcome)]
+    if not outcome:
+        return rows
+    return [row for row in rows if row.outcome == outcome]
 
 
 def _continues(previous: LineRow, row: LineRow) -> bool:

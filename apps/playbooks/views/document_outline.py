@@ -66,29 +66,35 @@ class OutlineNode:
 
 
 def build_outline_context(document: Document, outline: Outline, focus_line: int | None) -> dict[str, object]:
-    """Return the tree, and its nodes in document order. The section at `focus_line` is revealed and has a select."""
+    """Return the tree, and its nodes in document order. The section at `focus_line` is shown with a role dropdown."""
     chosen_lines = document_import.load_choices(document).roles
     nodes = {section: OutlineNode(section, section.line in chosen_lines) for section in outline.root.walk()}
     _add_text(list(nodes.values()), outline)
-    for section, node in reversed(nodes.items()):
+    for section, node in reversed(nodes.items()):  # children first, so that expansion propagates upwards
         node.children = [nodes[child] for child in section.sections]
-        node.is_expanded = section.is_document or any(
-            child.is_expanded
-            or child.question_id
-            or child.is_chosen
-            or child.section.line == focus_line
-            or (child.has_steps and child.section.role not in (section.role, Role.STEPS))
-            for child in node.children
-        )
-    for section in sorted(nodes, key=lambda section: _rank(section, focus_line))[:MAX_ROLE_SELECTS]:
+        has_notable_child = any(_should_reveal(child, section, focus_line) for child in node.children)
+        node.is_expanded = section.is_document or has_notable_child
+    nearest_first = sorted(nodes, key=lambda section: _rank(section, focus_line))
+    for section in nearest_first[:MAX_ROLE_SELECTS]:
         nodes[section].has_select = True
-    root = nodes[outline.root]
+
+    root, *descendants = nodes.values()
     is_root_shown = bool(outline.root.blocks) or len(root.children) > 1 or root.is_chosen
     return {
         "tree": [root] if is_root_shown else root.children,
-        "nodes": list(nodes.values())[0 if is_root_shown else 1 :],
+        "nodes": [root, *descendants] if is_root_shown else descendants,
         "role_groups": [("Main roles", MAIN_ROLE_LABELS.items()), ("Other roles", OTHER_ROLE_LABELS.items())],
     }
+
+
+def _should_reveal(node: OutlineNode, parent: Section, focus_line: int | None) -> bool:
+    """Return True if the parent section must be expanded so that the author sees this node."""
+    if node.is_expanded or node.section.line == focus_line:
+        return True
+    if node.question_id or node.is_chosen:
+        return True
+    has_distinct_role = node.section.role not in (parent.role, Role.STEPS)
+    return node.has_steps and has_distinct_role
 
 
 def _add_text(nodes: Sequence[OutlineNode], outline: Outline) -> None:
@@ -96,12 +102,17 @@ def _add_text(nodes: Sequence[OutlineNode], outline: Outline) -> None:
     lines = outline.document.lines
     open_questions = [question for question in outline.questions if question.answer is None]
     question_ids = {line: question.id for question in open_questions for line in question.lines}
-    stops = [*(node.section.line for node in nodes[1:]), len(lines) + 1]
-    for node, stop in zip(nodes, stops, strict=True):
-        start = node.section.heading.last_line if node.section.heading else 0
-        text = textwrap.dedent("\n".join(lines[start : stop - 1])).strip("\n")
-        node.markdown = ANCHOR_LINK_RE.sub(r"\1", text)
-        node.question_id = next(filter(None, map(question_ids.get, range(node.section.line, stop))), "")
+    next_section_lines = [node.section.line for node in nodes[1:]]
+    next_section_lines.append(len(lines) + 1)  # the last section runs to the end of the document
+    for node, next_section_line in zip(nodes, next_section_lines, strict=True):
+        heading_end = node.section.heading.last_line if node.section.heading else 0
+        body_lines = lines[heading_end : next_section_line - 1]  # line numbers are 1-based
+        text = textwrap.dedent("\n".join(body_lines)).strip("\n")
+        node.markdown = ANCHOR_LINK_RE.sub(r"\1", text)  # keep only the link text
+        for line in range(node.section.line, next_section_line):
+            if line in question_ids:
+                node.question_id = question_ids[line]
+                break
 
 
 def _rank(section: Section, focus_line: int | None) -> tuple[int, int]:

@@ -48,7 +48,9 @@ class PageState:
             default_tab = Tab.LINES
         elif "draft" in query:
             default_tab = Tab.PLAYBOOKS
-        tab, show, change = (query.get(name, "") for name in ("tab", "show", "change"))
+        tab = query.get("tab", "")
+        show = query.get("show", "")
+        change = query.get("change", "")
         return cls(
             tab=Tab(tab) if tab in set(Tab) else default_tab,
             draft=query.get("draft", ""),
@@ -84,48 +86,54 @@ def build_page_context(document: Document, person: Person, state: PageState) -> 
         "counts": counts,
         "line_count": sum(counts.values()),
     }
+
     if outline is None or state.tab is Tab.LINES:
         return context | {"rows": build_line_rows(document, outline, draft_rows, state.show, state.change)}
     if state.tab is Tab.OUTLINE:
-        return (
-            context
-            | _build_questions_context(questions, outline)
-            | build_outline_context(document, outline, state.change)
-        )
+        context |= _build_questions_context(questions, outline)
+        return context | build_outline_context(document, outline, state.change)
+
+    # The Playbooks tab shows one draft and only the questions that concern it.
     selected = select_draft_row(draft_rows, state.draft)
-    own_questions = [
-        question
-        for question in questions
-        if selected and (question.kind is QuestionKind.SERVICE or selected.key in question.draft_keys)
-    ]
-    playbooks_context = build_playbooks_context(document, outline, draft_rows, selected)
-    selected_state = PageState(state.tab, selected.revision.playbook.slug if selected else "")
-    return context | _build_questions_context(own_questions, outline) | playbooks_context | {"state": selected_state}
+    selected_slug = ""
+    draft_questions = []
+    if selected:
+        selected_slug = selected.revision.playbook.slug
+        draft_questions = [
+            question
+            for question in questions
+            if question.kind is QuestionKind.SERVICE or selected.key in question.draft_keys
+        ]
+    context |= _build_questions_context(draft_questions, outline)
+    context |= build_playbooks_context(document, outline, draft_rows, selected)
+    context["state"] = PageState(state.tab, selected_slug)
+    return context
 
 
 def _build_questions_context(questions: Sequence[ImportQuestion], outline: Outline) -> dict[str, object]:
     """Return the questions to show. If there are too many, open ones take the place of answered ones."""
-    shown_ids = {
-        question.id
-        for question in sorted(questions, key=lambda question: question.answer is not None)[:MAX_SHOWN_QUESTIONS]
-    } | {QuestionKind.SERVICE.value}
+    open_first = sorted(questions, key=lambda question: question.answer is not None)
+    shown_ids = {question.id for question in open_first[:MAX_SHOWN_QUESTIONS]}
+    shown_ids.add(QuestionKind.SERVICE.value)  # the question about the service is always shown
     shown_questions = [question for question in questions if question.id in shown_ids]
+
     section_lines = [section.line for section in outline.root.walk()]
+    rows = []
+    for question in shown_questions:
+        enclosing_section_index = bisect_right(section_lines, question.line) - 1
+        row = {
+            "question": question,
+            "options": question.options.items(),  # in a template, a service with the slug "items" would shadow this
+            "answer_label": _get_answer_label(question),
+            "section_line": section_lines[enclosing_section_index],
+        }
+        rows.append(row)
+    default_answers = [f"{question.id}={question.default}" for question in shown_questions if not question.answer]
     return {
-        "question_rows": [
-            {
-                "question": question,
-                "options": question.options.items(),  # a service's slug could be "items"
-                "answer_label": _get_answer_label(question),
-                "section_line": section_lines[bisect_right(section_lines, question.line) - 1],
-            }
-            for question in shown_questions
-        ],
+        "question_rows": rows,
         "hidden_question_count": len(questions) - len(shown_questions),
         "unanswered_count": sum(question.answer is None for question in questions),
-        "default_answers": " ".join(
-            f"{question.id}={question.default}" for question in shown_questions if not question.answer
-        ),
+        "default_answers": " ".join(default_answers),
     }
 
 

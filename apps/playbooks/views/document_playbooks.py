@@ -101,9 +101,10 @@ class StepRow:
 def list_draft_rows(document: Document, outline: Outline | None) -> list[DraftRow]:
     """Return the remaining revisions of a document, in document order."""
     questions = outline.questions if outline else ()
-    open_counts: Counter[int | None] = Counter(
-        key for question in questions if question.answer is None for key in question.draft_keys
-    )
+    open_counts: Counter[int | None] = Counter()
+    for question in questions:
+        if question.answer is None:
+            open_counts.update(question.draft_keys)
     return [
         DraftRow(**vars(stored), open_question_count=open_counts[stored.key])
         for stored in document_drafts.list_stored_drafts(document, outline)
@@ -112,11 +113,13 @@ def list_draft_rows(document: Document, outline: Outline | None) -> list[DraftRo
 
 def select_draft_row(rows: Sequence[DraftRow], slug: str) -> DraftRow | None:
     """Return the draft with this slug, or else the first whose rollback is or can be automated, or else the first."""
-    return min(
-        rows,
-        key=lambda row: (row.revision.playbook.slug != slug, not (row.is_rollback_automated or row.automatable_step)),
-        default=None,
-    )
+    for row in rows:
+        if row.revision.playbook.slug == slug:
+            return row
+    for row in rows:
+        if row.is_rollback_automated or row.automatable_step:
+            return row
+    return rows[0] if rows else None
 
 
 def build_playbooks_context(
@@ -128,35 +131,45 @@ def build_playbooks_context(
         return context
     if selected.draft is None:
         return context | {"stored_steps": presenters.build_step_rows(selected.definition)}
-    step_rows = list(_iter_step_rows(selected, outline, list_connections(document.organisation_id)))
+    connections = list_connections(document.organisation_id)
+    step_rows = list(_iter_step_rows(selected, outline, connections))
+    automatable_row = next((row for row in step_rows if row.step is selected.automatable_step), None)
+    other_keys = [str(row.key) for row in rows if row is not selected and row.draft]
     return context | {
         "step_rows": step_rows,
-        "automatable_row": next((row for row in step_rows if row.step is selected.automatable_step), None),
-        "other_keys": " ".join(str(row.key) for row in rows if row is not selected and row.draft),
+        "automatable_row": automatable_row,
+        "other_keys": " ".join(other_keys),
         "console_offers": REQUESTABLE_OFFERS.values(),
     }
 
 
 def _iter_step_rows(row: DraftRow, outline: Outline, connections: Connections) -> Iterator[StepRow]:
+    """Yield a row for each step of the draft, with its offers: the actions that can automate it."""
     assert row.draft is not None
-    shared_lines = {step.line for draft in outline.drafts if draft is not row.draft for step in draft.steps}
-    has_no_offer = not (row.is_rollback_automated or row.automatable_step)
+    other_drafts = [draft for draft in outline.drafts if draft is not row.draft]
+    shared_lines = {step.line for draft in other_drafts for step in draft.steps}
+    has_rollback_offer = row.is_rollback_automated or row.automatable_step is not None
     position = 1
     for step in row.draft.steps:
         playbook_steps = step.build_fields(BlankConverter({}))
         parts = [_build_part_row(number, fields) for number, fields in enumerate(playbook_steps, start=position)]
         accepted = step.accepted_offer
-        suggests_console = (
-            has_no_offer and not accepted and not step.script.matches and _reads_as_release_rollback(step)
-        )
+        pending_offers = () if accepted else step.offers
+
+        # If no command in the draft rolls back, offer the rollback action for a step that describes one in prose.
+        console_offer = None
+        is_prose = not accepted and not step.script.matches
+        if not has_rollback_offer and is_prose and _reads_as_release_rollback(step):
+            console_offer = _build_offer_row(REQUESTABLE_OFFERS[ROLLBACK_USE], connections)
+
         yield StepRow(
             step=step,
             position=position,
             parts=parts,
             is_shared=step.line in shared_lines,
             accepted=_build_offer_row(accepted, connections) if accepted else None,
-            offers=[] if accepted else [_build_offer_row(offer, connections) for offer in step.offers],
-            console_offer=_build_offer_row(REQUESTABLE_OFFERS[ROLLBACK_USE], connections) if suggests_console else None,
+            offers=[_build_offer_row(offer, connections) for offer in pending_offers],
+            console_offer=console_offer,
         )
         position += len(parts)
 
@@ -174,15 +187,20 @@ def _build_part_row(position: int, fields: Mapping[str, object]) -> PartRow:
 
 
 def _reads_as_release_rollback(step: DraftStep) -> bool:
-    if step.effects or step.assessment.restores:
-        return Effect.DATA not in step.effects and not step.assessment.restores
+    """Return True if the step appears to roll back a release, as opposed to data."""
+    if step.assessment.restores:
+        return False
+    if step.effects:
+        return Effect.DATA not in step.effects
     return step.has_rollback_name
 
 
 def _build_offer_row(offer: Offer, connections: Connections) -> OfferRow:
-    role = offer.key.partition(".")[0]
+    role, _, _ = offer.key.partition(".")
     providers = {action.provider for action in get_installed_catalogue().get_actions(offer.key)}
     if role == "hosting" and offer.provider:  # every host can roll back, but the command names one of them
         providers = {offer.provider}
-    is_missing = providers and not any((role, provider) in connections for provider in providers)
-    return OfferRow(offer, (offer.provider_name or "a suitable provider") if is_missing else "")
+    is_connected = any((role, provider) in connections for provider in providers)
+    if is_connected or not providers:
+        return OfferRow(offer, missing_connection="")
+    return OfferRow(offer, missing_connection=offer.provider_name or "a suitable provider")
