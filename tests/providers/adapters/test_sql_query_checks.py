@@ -14,11 +14,12 @@ from apps.checks.allowed_queries import get_query_denial_reason
 from apps.checks.manual_checks import run_check
 from apps.core.exceptions import ApplicationError
 from apps.playbooks import lifecycle as playbooks
+from apps.providers.adapters.sql.called_functions import reject_volatile_functions
 from apps.providers.adapters.sql.scripts import list_called_functions, validate_read_query
 from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Provider
+from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Provider, ProviderError
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers import databases
 from tests.providers.factories import ConnectionFactory
@@ -194,3 +195,23 @@ def test_manual_query_must_be_published_and_is_audited(connection_and_engineer: 
 @pytest.mark.parametrize("line_end", ["\n", "\r", "\r\n"])
 def test_line_comment_ends_where_postgres_ends_it(line_end):
     assert list_called_functions(f"SELECT -- note{line_end} pg_terminate_backend(1)") == ["pg_terminate_backend"]
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT (0).pg_sleep",
+        'SELECT (0) . /* note */ "pg_sleep"',
+        "SELECT (-1).pg_terminate_backend",  # its second parameter has a default
+        "SELECT seed.setseed FROM abs(0.5::float8) AS seed",
+    ],
+)
+def test_function_in_field_notation_is_rejected(query: str, server: Any) -> None:
+    with pytest.raises(ProviderError):
+        reject_volatile_functions(server, query)
+
+
+@pytest.mark.parametrize("column", ["sly", "system", "lo_price"])
+def test_qualified_column_is_not_mistaken_for_a_function(column: str, sql: Provider, access: ConnectionConfig) -> None:
+    query = f"SELECT item.{column} FROM (SELECT 7 AS {column}) AS item"
+    assert sql.run_check(access, ActionCall("query", {"query": query, "equals": "7"})).passed

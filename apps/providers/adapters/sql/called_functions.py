@@ -7,7 +7,7 @@ declares functions with side effects VOLATILE, so volatile functions are rejecte
 from __future__ import annotations
 
 from apps.providers.adapters.sql.client import Connection
-from apps.providers.adapters.sql.scripts import list_called_functions
+from apps.providers.adapters.sql.scripts import FORBIDDEN_FUNCTION_PREFIXES, list_called_functions, list_field_names
 from rollback_portal.sdk.contract import ProviderError
 
 ALLOWED_VOLATILE_FUNCTIONS = [
@@ -15,10 +15,15 @@ ALLOWED_VOLATILE_FUNCTIONS = [
     "pg_relation_size", "pg_total_relation_size", "pg_table_size", "pg_indexes_size", "pg_database_size",
     "pg_blocking_pids",
 ]  # fmt: skip
+# A field name is usually a column. It counts only if a function of that name can be called with one argument.
 VOLATILE_FUNCTION_QUERY = """
 SELECT proname FROM pg_catalog.pg_proc
- WHERE proname::text = ANY(%s::text[]) AND provolatile = 'v'
-   AND NOT (pronamespace = 'pg_catalog'::regnamespace AND proname::text = ANY(%s::text[]))
+ WHERE (proname::text = ANY(%(functions)s::text[])
+        OR (proname::text = ANY(%(fields)s::text[])
+            AND 1 BETWEEN pronargs - pronargdefaults AND pronargs
+            AND proargtypes[0] <> 'internal'::regtype))
+   AND (provolatile = 'v' OR proname::text ^@ ANY(%(forbidden_prefixes)s::text[]))
+   AND NOT (pronamespace = 'pg_catalog'::regnamespace AND proname::text = ANY(%(allowed)s::text[]))
  ORDER BY proname LIMIT 1
 """
 
@@ -26,9 +31,16 @@ SELECT proname FROM pg_catalog.pg_proc
 def reject_volatile_functions(connection: Connection, query: str) -> None:
     """Raise ProviderError if the query calls a volatile function that is not on the allowlist."""
     function_names = list_called_functions(query)
-    if not function_names:
+    field_names = list_field_names(query)
+    if not function_names and not field_names:
         return
-    row = connection.execute(VOLATILE_FUNCTION_QUERY, [function_names, ALLOWED_VOLATILE_FUNCTIONS]).fetchone()
+    parameters = {
+        "functions": function_names,
+        "fields": field_names,
+        "forbidden_prefixes": list(FORBIDDEN_FUNCTION_PREFIXES),
+        "allowed": ALLOWED_VOLATILE_FUNCTIONS,
+    }
+    row = connection.execute(VOLATILE_FUNCTION_QUERY, parameters).fetchone()
     if row:
         function_name = row[0]
         raise ProviderError(

@@ -135,6 +135,19 @@ def list_called_functions(query: str) -> list[str]:
     return list(dict.fromkeys(names))
 
 
+def list_field_names(query: str) -> list[str]:
+    """Return the normalised identifiers that follow a dot. Postgres can read `value.name` as the call `name(value)`."""
+    names = []
+    follows_dot = False
+    for kind, lexeme, _position in tokenize(query):
+        if kind == "comment":
+            continue
+        if follows_dot and kind in ("word", "name"):
+            names.append(_normalize_identifier(kind, lexeme))
+        follows_dot = lexeme == "."
+    return names
+
+
 def _validate_statement(statement: Statement) -> str:
     """Return why the statement is not allowed in the portal's transaction, or an empty string."""
     tokens = statement.tokens
