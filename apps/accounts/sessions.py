@@ -77,16 +77,20 @@ def update_expiry(request: HttpRequest) -> None:
     Only user-initiated requests count as activity, not background updates. To keep writes rare, the expiry is saved
     only when it moves by at least 5% of the idle timeout.
     """
-    now, session = timezone.now(), request.session
+    now = timezone.now()
+    session = request.session
     started_at = session.get(STARTED_AT_KEY) or _get_first_auth_time(request) or now.timestamp()
     absolute_expiry = datetime.fromtimestamp(started_at, UTC) + timedelta(seconds=settings.SESSION_COOKIE_AGE)
     idle_timeout = timedelta(seconds=settings.SESSION_IDLE_SECONDS)
     expires_at = min(absolute_expiry, now + idle_timeout)
-    has_expiry = isinstance(session.get("_session_expiry"), str)
-    if has_expiry and (
-        not _is_user_initiated(request) or abs(session.get_expiry_date() - expires_at) < idle_timeout / 20
-    ):
-        return
+
+    has_expiry_date = isinstance(session.get("_session_expiry"), str)  # Django stores it as an ISO 8601 string
+    if has_expiry_date:
+        if not _is_user_initiated(request):
+            return
+        expiry_change = abs(session.get_expiry_date() - expires_at)
+        if expiry_change < idle_timeout * 0.05:
+            return
     session[STARTED_AT_KEY] = started_at
     session.set_expiry(expires_at)
 

@@ -51,8 +51,13 @@ class SearchQuery:
     @property
     def reference(self) -> Reference | None:
         """The reference that the whole query spells, if any."""
-        match = None if self.has_version else REFERENCE_RE.fullmatch(normalise_name(self.text))
-        return Reference(match[1], int(match[2])) if match else None
+        if self.has_version:
+            return None
+        match = REFERENCE_RE.fullmatch(normalise_name(self.text))
+        if match is None:
+            return None
+        prefix, number = match.groups()
+        return Reference(prefix, int(number))
 
     def matches_text(self, text: str) -> bool:
         """Return whether `text` contains every term."""
@@ -63,9 +68,11 @@ class SearchQuery:
         """Return the SQL condition that every term occurs in one of the columns, given as names or expressions."""
         if not self.terms:
             return Value(False)
-        folded_columns = [FoldedText(F(column) if isinstance(column, str) else column) for column in columns]
-        text = Func(Value(" "), *folded_columns, function="concat_ws", output_field=CharField())
-        return ContainsAll(text, Value([f"%{term}%" for term in self.terms]))  # terms contain no wildcards
+        expressions = [F(column) if isinstance(column, str) else column for column in columns]
+        folded_columns = [FoldedText(expression) for expression in expressions]
+        joined_text = Func(Value(" "), *folded_columns, function="concat_ws", output_field=CharField())
+        like_patterns = [f"%{term}%" for term in self.terms]  # terms contain no wildcards
+        return ContainsAll(joined_text, Value(like_patterns))
 
     def search_by_name(self, rows: QuerySet[ModelT], *other_columns: str | Combinable) -> QuerySet[ModelT]:
         """Return the matching rows in order of `name`, beginning with the names that start with the first term."""
@@ -78,7 +85,9 @@ def parse_query(text: str) -> SearchQuery:
     """Parse user input. Raises InvalidInputError if it is too long."""
     if len(text.strip()) > MAX_QUERY_LENGTH:
         raise InvalidInputError(QUERY_TOO_LONG_MESSAGE, field="q")
-    terms = [
-        term.removeprefix("v") if VERSION_RE.fullmatch(term) else term for term in TERM_RE.findall(fold_text(text))
-    ]
-    return SearchQuery(sanitise_input(text), tuple(dict.fromkeys(terms)))
+    terms = []
+    for word in TERM_RE.findall(fold_text(text)):
+        term = word.removeprefix("v") if VERSION_RE.fullmatch(word) else word
+        if term not in terms:
+            terms.append(term)
+    return SearchQuery(sanitise_input(text), tuple(terms))

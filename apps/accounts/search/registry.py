@@ -67,16 +67,19 @@ def search(viewer: Principal, query: SearchQuery, *, kind: str = "", limit: int 
     """Return up to `limit` results of each kind, or of `kind` alone. Groups with an exact match come first."""
     groups = []
     for result_kind in ResultKind:
+        if kind and kind != result_kind:
+            continue
         source, has_suggestions = _sources[result_kind]
         shows_suggestions = has_suggestions and not query.text
-        if kind not in ("", result_kind) or not (query.terms or shows_suggestions):
+        if not query.terms and not shows_suggestions:
             continue
-        if results := source(viewer, query, limit + 1):
+        results = source(viewer, query, limit + 1)  # one extra, to detect that there are more
+        if results:
             groups.append(ResultGroup(result_kind, results[:limit], has_more=len(results) > limit))
-    return sorted(groups, key=lambda group: not _is_exact_match(group.results[0], query))
+    return sorted(groups, key=lambda group: _is_exact_match(group.results[0], query), reverse=True)
 
 
 def _is_exact_match(result: SearchResult, query: SearchQuery) -> bool:
     names = {normalise_name(name) for name in (result.title, result.reference) if name}
     normalised_query = normalise_name(query.text)
-    return bool(names & {normalised_query, f"v{normalised_query}"})  # a version may be typed without its “v”
+    return normalised_query in names or f"v{normalised_query}" in names  # a version may be typed without its “v”

@@ -25,8 +25,10 @@ def palette_results(request: Request) -> HttpResponse:
 
 
 def _render_results(request: Request, template: str) -> HttpResponse:
-    text, kind = request.GET.get("q", ""), request.GET.get("kind", "")
-    kind = kind if kind in ResultKind.values else ""
+    text = request.GET.get("q", "")
+    kind = request.GET.get("kind", "")
+    if kind not in ResultKind.values:
+        kind = ""  # search all kinds
     try:
         query = parse_query(text)
     except InvalidInputError as error:

@@ -78,7 +78,8 @@ class AccountAdapter(DefaultAccountAdapter):
         if is_first_password:
             membership.accept_sole_invitation(user)
         request = context.request
-        sessions.revoke(user, except_key=request.session.session_key if request.user == user else None)
+        current_session_key = request.session.session_key if request.user == user else None
+        sessions.revoke(user, except_key=current_session_key)
         with unrestricted():
             for person in list_active_people(user):
                 revoked_count = person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())

@@ -35,10 +35,9 @@ def record_sign_in(request: HttpRequest, user: User) -> None:
     """Record a sign-in in each organisation where the user is active. Must run in a transaction."""
     browser = sessions.describe_user_agent(request.headers.get("User-Agent", ""))
     client_ip = rate_limits.get_client_ip(request) or "localhost"
-    organisation_count = sessions.record_account_event(
-        SIGNED_IN, user, ways=_describe_auth_methods(request, user), browser=browser, place=client_ip
-    )
-    if not organisation_count:
+    methods = _describe_auth_methods(request, user)
+    organisation_count = sessions.record_account_event(SIGNED_IN, user, ways=methods, browser=browser, place=client_ip)
+    if organisation_count == 0:  # the user is not active anywhere
         queue_failure(request, user.email, DEACTIVATED)
 
 
@@ -65,7 +64,12 @@ def record_queued_failures() -> int:
 
 @transaction.atomic
 def _record_failures_for(email: str) -> int:
-    if not _try_lock_email(email):
+    """Replace the email's queued attempts with one event per membership, and return the number of events.
+
+    The attempts stay queued while another worker has the email or the account has a recent failure event.
+    """
+    has_lock = _try_lock_email(email)
+    if not has_lock:
         return 0
     people = list(Person.objects.filter(user__email=email).order_by("organisation_id"))
     if people and _has_recent_failure_event(people):
@@ -112,11 +116,15 @@ def _describe_auth_methods(request: HttpRequest, user: User) -> str:
     """Describe how the user authenticated, such as "password and an authentication code"."""
     labels = []
     for auth_record in get_authentication_records(request, user):
-        if auth_record.get("method") == "socialaccount":
-            labels.append(settings.SINGLE_SIGN_ON.name if settings.SINGLE_SIGN_ON else "single sign-on")
+        method = str(auth_record.get("method"))
+        if method == "socialaccount":
+            label = settings.SINGLE_SIGN_ON.name if settings.SINGLE_SIGN_ON else "single sign-on"
         else:
-            labels.append(METHOD_LABELS.get(str(auth_record.get("type")), str(auth_record.get("method"))))
-    return " and ".join(dict.fromkeys(labels)) or "a link"
+            factor_type = str(auth_record.get("type"))
+            label = METHOD_LABELS.get(factor_type, method)
+        if label not in labels:
+            labels.append(label)
+    return " and ".join(labels) or "a link"
 
 
 def _join_unique(labels: Iterable[str], limit: int = 5) -> str:

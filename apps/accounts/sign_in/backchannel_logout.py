@@ -35,7 +35,8 @@ class ProviderLogin(TypedDict):
 
 def describe_login(adapter: single_sign_on.OidcAdapter) -> ProviderLogin:
     """Return the provider's login from a completed callback."""
-    uid, sid = adapter.uid, adapter.sso_session_id
+    uid = adapter.uid
+    sid = adapter.sso_session_id
     return {"uid": uid, "sid": sid, "auth_time": adapter.auth_time, "logout_markers": _get_markers(uid, sid)}
 
 
@@ -50,11 +51,14 @@ def handle_logout_token(request: HttpRequest, token: str) -> int:
 
     Raises InvalidTokenError or OAuth2Error. API tokens stay valid, because signing out does not end membership.
     """
-    sso_config, adapter = single_sign_on.get_config(), single_sign_on.OidcAdapter(request)
+    sso_config = single_sign_on.get_config()
+    adapter = single_sign_on.OidcAdapter(request)
     claims = id_tokens.verify_logout_token(
         token, keys=adapter.fetch_signing_keys(), issuer=sso_config.issuer, client_id=sso_config.client_id
     )
-    uid, sid = single_sign_on.compute_uid(claims), str(claims.get("sid") or "")
+    uid = single_sign_on.compute_uid(claims)
+    sid = str(claims.get("sid") or "")  # the provider's session ID; empty means all sessions
+
     # A login that waits for its second factor has no user session to end, so it checks this marker when it completes.
     # The marker is committed first: a concurrent login either sees it, or has already saved its session.
     cache.set(_marker_key(uid, sid), secrets.token_hex(8), timeout=allauth_settings.LOGIN_TIMEOUT)
@@ -72,12 +76,12 @@ def _get_markers(uid: str, sid: str) -> dict[str, str]:
 
 @transaction.atomic
 def _revoke_sessions(uid: str, sso_session_id: str) -> int:
+    """Revoke the sessions started from an SSO session, or all of the user's if its ID is empty. Return the count."""
     account = SocialAccount.objects.filter(provider=single_sign_on.PROVIDER, uid=uid).select_related("user").first()
     if account is None:
         return 0
-    revoked_count = sessions.revoke(
-        account.user, only_keys=_find_session_keys(account.user, sso_session_id) if sso_session_id else None
-    )
+    session_keys = _find_session_keys(account.user, sso_session_id) if sso_session_id else None
+    revoked_count = sessions.revoke(account.user, only_keys=session_keys)
     if revoked_count:
         sessions.record_account_event(SIGNED_OUT_BY_SSO, account.user, service=single_sign_on.get_config().name)
     return revoked_count
@@ -93,6 +97,6 @@ def _matches(session_data: dict[str, Any], sid: str) -> bool:
     """Return whether a local session was started from the SSO session `sid`."""
     if SSO_SESSION_ID_KEY in session_data:
         return bool(session_data[SSO_SESSION_ID_KEY] == sid)
-    # Version 0.1.0 did not store the sid after a second factor. Such a session may be the one that is meant.
+    # Version 0.1.0 did not store the sid if SSO was followed by a second factor, so assume that such a session matches.
     methods = [record.get("method") for record in session_data.get(AUTHENTICATION_METHODS_SESSION_KEY, [])]
-    return ("socialaccount", "mfa") in pairwise(methods)
+    return any(method == "socialaccount" and next_method == "mfa" for method, next_method in pairwise(methods))

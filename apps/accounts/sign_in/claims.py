@@ -18,11 +18,15 @@ TRUE_VALUES = (True, "true", "True", "1")  # also matches 1 == True
 
 def get_email(claims: Claims) -> str:
     """Return the normalised email from the claims, or ""."""
-    return str(claims.get("email") or next(iter(_get_verified_emails(claims)), "")).strip().lower()
+    if email := claims.get("email"):
+        return str(email).strip().lower()
+    verified_emails = _get_verified_emails(claims)
+    return verified_emails[0] if verified_emails else ""
 
 
 def is_email_verified(claims: Claims) -> bool:
     """Return whether the provider has verified the email."""
+    # `xms_edov` (email domain owner verified) is Microsoft Entra ID's equivalent of `email_verified`.
     if claims.get("email_verified") in TRUE_VALUES or claims.get("xms_edov") in TRUE_VALUES:
         return True
     return get_email(claims) in _get_verified_emails(claims)
@@ -33,11 +37,10 @@ def merge_userinfo(claims: Claims, userinfo: Claims) -> dict[str, object]:
 
     If userinfo has a different email, its verification claims are dropped.
     """
-    emails_differ = get_email(claims) and get_email(userinfo) != get_email(claims)
-    return {
-        **{name: value for name, value in userinfo.items() if not (emails_differ and name in VERIFICATION_CLAIMS)},
-        **claims,
-    }
+    token_email = get_email(claims)
+    if token_email and get_email(userinfo) != token_email:
+        userinfo = {name: value for name, value in userinfo.items() if name not in VERIFICATION_CLAIMS}
+    return {**userinfo, **claims}
 
 
 def get_groups(claims: Claims, claim_name: str) -> frozenset[str] | None:

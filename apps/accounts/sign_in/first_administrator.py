@@ -49,7 +49,8 @@ def set_up(
     secret: str, *, slug: str, organisation: str, time_zone: str, email: str, name: str, password: str
 ) -> Person:
     """Consume the link, create the organisation and its first administrator, and return that person."""
-    link = SetUpLink.objects.select_for_update().get(pk=get_valid_link(secret).pk)
+    link = get_valid_link(secret)
+    link = SetUpLink.objects.select_for_update().get(pk=link.pk)
     get_valid_link(secret)  # check again under the row lock
     new_organisation = lifecycle.create_organisation(slug, name=organisation, time_zone=time_zone, by=SYSTEM)
     person = lifecycle.add_person(

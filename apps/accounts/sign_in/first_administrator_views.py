@@ -26,7 +26,7 @@ from apps.core.time_zones import SELECTABLE_ZONES
 @require_http_methods(["GET", "POST"])
 def set_up(request: HttpRequest, secret: str) -> HttpResponse:
     """Show the form, or create the first organisation and sign its administrator in."""
-    first_administrator.get_valid_link(secret)
+    first_administrator.get_valid_link(secret)  # raises NotFoundError for an invalid link
     form = SetUpForm(request.POST or None)
     if form.is_valid():
         with capture_form_errors(form):
@@ -37,13 +37,16 @@ def set_up(request: HttpRequest, secret: str) -> HttpResponse:
     return render(request, "accounts/setup.html", {"form": form}, status=400 if form.is_bound else 200)
 
 
+MAX_SLUG_LENGTH = 60
+
+
 class SetUpForm(forms.Form):
     """The first organisation and its first administrator."""
 
     organisation = forms.CharField(label="Organisation", max_length=200)
     slug = forms.SlugField(
         label="Slug",
-        max_length=60,
+        max_length=MAX_SLUG_LENGTH,
         required=False,
         help_text="Lowercase letters, digits and hyphens. Generated from the name if left empty. Cannot be changed "
         "later.",
@@ -66,7 +69,8 @@ class SetUpForm(forms.Form):
         """Derive a missing slug, and validate the password against the name and email."""
         cleaned_data = super().clean() or {}
         if not cleaned_data.get("slug") and "slug" not in self.errors:
-            cleaned_data["slug"] = slugify(cleaned_data.get("organisation", ""))[:60].strip("-") or "team"
+            slug = slugify(cleaned_data.get("organisation", ""))
+            cleaned_data["slug"] = slug[:MAX_SLUG_LENGTH].strip("-") or "team"
         if password := cleaned_data.get("password"):
             user = User(email=cleaned_data.get("email", ""), name=cleaned_data.get("name", ""))
             try:

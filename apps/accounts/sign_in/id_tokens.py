@@ -31,11 +31,14 @@ def verify_id_token(
 ) -> dict[str, object]:
     """Return the claims of an ID token. Raises InvalidTokenError if any check fails."""
     claims = _decode_and_verify(token, keys, issuer, client_id, REQUIRED_ID_CLAIMS)
-    # Zitadel lists the project and all its clients in `aud`. `azp`, checked above, names the one that signed in.
+    # Some providers, such as Zitadel, list several clients in `aud`. The token must then have an `azp` (authorised
+    # party) claim, whose value `_decode_and_verify` has checked.
     audience = claims["aud"]
-    if isinstance(audience, list) and set(audience) != {client_id} and "azp" not in claims:
+    has_other_audiences = isinstance(audience, list) and set(audience) != {client_id}
+    if has_other_audiences and "azp" not in claims:
         raise InvalidTokenError(WRONG_AUDIENCE_MESSAGE)
-    if not nonce or not hmac.compare_digest(str(claims["nonce"]).encode(), nonce.encode()):
+    token_nonce = str(claims["nonce"])
+    if not nonce or not hmac.compare_digest(token_nonce.encode(), nonce.encode()):
         raise InvalidTokenError("The ID token's nonce does not match this sign-in attempt.")
     return claims
 
@@ -50,7 +53,8 @@ def verify_logout_token(
     """
     claims = _decode_and_verify(token, keys, issuer, client_id, REQUIRED_LOGOUT_CLAIMS)
     events = claims["events"]
-    if "nonce" in claims or not isinstance(events, dict) or not isinstance(events.get(LOGOUT_EVENT), dict):
+    has_logout_event = isinstance(events, dict) and isinstance(events.get(LOGOUT_EVENT), dict)
+    if "nonce" in claims or not has_logout_event:  # the standard forbids a nonce, which marks an ID token
         raise InvalidTokenError("The token is not a valid logout token.")
     return claims
 
@@ -81,10 +85,11 @@ def _decode_and_verify(
 
 
 def _select_signing_key(keys: Sequence[dict[str, object]], kid: object, algorithm: str) -> jwt.PyJWK:
+    """Return the only JWKS key that fits the token's algorithm and key ID. `use`, `alg` and `kid` are optional."""
     signing_keys = [key for key in keys if key.get("kty") in ALLOWED_KEY_TYPES and key.get("use", "sig") == "sig"]
-    matching_keys = [
-        key for key in signing_keys if key.get("alg", algorithm) == algorithm and (not kid or key.get("kid") == kid)
-    ]
+    matching_keys = [key for key in signing_keys if key.get("alg", algorithm) == algorithm]
+    if kid:
+        matching_keys = [key for key in matching_keys if key.get("kid") == kid]
     if len(matching_keys) != 1:
         raise InvalidTokenError("The identity provider's token is signed with an unknown key.")
     return jwt.PyJWK(matching_keys[0], algorithm=algorithm)
@@ -97,7 +102,7 @@ def _describe_jwt_error(error: jwt.PyJWTError) -> str:
         jwt.InvalidIssuerError: "The token's issuer does not match the configured identity provider.",
         jwt.InvalidSignatureError: "The identity provider's token has an invalid signature.",
     }
-    return next(
-        (message for error_type, message in messages_by_type.items() if isinstance(error, error_type)),
-        "The identity provider's token is invalid.",
-    )
+    for error_type, message in messages_by_type.items():
+        if isinstance(error, error_type):
+            return message
+    return "The identity provider's token is invalid."

@@ -68,7 +68,8 @@ def sanitise_credential(
     """Return the form fields with a malformed WebAuthn credential blanked, so that the form rejects it."""
     fields = form_data.dict()
     try:
-        response_type.from_dict(json.loads(str(fields.get("credential", ""))))
+        credential = json.loads(str(fields.get("credential", "")))
+        response_type.from_dict(credential)  # parsed only to validate it
     except (AttributeError, KeyError, TypeError, ValueError):
         fields["credential"] = ""
     return fields  # type: ignore[return-value]
@@ -140,7 +141,7 @@ def reset_factors(person: Person, *, by: Person | System) -> None:
         raise ApplicationError(f"{person.name} has not accepted the invitation. Nothing was changed.")
     if person.user is None or not Authenticator.objects.filter(user=person.user).exists():
         raise ApplicationError(f"{person.name} has not set up two-factor authentication.")
-    if [membership for membership in list_active_people(person.user) if membership.pk != person.pk]:
+    if any(membership.pk != person.pk for membership in list_active_people(person.user)):
         raise ApplicationError(
             f"Cannot reset two-factor authentication because {person.name} also belongs to other organisations. "
             "They must use a recovery code."

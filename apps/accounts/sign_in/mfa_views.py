@@ -34,6 +34,7 @@ from apps.accounts.sign_in.single_sign_on_views import complete_login_stage
 from apps.core.exceptions import NotFoundError
 
 PROFILE_VIEW = "accounts:profile"
+MAX_PASSKEY_NAME_LENGTH = 80
 
 
 @require_GET
@@ -51,19 +52,22 @@ def authenticate(request: HttpRequest) -> HttpResponse:
     stage: AuthenticateStage = request._login_stage  # type: ignore[attr-defined]
     bound_form: AuthenticateForm | AuthenticateWebAuthnForm | None = None
     if request.method == "POST":
-        form_class = AuthenticateWebAuthnForm if "credential" in request.POST else AuthenticateForm
-        bound_form = form_class(
-            user=stage.login.user, data=mfa.sanitise_credential(request.POST, AuthenticationResponse)
-        )
+        is_passkey = "credential" in request.POST
+        form_class = AuthenticateWebAuthnForm if is_passkey else AuthenticateForm
+        form_data = mfa.sanitise_credential(request.POST, AuthenticationResponse)
+        bound_form = form_class(user=stage.login.user, data=form_data)
         if bound_form.is_valid():
             bound_form.save()
             return complete_login_stage(request, stage)
         audit.queue_failure(request, stage.login.user.email, audit.WRONG_FACTOR)
+
+    # The page always offers the code form, also after a failed passkey attempt.
     code_form = bound_form if isinstance(bound_form, AuthenticateForm) else AuthenticateForm(user=stage.login.user)
     code_form.fields["code"].widget.attrs.pop("placeholder", None)
     has_passkey = any(factor.is_passkey for factor in mfa.list_factors(stage.login.user))
     context = {"form": code_form, "has_passkey": has_passkey, "submitted_form": bound_form}
-    return rate_limits.apply_rate_limit_status(render(request, "mfa/authenticate.html", context), bound_form)
+    response = render(request, "mfa/authenticate.html", context)
+    return rate_limits.apply_rate_limit_status(response, bound_form)
 
 
 @login_not_required
@@ -90,16 +94,15 @@ def add_authenticator_app(request: Request) -> HttpResponse:
     form = ActivateTOTPForm(request.POST if "code" in request.POST else None, user=request.user)
     form.fields["code"].widget.attrs.pop("placeholder", None)
     if form.is_bound and form.is_valid():
-        return _render_recovery_codes(
-            request, mfa.add_authenticator_app(request, form.secret), "Authenticator app added."
-        )
+        codes = mfa.add_authenticator_app(request, form.secret)
+        return _render_recovery_codes(request, codes, "Authenticator app added.")
+
     adapter = get_adapter()
     qr_svg = adapter.build_totp_svg(adapter.build_totp_url(request.user, form.secret))
     qr_data_url = f"data:image/svg+xml;base64,{b64encode(qr_svg.encode()).decode()}"
     context = {"form": form, "secret": form.secret, "qr_data_url": qr_data_url}
-    return rate_limits.apply_rate_limit_status(
-        render(request, "mfa/app.html", context, status=400 if form.is_bound else 200), form
-    )
+    response = render(request, "mfa/app.html", context, status=400 if form.is_bound else 200)
+    return rate_limits.apply_rate_limit_status(response, form)
 
 
 @never_cache
@@ -111,8 +114,8 @@ def add_passkey(request: Request) -> HttpResponse:
     form_data = {**mfa.sanitise_credential(request.POST, RegistrationResponse), "passwordless": "on"}
     form = AddWebAuthnForm(form_data if has_credential else None, user=request.user)
     if has_credential and form.is_valid():
-        cleaned_data = form.cleaned_data
-        codes = mfa.add_passkey(request, cleaned_data["name"][:80], cleaned_data["credential"])
+        name = form.cleaned_data["name"][:MAX_PASSKEY_NAME_LENGTH]
+        codes = mfa.add_passkey(request, name, form.cleaned_data["credential"])
         return _render_recovery_codes(request, codes, "Passkey added.")
     return render(request, "mfa/passkey.html", {"form": form}, status=400 if has_credential else 200)
 
@@ -143,11 +146,8 @@ def remove_factor(request: Request, factor_id: int) -> HttpResponse:
 def regenerate_recovery_codes(request: Request) -> HttpResponse:
     """Generate and show new recovery codes, invalidating the old ones."""
     require_recent_sign_in(request, next_url=reverse(PROFILE_VIEW))
-    return _render_recovery_codes(
-        request,
-        mfa.regenerate_recovery_codes(request),
-        "New recovery codes generated. Your previous codes no longer work.",
-    )
+    codes = mfa.regenerate_recovery_codes(request)
+    return _render_recovery_codes(request, codes, "New recovery codes generated. Your previous codes no longer work.")
 
 
 def _require_reauthentication(request: Request) -> None:

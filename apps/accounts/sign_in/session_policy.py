@@ -37,12 +37,10 @@ class SessionPolicyMiddleware(MiddlewareMixin):
         """Allow public and exempt views, and users who meet their organisation's MFA policy."""
         person = getattr(request, "person", None)
         route = request.resolver_match
-        if (
-            person is None
-            or route is None
-            or route.view_name in EXEMPT_VIEWS
-            or not getattr(view, "login_required", True)
-        ):
+        if person is None or route is None:
+            return None
+        is_public_view = not getattr(view, "login_required", True)
+        if is_public_view or route.view_name in EXEMPT_VIEWS:
             return None
         if mfa_policy.may_proceed(person):
             return None

@@ -109,10 +109,11 @@ class OidcAdapter(OpenIDConnectOAuth2Adapter):
         except id_tokens.InvalidTokenError as error:
             raise OAuth2Error(str(error)) from None
         self.uid = compute_uid(claims)
-        self.auth_time, self.sso_session_id = oidc_claims.get_auth_time(claims), str(claims.get("sid") or "")
-        return self.get_provider().sociallogin_from_response(
-            request, {"id_token": self._complete_claims(claims, token)}
-        )
+        self.auth_time = oidc_claims.get_auth_time(claims)
+        self.sso_session_id = str(claims.get("sid") or "")
+        provider = self.get_provider()
+        complete_claims = self._complete_claims(claims, token)
+        return provider.sociallogin_from_response(request, {"id_token": complete_claims})
 
     def fetch_signing_keys(self) -> list[dict[str, object]]:
         """Fetch the provider's current JWKS keys. Raises OAuth2Error."""
@@ -229,16 +230,24 @@ def render_rejection(request: HttpRequest, reason: str) -> HttpResponse:
 
 
 def _handle_sign_in(request: HttpRequest, sociallogin: SocialLogin, claims: oidc_claims.Claims) -> None:
+    """Link the SSO identity to its user and sync their roles. Raises SignInRejectedError if they have no access."""
     user = sociallogin.user if sociallogin.is_existing else _find_user_by_email(claims)
-    if user and user.is_email_unverified:
-        reclaim_account(user)  # before SSO groups grant roles that no second approver sees
-    if user and not sociallogin.is_existing and not user.has_usable_password():
+    deactivated_message = "Your account is deactivated. Ask an administrator of your organisation to reactivate it."
+    if user is None:
+        raise SignInRejectedError(deactivated_message)
+    if user.is_email_unverified:
+        # Someone else may have set up the account. Revoke their credentials before SSO groups grant it roles, which
+        # no second approver reviews.
+        reclaim_account(user)
+    is_first_sign_in = not sociallogin.is_existing and not user.has_usable_password()
+    if is_first_sign_in:
         membership.accept_sole_invitation(user)
-    people = list_active_people(user) if user else []
-    if user is None or not user.is_active or not (people or membership.list_invitations(user)):
-        raise SignInRejectedError(
-            "Your account is deactivated. Ask an administrator of your organisation to reactivate it."
-        )
+
+    people = list_active_people(user)
+    has_access = user.is_active and (people or membership.list_invitations(user))
+    if not has_access:
+        raise SignInRejectedError(deactivated_message)
+
     if not sociallogin.is_existing:
         _link_account(sociallogin, user, people)
     groups = oidc_claims.get_groups(claims, get_config().groups_claim)
@@ -280,10 +289,14 @@ def _handle_reauthentication(request: HttpRequest, sociallogin: SocialLogin, cla
     """Accept the reauthentication only if the provider authenticated the same user after our redirect."""
     if not request.user.is_authenticated or sociallogin.user != request.user:
         raise SignInRejectedError("The SSO account does not match the signed-in user. Nothing was changed.")
-    auth_time, redirected_at = oidc_claims.get_auth_time(claims), float(sociallogin.state.get("begun_at", time.time()))
-    if auth_time is None or not get_config().supports_reauthentication:
+
+    auth_time = oidc_claims.get_auth_time(claims)
+    redirected_at = float(sociallogin.state.get("begun_at", time.time()))
+    provider_can_prompt = get_config().supports_reauthentication
+    if auth_time is None or not provider_can_prompt:
+        # The provider only confirmed who the user is, which is enough to enrol a first MFA factor.
         reauthentication.store_sso_identification(request)
-    if not get_config().supports_reauthentication:
+    if not provider_can_prompt:
         return
     if auth_time is None or auth_time < redirected_at - MAX_CLOCK_SKEW_SECONDS:
         raise SignInRejectedError(

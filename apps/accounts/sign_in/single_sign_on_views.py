@@ -43,10 +43,11 @@ def start_sign_in(request: HttpRequest) -> HttpResponse:
     auth_params = {"nonce": login_state["nonce"]}
     process = AuthProcess.LOGIN
     if request.user.is_authenticated:
-        reauth_params = (
-            {"prompt": "login", "max_age": "0"} if single_sign_on.get_config().supports_reauthentication else {}
-        )
-        process, auth_params = AuthProcess.REDIRECT, {**auth_params, **reauth_params}
+        process = AuthProcess.REDIRECT  # marks the callback as a reauthentication
+        if single_sign_on.get_config().supports_reauthentication:
+            auth_params["prompt"] = "login"
+            auth_params["max_age"] = "0"
+
     provider = get_adapter().get_provider(request, single_sign_on.PROVIDER)
     try:
         response = provider.redirect(
@@ -72,13 +73,17 @@ def handle_callback(request: HttpRequest) -> HttpResponse:
             request, "The response's issuer does not match the configured identity provider."
         )
     adapter = single_sign_on.OidcAdapter(request)
-    response = CallbackView.adapter_view(adapter)(request)
-    if response.status_code != 302 or not adapter.uid:
+    callback_view = CallbackView.adapter_view(adapter)
+    response = callback_view(request)
+    succeeded = response.status_code == 302 and adapter.uid  # `uid` is set once the ID token is verified
+    if not succeeded:
         return response
+
     provider_login = backchannel_logout.describe_login(adapter)
     if request.user.is_authenticated:
         _bind_session(request, provider_login)
     elif pending_login := unstash_login(request, peek=True):
+        # The second factor is still pending, so the session is bound after that step.
         pending_login.state[LOGIN_STATE_KEY] = provider_login
         stash_login(request, pending_login)
     return response
@@ -87,18 +92,25 @@ def handle_callback(request: HttpRequest) -> HttpResponse:
 def complete_login_stage(request: HttpRequest, stage: LoginStage) -> HttpResponse:
     """Finish a login after its second factor, unless the identity provider has logged the user out in the meantime."""
     provider_login = stage.login.state.get(LOGIN_STATE_KEY)
-    if provider_login is None:
+    if provider_login is None:  # not an SSO login
         return stage.exit()
-    if not backchannel_logout.is_logged_out(provider_login):
-        response = stage.exit()
-        if not request.user.is_authenticated:
-            return response
-        _bind_session(request, provider_login)
-        # Save, then check again: a logout that arrived since the first check could not find this session.
-        request.session.save()
-        if not backchannel_logout.is_logged_out(provider_login):
-            return response
+    if backchannel_logout.is_logged_out(provider_login):
+        return _abort_logged_out_login(request, stage)
+
+    response = stage.exit()
+    if not request.user.is_authenticated:
+        return response
+    _bind_session(request, provider_login)
+
+    # Save, then check again: a logout that arrived since the first check could not find this session.
+    request.session.save()
+    if backchannel_logout.is_logged_out(provider_login):
         get_account_adapter(request).logout(request)
+        return _abort_logged_out_login(request, stage)
+    return response
+
+
+def _abort_logged_out_login(request: HttpRequest, stage: LoginStage) -> HttpResponse:
     messages.error(request, "You were signed out at your identity provider. Sign in again.")
     return stage.abort()
 
@@ -137,7 +149,7 @@ def _store_authentication(request: HttpRequest, auth_time: float | None) -> None
         reauthentication.store_sso_auth_time(request, auth_time)
     cannot_reauthenticate = auth_time is None or not sso_config.supports_reauthentication
     if cannot_reauthenticate or single_sign_on.is_recently_linked(request.user):
-        reauthentication.store_sso_identification(request)
+        reauthentication.store_sso_identification(request)  # opens the window for enrolling a first MFA factor
     if cannot_reauthenticate and reauthentication.may_enrol_first_factor(request):
         messages.info(
             request,
