@@ -32,12 +32,10 @@ def list_ready_deployments(access: ConnectionConfig) -> HostedDeployments:
         cursor = page.next_cursor
         if not cursor or len(rows) >= MAX_DEPLOYMENTS:
             break
+
     parsed_deployments = [_parse_deployment(row) for row in rows if dig(row, "target") in ("production", None)]
-    ready_deployments = sorted(
-        (deployment for deployment in parsed_deployments if deployment.ready),
-        key=lambda deployment: deployment.created_at or _MIN_DATETIME,
-        reverse=True,
-    )
+    ready_deployments = [deployment for deployment in parsed_deployments if deployment.ready]
+    ready_deployments.sort(key=lambda deployment: deployment.created_at or _MIN_DATETIME, reverse=True)
     return HostedDeployments(tuple(ready_deployments), is_complete=not cursor)
 
 
@@ -45,10 +43,11 @@ def fetch_deployment_page(access: ConnectionConfig, query: Query) -> Page[object
     """Return one page of raw deployments and the `until` cursor of the next page. Raises ProviderError."""
     params = {**query, **get_team_query(access)}
     # Only v6 is known to filter by metadata; the Vercel CLI uses it for that.
-    versions = ("v6", "v7") if any(name.startswith("meta-") for name in query) else ("v7", "v6")
-    response = API.read(access, f"/{versions[0]}/deployments", params)
+    filters_by_metadata = any(name.startswith("meta-") for name in query)
+    preferred_version, fallback_version = ("v6", "v7") if filters_by_metadata else ("v7", "v6")
+    response = API.read(access, f"/{preferred_version}/deployments", params)
     if response.status == 404:
-        response = API.read(access, f"/{versions[1]}/deployments", params)
+        response = API.read(access, f"/{fallback_version}/deployments", params)
     body = response.json() if response.ok else None
     rows = dig(body, "deployments")
     if not isinstance(rows, list):
@@ -63,23 +62,31 @@ def _parse_deployment(row: object) -> HostedDeployment:
     meta = dig(row, "meta") or {}
     is_candidate = dig(row, "isRollbackCandidate")
     # A deleted deployment is still listed but cannot serve unless restored. A restored one may keep its deletion time.
-    is_deleted = dig(row, "softDeletedByRetention") or (dig(row, "deleted") or 0) > (dig(row, "undeleted") or 0)
-
-    def get_commit_field(name: str) -> str:
-        hosts = ("github", "gitlab", "bitbucket")
-        return next((str(meta[f"{host}{name}"]) for host in hosts if isinstance(meta.get(f"{host}{name}"), str)), "")
+    deleted_at = dig(row, "deleted") or 0
+    restored_at = dig(row, "undeleted") or 0
+    is_deleted = dig(row, "softDeletedByRetention") or deleted_at > restored_at
+    state = dig(row, "readyState") or dig(row, "state")
 
     return HostedDeployment(
         reference=get_deployment_id(row),
         created_at=parse_timestamp(dig(row, "createdAt") or dig(row, "created"), allow_epoch=True),
-        ready=(dig(row, "readyState") or dig(row, "state")) == "READY" and not is_deleted,
+        ready=state == "READY" and not is_deleted,
         served_production=dig(row, "readySubstate") in ("PROMOTED", None),
         url=str(dig(row, "url") or ""),
-        commit=get_commit_field("CommitSha"),
-        branch=get_commit_field("CommitRef"),
-        message=get_commit_field("CommitMessage"),
+        commit=_get_commit_field(meta, "CommitSha"),
+        branch=_get_commit_field(meta, "CommitRef"),
+        message=_get_commit_field(meta, "CommitMessage"),
         author=str(dig(row, "creator", "username") or ""),
         page=str(dig(row, "inspectorUrl") or ""),
         is_candidate=is_candidate if isinstance(is_candidate, bool) else None,
         expires_at=parse_timestamp(dig(row, "expiration"), allow_epoch=True),
     )
+
+
+def _get_commit_field(meta: dict[str, object], name: str) -> str:
+    """Return a commit field from deployment metadata, whose keys start with the Git host, as in `githubCommitSha`."""
+    for host in ("github", "gitlab", "bitbucket"):
+        value = meta.get(f"{host}{name}")
+        if isinstance(value, str):
+            return value
+    return ""

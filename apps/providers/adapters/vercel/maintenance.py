@@ -32,6 +32,7 @@ from rollback_portal.sdk.shared.partial_changes import continue_after_change
 RULE_NAME = "Maintenance (rollback portal)"
 DEFAULT_PAGE = "/maintenance.html"
 TEMPORARY_REDIRECT = 307
+MAX_RULE_ID_LENGTH = 256
 OFF = "off"
 STATIC_ASSET_PATTERN = (
     r".*\.(?:css|js|mjs|svg|png|jpe?g|gif|webp|avif|ico|woff2?|ttf|webmanifest)"  # assets the page may load
@@ -61,19 +62,17 @@ def validate_call(call: ActionCall) -> str:
 def get_redirect_target(rules: Sequence[Rule]) -> str:
     """Return the destination of the maintenance rule, or "off" if it is absent or disabled."""
     rule = _find_maintenance_rule(rules)
-    return str(dig(rule, "route", "dest") or OFF) if rule and dig(rule, "enabled") is not False else OFF
+    if not rule or dig(rule, "enabled") is False:
+        return OFF
+    return str(dig(rule, "route", "dest") or OFF)
 
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe whether the maintenance rule is live and which page it redirects to."""
-    rules, target_page = routing_rules.fetch_rules(access), get_target_page(call)
+    rules = routing_rules.fetch_rules(access)
     current_page = get_redirect_target(rules.live)
-    text = (
-        f"Maintenance mode is on. Visitors are redirected to {current_page}."
-        if current_page != OFF
-        else "Maintenance mode is off."
-    )
-    if rules.draft is not None and current_page != target_page and not _is_draft_safe_to_publish(rules):
+    text = _describe_mode(current_page)
+    if current_page != get_target_page(call) and _has_unrelated_draft_changes(rules):
         text += " Vercel has other unpublished routing changes. Publish or discard them first."
     state = ObservedState.DESIRED if _matches_call(rules.live, call) else ObservedState.OTHER
     # Disabling is valid whichever page is active, because an earlier step of the same plan may have enabled it.
@@ -84,13 +83,14 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Stage the change unless a matching draft exists, then publish it."""
-    rules, target_page = routing_rules.fetch_rules(access), get_target_page(call)
+    rules = routing_rules.fetch_rules(access)
+    target_page = get_target_page(call)
     if _matches_call(rules.live, call):
         return Outcome(
             OutcomeKind.SUCCEEDED,
             f"Maintenance mode is already in the requested state ({target_page}). Nothing was sent.",
         )
-    if rules.draft is not None and not _is_draft_safe_to_publish(rules):
+    if _has_unrelated_draft_changes(rules):
         return rejected_outcome(
             "Vercel has other unpublished routing changes that this step would also publish. Nothing was "
             "changed. Publish or discard them in Vercel, then retry.",
@@ -99,7 +99,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     draft_id = rules.draft_id
     if rules.draft is None or not _matches_call(rules.draft, call):
         stage_result = _stage_draft(access, attempt, rules, call)
-        if isinstance(stage_result, Outcome):
+        if isinstance(stage_result, Outcome):  # staging failed
             return stage_result
         draft_id = stage_result
     return continue_after_change(
@@ -115,10 +115,10 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
         return None
     if previous_page == OFF:
         return ActionCall(MAINTENANCE_OFF.name, {})
-    exempt_paths = baseline.readings.get("let through")
-    return ActionCall(
-        MAINTENANCE_ON.name, {"page": previous_page, **({"excluded_paths": exempt_paths} if exempt_paths else {})}
-    )
+    parameters: dict[str, object] = {"page": previous_page}
+    if exempt_paths := baseline.readings.get("let through"):
+        parameters["excluded_paths"] = exempt_paths
+    return ActionCall(MAINTENANCE_ON.name, parameters)
 
 
 def list_lasting_effects(call: ActionCall) -> Sequence[str]:
@@ -129,37 +129,47 @@ def list_lasting_effects(call: ActionCall) -> Sequence[str]:
     )
 
 
+def _describe_mode(page: str) -> str:
+    if page == OFF:
+        return "Maintenance mode is off."
+    return f"Maintenance mode is on. Visitors are redirected to {page}."
+
+
 def _get_exempt_paths(call: ActionCall) -> list[str]:
     return [str(path) for path in call.parameters.get("excluded_paths") or ()]
 
 
 def _parse_exempt_paths(rules: Sequence[Rule]) -> list[str]:
     """Return the exempt paths recorded in the maintenance rule's description."""
-    return str(dig(_find_maintenance_rule(rules), "description") or "").partition(EXEMPT_PATHS_LABEL)[2].split()
+    description = str(dig(_find_maintenance_rule(rules), "description") or "")
+    _, _, paths = description.partition(EXEMPT_PATHS_LABEL)
+    return paths.split()
 
 
 def _matches_call(rules: Sequence[Rule], call: ActionCall) -> bool:
     """Return True if the rules already redirect as the call requests."""
     redirect_target = get_redirect_target(rules)
-    if call.action == MAINTENANCE_OFF.name or redirect_target == OFF:
-        return redirect_target == get_target_page(call)
+    if redirect_target != get_target_page(call):
+        return False
+    if redirect_target == OFF:
+        return True
     source_pattern = dig(_find_maintenance_rule(rules), "route", "src")
-    return source_pattern == _build_source_pattern(call) and redirect_target == get_target_page(call)
+    return bool(source_pattern == _build_source_pattern(call))
 
 
 def _find_maintenance_rule(rules: Sequence[Rule]) -> Rule | None:
     return next((rule for rule in rules if dig(rule, "name") == RULE_NAME), None)
 
 
-def _is_draft_safe_to_publish(rules: RoutingRules) -> bool:
-    """Return True if the draft differs from the live rules only in the maintenance rule."""
-    return _summarize_other_rules(rules.draft or ()) == _summarize_other_rules(rules.live)
+def _has_unrelated_draft_changes(rules: RoutingRules) -> bool:
+    """Return True if a draft exists and changes any rule other than the maintenance rule."""
+    return rules.draft is not None and _summarize_other_rules(rules.draft) != _summarize_other_rules(rules.live)
 
 
 def _summarize_other_rules(rules: Sequence[Rule]) -> list[tuple[object, ...]]:
-    compared_fields = ("id", "name", "route")
+    """Return a comparison key for each rule except the maintenance rule. Rules are enabled by default."""
     return [
-        (*(dig(rule, name) for name in compared_fields), dig(rule, "enabled") is not False)
+        (dig(rule, "id"), dig(rule, "name"), dig(rule, "route"), dig(rule, "enabled") is not False)
         for rule in rules
         if dig(rule, "name") != RULE_NAME
     ]
@@ -169,21 +179,22 @@ def _stage_draft(
     access: ConnectionConfig, attempt: AttemptContext, rules: RoutingRules, call: ActionCall
 ) -> str | Outcome:
     """Stage the change as a draft. Return the draft ID, or an Outcome on failure."""
-    target_page = get_target_page(call)
-    existing_rule = _find_maintenance_rule(rules.draft if rules.draft is not None else rules.live)
-    routes_path, query = f"/v1/projects/{client.get_project_segment(access)}/routes", client.get_team_query(access)
-    rule_id = quote_path_segment(dig(existing_rule, "id"), "a routing rule ID", 256) if existing_rule else ""
-    if target_page == OFF:
-        response = API.mutate(
-            access, attempt, "DELETE", routes_path, query, body={"routeIds": [dig(existing_rule, "id")]}
-        )
+    latest_rules = rules.draft if rules.draft is not None else rules.live
+    existing_rule = _find_maintenance_rule(latest_rules)
+    routes_path = f"/v1/projects/{client.get_project_segment(access)}/routes"
+    query = client.get_team_query(access)
+    rule_id = dig(existing_rule, "id")
+    rule_segment = quote_path_segment(rule_id, "a routing rule ID", MAX_RULE_ID_LENGTH) if existing_rule else ""
+
+    if get_target_page(call) == OFF:
+        response = API.mutate(access, attempt, "DELETE", routes_path, query, body={"routeIds": [rule_id]})
     elif existing_rule:
-        response = API.mutate(
-            access, attempt, "PATCH", f"{routes_path}/{rule_id}", query, body={"route": _build_rule(call)}
-        )
+        rule_path = f"{routes_path}/{rule_segment}"
+        response = API.mutate(access, attempt, "PATCH", rule_path, query, body={"route": _build_rule(call)})
     else:
         body = {"route": _build_rule(call), "position": {"placement": "start"}}
         response = API.mutate(access, attempt, "POST", routes_path, query, body=body)
+
     if not response.ok:
         return outcomes.classify_error(access, response, "stage the maintenance rule")
     draft_id = dig(response.json(), "version", "id")
@@ -205,12 +216,8 @@ def _publish_draft(access: ConnectionConfig, attempt: AttemptContext, draft_id: 
             f"Vercel returned {response.status} without the published version. {UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
-    text = (
-        "Maintenance mode is off."
-        if target_page == OFF
-        else f"Maintenance mode is on. Visitors are redirected to {target_page}."
-    )
-    return Outcome(OutcomeKind.SUCCEEDED, f"Published the routing change. {text}", status=response.status)
+    text = f"Published the routing change. {_describe_mode(target_page)}"
+    return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status)
 
 
 def _build_source_pattern(call: ActionCall) -> str:
@@ -219,26 +226,33 @@ def _build_source_pattern(call: ActionCall) -> str:
     Every spelling of the maintenance page is exempt to avoid a redirect loop: Vercel redirects /x.html to /x with clean
     URLs, and to /x/ with trailing slashes. Static assets and the `excluded_paths` paths are exempt too.
     """
-    page, exempt_patterns = get_target_page(call), []
+    page = get_target_page(call)
+    exempt_patterns = []
     if page.startswith("/"):
-        exempt_patterns = [
-            rf"{re.escape(page[1:].removesuffix('.html').rstrip('/'))}(?:\.html)?/?",
-            STATIC_ASSET_PATTERN,
-        ]
-    exempt_patterns += [
-        re.escape(path[1:].removesuffix("*")) + (".*" if path.endswith("*") else "") for path in _get_exempt_paths(call)
-    ]
-    return f"^/(?!(?:{'|'.join(exempt_patterns)})$).*$" if exempt_patterns else "^/.*$"
+        page_name = page.removeprefix("/").removesuffix(".html").rstrip("/")
+        exempt_patterns.append(rf"{re.escape(page_name)}(?:\.html)?/?")
+        exempt_patterns.append(STATIC_ASSET_PATTERN)
+    for path in _get_exempt_paths(call):
+        relative_path = path[1:]
+        pattern = re.escape(relative_path.removesuffix("*"))
+        if path.endswith("*"):
+            pattern += ".*"
+        exempt_patterns.append(pattern)
+
+    if not exempt_patterns:
+        return "^/.*$"
+    exemptions = "|".join(exempt_patterns)
+    return f"^/(?!(?:{exemptions})$).*$"  # any path that is not exactly one of the exemptions
 
 
 def _build_rule(call: ActionCall) -> dict[str, object]:
-    page, paths = get_target_page(call), " ".join(_get_exempt_paths(call))
+    page = get_target_page(call)
+    description = "Managed by Rollback Portal. Turn off maintenance mode in the portal."
+    if exempt_paths := " ".join(_get_exempt_paths(call)):
+        description += EXEMPT_PATHS_LABEL + exempt_paths
     return {
         "name": RULE_NAME,
-        "description": (
-            "Managed by Rollback Portal. Turn off maintenance mode in the "
-            f"portal.{EXEMPT_PATHS_LABEL + paths if paths else ''}"
-        ),
+        "description": description,
         "enabled": True,
         "srcSyntax": "regex",
         "route": {"src": _build_source_pattern(call), "dest": page, "status": TEMPORARY_REDIRECT},

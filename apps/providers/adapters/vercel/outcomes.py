@@ -5,6 +5,7 @@ An accepted request has not necessarily taken effect, and a conflict is not a re
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from apps.providers.adapters.vercel import production_state
@@ -29,8 +30,7 @@ def classify_switch_response(response: Response, error_text: str, call: ActionCa
     """Return the outcome of a request to switch production. 402 is a plan limit; 409 is ambiguous."""
     target = call.parameters["deployment"]
     if response.ok:
-        body = response.json() if response.body.strip() else {}
-        if not isinstance(body, dict) or "error" in body or "err" in body:
+        if has_error_body(response):
             return ambiguous_outcome(
                 f"Vercel returned {response.status} with an error: “{error_text}”. Check which deployment is live.",
                 response,
@@ -55,6 +55,14 @@ def classify_switch_response(response: Response, error_text: str, call: ActionCa
     return classify_error_response(response, f"make {target} live", error_text)
 
 
+def has_error_body(response: Response) -> bool:
+    """Return True if the body reports an error or is not a JSON object. An empty body is not an error."""
+    body = response.json() if response.body.strip() else {}
+    if not isinstance(body, dict):
+        return True
+    return "error" in body or "err" in body
+
+
 def classify_error(access: ConnectionConfig, response: Response, operation: str, *, secret: str = "") -> Outcome:
     """Return the outcome of an error response. `operation` is a verb phrase, such as "pause the project".
 
@@ -77,22 +85,29 @@ def append_advice(outcome: Outcome, advice: str) -> Outcome:
     return replace(outcome, message=f"{outcome.message} {advice}") if advice else outcome
 
 
+def format_alias_readings(deployments_by_alias: Mapping[str, object], target: str) -> tuple[tuple[str, str], ...]:
+    """Return a `(mark, text)` verification line per alias, marked as done if the alias serves the target."""
+    lines = []
+    for alias, deployment_id in deployments_by_alias.items():
+        mark = "done" if deployment_id == target else "running"
+        lines.append((mark, f"{alias} → {deployment_id}"))
+    return tuple(lines)
+
+
 def verify_switch(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
 ) -> Verification:
     """Convert an observation into a verification with one reading per production alias."""
     target = call.parameters["deployment"]
-    deployments_by_alias = {
-        alias: deployment_id for alias, deployment_id in observation.readings.items() if alias != "moving to"
-    }
-    lines = tuple(
-        ("done" if deployment_id == target else "running", f"{alias} → {deployment_id}")
-        for alias, deployment_id in deployments_by_alias.items()
-    )
+    deployments_by_alias = dict(observation.readings)
+    deployments_by_alias.pop("moving to", None)  # the target of a switch in progress, not an alias
+    lines = format_alias_readings(deployments_by_alias, target)
     if observation.state is ObservedState.DESIRED:
         return Verification(VerificationStatus.SATISFIED, f"All production domains serve {target}.", lines)
     if observation.state is ObservedState.OTHER and not observation.in_progress:
-        return _detect_failed_job(access, call) or Verification(VerificationStatus.NOT_YET, observation.summary, lines)
+        failure = _detect_failed_job(access, call)
+        if failure:
+            return failure
     return Verification(VerificationStatus.NOT_YET, observation.summary, lines)
 
 
@@ -102,16 +117,17 @@ def _detect_failed_job(access: ConnectionConfig, call: ActionCall) -> Verificati
         production = production_state.fetch_production(access)
     except ProviderError:
         return None  # retried on the next poll
-    job, target = production.job, call.parameters["deployment"]
-    if not job or job.target != target or job.status != "failed":
+    job = production.job
+    target = call.parameters["deployment"]
+    has_failed = job is not None and job.target == target and job.status == "failed"
+    if not has_failed:
         return None
-    failed_aliases = production_state.fetch_failed_aliases(access, call.action) or {
-        alias: deployment_id for alias, deployment_id in production.live.addresses.items() if deployment_id != target
-    }
+
+    failed_aliases = production_state.fetch_failed_aliases(access, call.action)
+    if not failed_aliases:  # Vercel gave no details, so list the aliases that still serve another deployment
+        addresses = production.live.addresses
+        failed_aliases = {alias: served_id for alias, served_id in addresses.items() if served_id != target}
     names = ", ".join(failed_aliases) or "an unspecified domain"
     text = f"Vercel failed to switch {names}. Some or all production domains are not serving {target}."
-    return Verification(
-        VerificationStatus.VIOLATED,
-        text,
-        tuple(("failed", f"{alias} → {deployment_id or 'unknown'}") for alias, deployment_id in failed_aliases.items()),
-    )
+    lines = tuple(("failed", f"{alias} → {served_id or 'unknown'}") for alias, served_id in failed_aliases.items())
+    return Verification(VerificationStatus.VIOLATED, text, lines)

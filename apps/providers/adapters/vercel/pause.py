@@ -34,9 +34,10 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
         return Observation(ObservedState.UNREADABLE, "Vercel did not report whether the project is paused.")
     paused = dig(body, "paused") is True
     text = "The project is paused. Visitors see a Vercel error page." if paused else "The project is not paused."
-    state = ObservedState.DESIRED if paused is (call.action == PAUSE.name) else ObservedState.OTHER
-    # Unpausing is valid regardless of who paused, because that may be an earlier step of the same plan.
-    identity = {"paused": paused} if call.action == PAUSE.name else {"project": dig(body, "id")}
+    should_be_paused = call.action == PAUSE.name
+    state = ObservedState.DESIRED if paused == should_be_paused else ObservedState.OTHER
+    # When unpausing, a change of the paused state is not drift: an earlier step of the same plan may have paused it.
+    identity = {"paused": paused} if should_be_paused else {"project": dig(body, "id")}
     return Observation(state, text, identity, {"paused": paused}, datetime.now(UTC))
 
 
@@ -47,16 +48,18 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     operation = "pause the project" if call.action == PAUSE.name else "resume the project"
     if not response.ok:
         return outcomes.classify_error(access, response, operation)
-    body = response.json() if response.body.strip() else {}
-    if not isinstance(body, dict) or "error" in body or "err" in body:
+    if outcomes.has_error_body(response):
         return ambiguous_outcome(f"Vercel returned {response.status} with an error. {UNKNOWN_EFFECT_MESSAGE}", response)
     return Outcome(OutcomeKind.SUCCEEDED, f"Vercel completed the request to {operation}.", status=response.status)
 
 
 def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
-    """Return the call that restores the previous paused state."""
+    """Return the call that restores the previous paused state, or None if that is unknown or unchanged."""
     was_paused = baseline.readings.get("paused")
-    return ActionCall(INVERSE_ACTIONS[call.action], {}) if was_paused is (call.action != PAUSE.name) else None
+    is_paused = call.action == PAUSE.name
+    if not isinstance(was_paused, bool) or was_paused == is_paused:
+        return None
+    return ActionCall(INVERSE_ACTIONS[call.action], {})
 
 
 def list_lasting_effects(call: ActionCall) -> Sequence[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 
 from apps.providers.adapters.vercel import client, deployments, maintenance, production_state, routing_rules, variables
 from apps.providers.adapters.vercel.client import API
@@ -33,18 +33,17 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     except ProviderError as error:
         return [Finding.from_error(error, "project", "Check the token, project ID and team ID.")]
     project_names = {"id": production.project_id, "name": production.name} if production.project_id else {}
-    results = [Finding("ok", f"Authenticated. Found project {production.name}.", "project", project_names)]
-    checks: tuple[Callable[[], list[Finding]], ...] = (
-        lambda: _check_permissions(access, production.permissions),
-        lambda: _check_token_expiry(access),
-        lambda: _check_live_deployment(production),
-        lambda: _check_rollback_targets(access, production.live.reference),
-        lambda: _check_plan(access),
-        lambda: _check_rolling_release(access),
-        lambda: _check_variables(access, production.live.reference),
-        lambda: _check_routing_rules(access),
-    )
-    return results + [finding for check in checks for finding in check()]
+    return [
+        Finding("ok", f"Authenticated. Found project {production.name}.", "project", project_names),
+        *_check_permissions(access, production.permissions),
+        *_check_token_expiry(access),
+        *_check_live_deployment(production),
+        *_check_rollback_targets(access, production.live.reference),
+        *_check_plan(access),
+        *_check_rolling_release(access),
+        *_check_variables(access, production.live.reference),
+        *_check_routing_rules(access),
+    ]
 
 
 def _check_permissions(access: ConnectionConfig, permissions: Mapping[str, object]) -> list[Finding]:
@@ -57,30 +56,26 @@ def _check_permissions(access: ConnectionConfig, permissions: Mapping[str, objec
     missing_permissions = [label for name, label in REQUIRED_PERMISSIONS.items() if not permissions.get(name)]
     if not missing_permissions:
         return [Finding("ok", "The token has all required permissions.", "rights", may_write=True)]
-    level = "error" if not permissions.get("deploymentRollback") else "warning"
-    return [
-        Finding(
-            level,
-            f"The token does not have permission to: {', '.join(missing_permissions)}. Update the token or its role.",
-            "rights",
-            may_write=False,
-        )
-    ]
+    level = "warning" if permissions.get("deploymentRollback") else "error"
+    text = f"The token does not have permission to: {', '.join(missing_permissions)}. Update the token or its role."
+    return [Finding(level, text, "rights", may_write=False)]
 
 
 def _check_team_role(access: ConnectionConfig) -> list[Finding]:
+    """Infer from the token's team membership whether it can change production and environment variables."""
     team_id = access.settings.get("team_id", "")
     if not team_id:
         return [Finding("ok", "This is a personal account. Its owner has all required permissions.", "rights")]
     membership = dig(_fetch_team(access), "membership")
-    role, team_permissions = str(dig(membership, "role") or ""), dig(membership, "teamPermissions") or []
-    if role in FULL_ACCESS_ROLES or DEPLOY_PERMISSION in team_permissions:
-        results = [
-            Finding(
-                "ok", f"The token's team role ({role}) can change the production deployment.", "rights", may_write=True
-            )
-        ]
-        if role not in FULL_ACCESS_ROLES and ENV_PERMISSION not in team_permissions:
+    role = str(dig(membership, "role") or "")
+    team_permissions = dig(membership, "teamPermissions") or []
+    can_deploy = role in FULL_ACCESS_ROLES or DEPLOY_PERMISSION in team_permissions
+    can_change_variables = role in FULL_ACCESS_ROLES or ENV_PERMISSION in team_permissions
+
+    if can_deploy:
+        text = f"The token's team role ({role}) can change the production deployment."
+        results = [Finding("ok", text, "rights", may_write=True)]
+        if not can_change_variables:
             text = (
                 f"The {role} role cannot change environment variables without the “Environment Variable Manager” "
                 "permission."
@@ -98,13 +93,8 @@ def _check_team_role(access: ConnectionConfig) -> list[Finding]:
 def _check_token_expiry(access: ConnectionConfig) -> list[Finding]:
     token = dig(_fetch_optional(access, "/v5/user/tokens/current"), "token")
     if not isinstance(token, dict):
-        return [
-            Finding(
-                "ok",
-                "Vercel did not return the token's expiry date. Check it in your Vercel account settings.",
-                "expiry",
-            )
-        ]
+        text = "Vercel did not return the token's expiry date. Check it in your Vercel account settings."
+        return [Finding("ok", text, "expiry")]
     expires_at = parse_timestamp(token.get("expiresAt"), allow_epoch=True)
     if expires_at is None:
         return [Finding("ok", "The token does not expire.", "expiry")]
@@ -133,27 +123,25 @@ def _check_live_deployment(production: production_state.ProductionState) -> list
 def _check_rollback_targets(access: ConnectionConfig, live_id: str) -> list[Finding]:
     """Count the rollback targets, and warn if the latest one is about to be deleted."""
     try:
-        production_deployments = [
-            deployment
-            for deployment in deployments.list_ready_deployments(access).deployments
-            if deployment.served_production
-        ]
-        candidates = [
-            deployment
-            for deployment in production_deployments
-            if deployment.reference != live_id and deployment.is_candidate is not False
-        ]
+        ready_deployments = deployments.list_ready_deployments(access).deployments
     except ProviderError as error:
         return [Finding("warning", f"{error} Rollback targets must be specified by ID.", "deployments")]
+    candidates = []
+    for deployment in ready_deployments:
+        was_live_earlier = deployment.served_production and deployment.reference != live_id
+        if was_live_earlier and deployment.is_candidate is not False:  # None means that Vercel did not say
+            candidates.append(deployment)
     if not candidates:
         return [Finding("warning", "No earlier production deployment is available to roll back to.", "deployments")]
-    summary = (
-        "1 earlier deployment is available as a rollback target."
-        if len(candidates) == 1
-        else f"{len(candidates)} earlier deployments are available as rollback targets."
-    )
+
+    if len(candidates) == 1:
+        summary = "1 earlier deployment is available as a rollback target."
+    else:
+        summary = f"{len(candidates)} earlier deployments are available as rollback targets."
     results = [Finding("ok", summary, "deployments")]
-    warning_cutoff, latest = time.time() + EXPIRY_WARNING_DAYS * DAY_SECONDS, candidates[0]
+
+    latest = candidates[0]
+    warning_cutoff = time.time() + EXPIRY_WARNING_DAYS * DAY_SECONDS
     if latest.expires_at and latest.expires_at.timestamp() < warning_cutoff:
         text = f"The latest rollback target, {latest.reference}, will be deleted on {latest.expires_at:%Y-%m-%d}. "
         results.append(
@@ -168,12 +156,13 @@ def _check_plan(access: ConnectionConfig) -> list[Finding]:
     if plan == "hobby":
         text = "The Vercel Hobby plan can only roll back to the previous deployment and does not support webhooks."
         return [Finding("warning", text, "plan")]
-    return (
-        [Finding("ok", f"The {plan} plan can roll back to any earlier production deployment.", "plan")] if plan else []
-    )
+    if not plan:
+        return []
+    return [Finding("ok", f"The {plan} plan can roll back to any earlier production deployment.", "plan")]
 
 
 def _check_variables(access: ConnectionConfig, live_id: str) -> list[Finding]:
+    """Check that the values of the project's and the live deployment's environment variables can be read."""
     try:
         project_variables = variables.list_production_variables(access)
         variables.fetch_project_values(access, project_variables)
@@ -181,16 +170,9 @@ def _check_variables(access: ConnectionConfig, live_id: str) -> list[Finding]:
         return [
             Finding("warning", f"{error} Environment variable changes cannot be detected or restored.", "variables")
         ]
+
     sensitive_names = [variable.name for variable in project_variables if not variable.readable]
-    noun = "variable" if len(project_variables) == 1 else "variables"
-    verb = "is" if len(sensitive_names or project_variables) == 1 else "are"
-    text = f"{len(project_variables)} production environment {noun} {verb} readable."
-    if sensitive_names:
-        text = (
-            f"{len(sensitive_names)} of {len(project_variables)} environment {noun} {verb} sensitive and can "
-            "only be restored manually."
-        )
-    results = [Finding("ok", text, "variables")]
+    results = [Finding("ok", _describe_variable_counts(len(project_variables), len(sensitive_names)), "variables")]
     try:
         if live_id:
             variables.fetch_deployment_values(access, live_id)
@@ -200,18 +182,23 @@ def _check_variables(access: ConnectionConfig, live_id: str) -> list[Finding]:
     return results
 
 
+def _describe_variable_counts(total: int, sensitive_count: int) -> str:
+    noun = "variable" if total == 1 else "variables"
+    if sensitive_count:
+        verb = "is" if sensitive_count == 1 else "are"
+        return f"{sensitive_count} of {total} environment {noun} {verb} sensitive and can only be restored manually."
+    verb = "is" if total == 1 else "are"
+    return f"{total} production environment {noun} {verb} readable."
+
+
 def _check_routing_rules(access: ConnectionConfig) -> list[Finding]:
     try:
         rules = routing_rules.fetch_rules(access)
     except ProviderError as error:
-        return [
-            Finding(
-                "warning",
-                f"{error} Maintenance mode is unavailable. You may be able to pause the project instead.",
-                "routes",
-            )
-        ]
-    if (page := maintenance.get_redirect_target(rules.live)) != maintenance.OFF:
+        text = f"{error} Maintenance mode is unavailable. You may be able to pause the project instead."
+        return [Finding("warning", text, "routes")]
+    page = maintenance.get_redirect_target(rules.live)
+    if page != maintenance.OFF:
         return [Finding("warning", f"Maintenance mode is on. Visitors are redirected to {page}.", "routes")]
     if rules.draft is not None:
         text = "Vercel has unpublished routing changes. Publish or discard them before using maintenance mode."
@@ -221,7 +208,8 @@ def _check_routing_rules(access: ConnectionConfig) -> list[Finding]:
 
 def _check_rolling_release(access: ConnectionConfig) -> list[Finding]:
     path = f"/v1/projects/{client.get_project_segment(access)}/rolling-release"
-    if dig(_fetch_optional(access, path, {"state": "ACTIVE", **client.get_team_query(access)}), "rollingRelease"):
+    body = _fetch_optional(access, path, {"state": "ACTIVE", **client.get_team_query(access)})
+    if dig(body, "rollingRelease"):
         text = "A rolling release is in progress. A rollback stops it, and a promotion waits for it to finish."
         return [Finding("warning", text, "rolling-release")]
     return []
@@ -229,11 +217,10 @@ def _check_rolling_release(access: ConnectionConfig) -> list[Finding]:
 
 def _fetch_team(access: ConnectionConfig) -> object:
     try:
-        return _fetch_optional(
-            access, f"/v2/teams/{quote_path_segment(access.settings.get('team_id'), 'a Vercel team ID')}"
-        )
+        team_id = quote_path_segment(access.settings.get("team_id"), "a Vercel team ID")
     except ProviderError:
         return None  # malformed team ID; the project request succeeded anyway
+    return _fetch_optional(access, f"/v2/teams/{team_id}")
 
 
 def _fetch_optional(access: ConnectionConfig, path: str, query: dict[str, str] | None = None) -> object:

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 
 from apps.providers.adapters.vercel import client, deployments
+from rollback_portal.sdk.api_client import Query
 from rollback_portal.sdk.capabilities.hosting import LiveRelease, ProductionPin
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
@@ -57,8 +59,12 @@ class ProductionState:
     @property
     def manual_promotion(self) -> bool | None:
         """Whether releases are promoted manually. None if unknown, or if something else is holding them."""
+        if self.auto_assigns is None:
+            return None
         job_running = self.job is not None and self.job.in_progress
-        return None if self.auto_assigns is None or self.pinned or self.paused or job_running else not self.auto_assigns
+        if self.pinned or self.paused or job_running:
+            return None
+        return not self.auto_assigns
 
     @property
     def pinned(self) -> ProductionPin | None:
@@ -68,10 +74,17 @@ class ProductionState:
         successful job determines the pin, which applies even if some aliases never move. After a failed or skipped
         job, or one that is no longer reported, the project's rollback description determines it.
         """
-        if self.job and (self.job.in_progress or self.job.status == "succeeded"):
-            rolled_back = self.job.kind == "rollback"
-            return ProductionPin(self.job.target, self.job.requested_at, self.reason) if rolled_back else None
-        reference = self.live.reference or (self.job.target if self.job and self.job.kind == "rollback" else "")
+        job = self.job
+        rollback_job = job if job and job.kind == "rollback" else None
+        is_job_decisive = job is not None and (job.in_progress or job.status == "succeeded")
+        if is_job_decisive:
+            if rollback_job is None:
+                return None
+            return ProductionPin(rollback_job.target, rollback_job.requested_at, self.reason)
+
+        reference = self.live.reference
+        if not reference and rollback_job:
+            reference = rollback_job.target
         if self.rolled_back_at and reference:
             return ProductionPin(reference, self.rolled_back_at, self.reason)
         return None
@@ -81,8 +94,11 @@ class ProductionState:
 
         The alias list can lag behind a finished job.
         """
-        job_allows = self.job is None or (self.job.target == deployment_id and self.job.status != "failed")
-        return job_allows and deployment_id in self.live.addresses.values()
+        if deployment_id not in self.live.addresses.values():
+            return False
+        if self.job is None:
+            return True
+        return self.job.target == deployment_id and self.job.status != "failed"
 
 
 def fetch_project(access: ConnectionConfig) -> dict[str, object]:
@@ -128,7 +144,8 @@ def get_skew_protection_hours(project: object) -> float:
 
 def get_rollout_stages(project: object) -> tuple[float, ...]:
     """Return the traffic percentages of the project's rolling release stages, if any."""
-    percentages = [dig(stage, "targetPercentage") for stage in dig(project, "rollingRelease", "stages") or []]
+    stages = dig(project, "rollingRelease", "stages") or []
+    percentages = [dig(stage, "targetPercentage") for stage in stages]
     return tuple(float(percent) for percent in percentages if isinstance(percent, int | float))
 
 
@@ -137,23 +154,26 @@ def parse_alias_job(alias_request: object) -> AliasJob | None:
     target = dig(alias_request, "toDeploymentId")
     if not isinstance(target, str):
         return None
-    status, kind = str(dig(alias_request, "jobStatus") or ""), str(dig(alias_request, "type") or "")
-    return AliasJob(kind, status, target, parse_timestamp(dig(alias_request, "requestedAt"), allow_epoch=True))
+    return AliasJob(
+        kind=str(dig(alias_request, "type") or ""),
+        status=str(dig(alias_request, "jobStatus") or ""),
+        target=target,
+        requested_at=parse_timestamp(dig(alias_request, "requestedAt"), allow_epoch=True),
+    )
 
 
 def fetch_failed_aliases(access: ConnectionConfig, kind: str) -> dict[str, str]:
     """Return the aliases that the latest job failed to move, with the deployment each still points to."""
     version = "v1" if kind == "promote" else "v9"
     path = f"/{version}/projects/{client.get_project_segment(access)}/{kind}/aliases"
+    query: Query = {"failedOnly": "true", "limit": 20, **client.get_team_query(access)}
     try:
-        body = client.API.read(
-            access, path, {"failedOnly": "true", "limit": 20, **client.get_team_query(access)}
-        ).json()
+        body = client.API.read(access, path, query).json()
     except ProviderError:
         return {}  # only adds detail to a known failure
     failed_aliases = {}
     for entry in dig(body, "aliases") or []:
-        alias = dig(entry, "alias")
+        alias = dig(entry, "alias")  # either the domain name or an alias object
         name = alias if isinstance(alias, str) else dig(alias, "alias")
         if name and dig(entry, "status") in ("failed", None):
             failed_aliases[str(name)] = str(dig(alias, "deploymentId") or "")
@@ -164,16 +184,17 @@ def _get_live_from_aliases(body: Mapping[str, object]) -> LiveRelease | None:
     """Return what the production domains serve, or None if none are listed. The reference is empty if they differ."""
     deployments_by_domain = {}
     for alias in dig(body, "alias") or []:
-        is_production = str(dig(alias, "target") or dig(alias, "environment")).lower() == "production"
+        environment = str(dig(alias, "target") or dig(alias, "environment"))
+        if environment.lower() != "production" or dig(alias, "redirect"):
+            continue
         deployment_id = dig(alias, "deployment", "id")
-        if is_production and not dig(alias, "redirect") and isinstance(deployment_id, str):
+        if isinstance(deployment_id, str):
             deployments_by_domain[str(dig(alias, "domain"))] = deployment_id
     if not deployments_by_domain:
         return None
     deployment_ids = set(deployments_by_domain.values())
-    return LiveRelease(
-        deployment_ids.pop() if len(deployment_ids) == 1 else "", "the production domains", deployments_by_domain
-    )
+    reference = deployment_ids.pop() if len(deployment_ids) == 1 else ""
+    return LiveRelease(reference, "the production domains", deployments_by_domain)
 
 
 def _get_live_from_project(body: Mapping[str, object], job: AliasJob | None) -> LiveRelease | None:
@@ -187,21 +208,14 @@ def _get_live_from_project(body: Mapping[str, object], job: AliasJob | None) -> 
 
 def _fetch_live_fallback(access: ConnectionConfig) -> LiveRelease:
     """Find the live deployment when the project object does not name it. The reference is empty if unknown."""
-    response = client.API.read(
-        access, f"/projects/{client.get_project_segment(access)}/production-deployment", client.get_team_query(access)
-    )
+    path = f"/projects/{client.get_project_segment(access)}/production-deployment"
+    response = client.API.read(access, path, client.get_team_query(access))
     deployment_id = dig(response.json(), "deployment", "id") if response.ok else None
     if isinstance(deployment_id, str):
         return LiveRelease(deployment_id, "the production deployment")
-    try:
-        latest = next(
-            (
-                deployment
-                for deployment in deployments.list_ready_deployments(access).deployments
-                if deployment.served_production
-            ),
-            None,
-        )
-    except ProviderError:
-        latest = None  # last-resort endpoint; failure is not an error
-    return LiveRelease(latest.reference, "the latest production deployment") if latest else LiveRelease("", "nothing")
+
+    with suppress(ProviderError):  # the deployment list is a last resort, so its failure is not an error
+        for deployment in deployments.list_ready_deployments(access).deployments:
+            if deployment.served_production:
+                return LiveRelease(deployment.reference, "the latest production deployment")
+    return LiveRelease(reference="", source="nothing")

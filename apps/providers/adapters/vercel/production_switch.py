@@ -43,12 +43,14 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     if call.action == ROLLBACK.name:
         if not production.skew_protection_hours:
             return ResolvedParameters()
+        old_deployment = production.live.reference or "the old deployment"
         text = (
-            f"Skew protection keeps active sessions on {production.live.reference or 'the old deployment'} "
+            f"Skew protection keeps active sessions on {old_deployment} "
             f"for up to {production.skew_protection_hours:g} hours. Add a “{DRAIN_RELEASE.name}” step to move "
             "them sooner."
         )
         return ResolvedParameters(notes=(("warning", text),))
+
     warnings = []
     if production.stages:
         stage_list = ", ".join(f"{percent:g}%" for percent in production.stages)
@@ -61,14 +63,14 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
         text = (
             f"Releases have been blocked since the rollback to {production.pinned.reference}. This step unblocks them."
         )
-        return ResolvedParameters(notes=(*warnings, ("warning", text)))
-    if production.auto_assigns is not False:
-        return ResolvedParameters(notes=tuple(warnings))
-    text = (
-        "Auto-promotion is off, and this step turns it on. If your team promotes releases manually, add a "
-        f"“{HOLD_RELEASES.name}” step afterwards."
-    )
-    return ResolvedParameters(notes=(*warnings, ("warning", text)))
+        warnings.append(("warning", text))
+    elif production.auto_assigns is False:  # None means unknown
+        text = (
+            "Auto-promotion is off, and this step turns it on. If your team promotes releases manually, add a "
+            f"“{HOLD_RELEASES.name}” step afterwards."
+        )
+        warnings.append(("warning", text))
+    return ResolvedParameters(notes=tuple(warnings))
 
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
@@ -88,18 +90,26 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
         readings["moving to"] = live.moving_to
         summary = f"Vercel is switching production to {live.moving_to}."
         identity = {"live": f"moving to {live.moving_to}"}
-        return Observation(ObservedState.OTHER, summary, identity, readings, now, live.moving_to == target_id)
-    live_id = live.reference or f"mixed: {', '.join(sorted(set(live.addresses.values())))}"
+        is_moving_to_target = live.moving_to == target_id
+        return Observation(ObservedState.OTHER, summary, identity, readings, now, in_progress=is_moving_to_target)
+
+    live_id = live.reference
+    if not live_id:  # the domains serve different deployments
+        served_ids = sorted(set(live.addresses.values()))
+        live_id = f"mixed: {', '.join(served_ids)}"
     summary = f"Production is serving {live_id} (source: {live.source})."
     if live_id != target_id:
         is_converging = not live.reference and production.is_converging_on(target_id)
         return Observation(ObservedState.OTHER, summary, {"live": live_id}, readings, now, in_progress=is_converging)
+
     if call.action == PROMOTE.name and production.pinned:
         summary = f"Production is serving {live_id}, but releases are blocked (auto-promotion is off)."
         identity = {"live": live_id, "pinned": production.pinned.reference}
         return Observation(ObservedState.OTHER, summary, identity, readings, now)
-    if call.action == ROLLBACK.name and (release := rolling_release.fetch_active(access)):
-        return _observe_active_rollout(live_id, release, readings)
+    if call.action == ROLLBACK.name:
+        release = rolling_release.fetch_active(access)
+        if release:
+            return _observe_active_rollout(live_id, release, readings)
     return Observation(ObservedState.DESIRED, summary, {"live": live_id}, readings, now)
 
 
@@ -111,13 +121,15 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         query = {"description": attempt.reason[:MAX_REASON_LENGTH], **client.get_team_query(access)}
         response = API.mutate(access, attempt, "POST", f"/v1/projects/{project_id}/rollback/{target}", query)
         return outcomes.classify_switch_response(response, API.extract_error_text(access, response), call)
+
     rollout = _fetch_rollout_state(access)
-    if rollout.canary_id == target:
+    if rollout.canary_id == target:  # the target is already being rolled out
         return rolling_release.complete(access, attempt, target)
     path = f"/v10/projects/{project_id}/promote/{target}"
     response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body={})
     outcome = outcomes.classify_switch_response(response, API.extract_error_text(access, response), call)
-    if not rollout.has_stages or response.status != 201:
+    started_rolling_release = rollout.has_stages and response.status == 201
+    if not started_rolling_release:
         return outcome
     text = f"{outcome.message} This starts a rolling release, which the next attempt completes."
     return continue_later_outcome(text, response, STAGE_START_WAIT_SECONDS)
@@ -146,12 +158,12 @@ def list_lasting_effects(call: ActionCall) -> Sequence[str]:
 
 
 def _fetch_rollout_state(access: ConnectionConfig) -> RolloutState:
+    """Return the project's rolling release state. If it cannot be read, assume that there are no stages."""
     try:
         if not production_state.fetch_production(access).stages:
             return RolloutState()
-        return RolloutState(
-            has_stages=True, canary_id=rolling_release.get_canary_id(rolling_release.fetch_active(access))
-        )
+        release = rolling_release.fetch_active(access)
+        return RolloutState(has_stages=True, canary_id=rolling_release.get_canary_id(release))
     except ProviderError:
         return RolloutState()  # a rollout started by the promotion is observed later
 
@@ -163,12 +175,10 @@ def _observe_active_rollout(live_id: str, release: object, readings: dict[str, s
     """
     canary_id = rolling_release.get_canary_id(release)
     readings["rolling release"] = canary_id or "in progress"
-    text = (
-        f"Production is serving {live_id}, but a rolling release to {canary_id or 'another deployment'} is in progress."
-    )
-    return Observation(
-        ObservedState.OTHER, text, {"live": canary_id or f"more than {live_id}"}, readings, datetime.now(UTC)
-    )
+    canary_label = canary_id or "another deployment"
+    text = f"Production is serving {live_id}, but a rolling release to {canary_label} is in progress."
+    identity = {"live": canary_id or f"more than {live_id}"}  # differs from `live_id` even if the canary is unknown
+    return Observation(ObservedState.OTHER, text, identity, readings, datetime.now(UTC))
 
 
 HANDLER = ActionHandler(observe, apply, outcomes.verify_switch, resolve_parameters, inverse, list_lasting_effects)

@@ -49,12 +49,16 @@ def hold_releases(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 
 def observe_skew_protection(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe whether open pages from the deployment still use its server. Raises ProviderError."""
-    project, old_deployment = production_state.fetch_project(access), call.parameters["deployment"]
+    project = production_state.fetch_project(access)
+    old_deployment = call.parameters["deployment"]
     hours = production_state.get_skew_protection_hours(project)
     if not hours:
         text = "Skew protection is off, so active sessions use the live deployment."
         return Observation(ObservedState.DESIRED, text, _build_identity(project), as_of=datetime.now(UTC))
-    boundary_ms, created_ms = dig(project, SKEW_BOUNDARY_FIELD), _fetch_created_ms(access, old_deployment)
+
+    # Deployments created before the boundary have no skew protection.
+    boundary_ms = dig(project, SKEW_BOUNDARY_FIELD)
+    created_ms = _fetch_created_ms(access, old_deployment)
     if isinstance(boundary_ms, int | float) and boundary_ms > created_ms:
         text = f"Sessions started on {old_deployment} or earlier now use the live deployment."
         return Observation(ObservedState.DESIRED, text, _build_identity(project), as_of=datetime.now(UTC))
@@ -65,13 +69,9 @@ def observe_skew_protection(access: ConnectionConfig, call: ActionCall, attempt:
 def set_skew_boundary(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """End skew protection for the deployment and all older ones."""
     old_deployment = call.parameters["deployment"]
-    return _update_setting(
-        access,
-        attempt,
-        SKEW_BOUNDARY_FIELD,
-        _fetch_created_ms(access, old_deployment) + 1,
-        f"move active sessions off {old_deployment}",
-    )
+    boundary_ms = _fetch_created_ms(access, old_deployment) + 1  # the boundary is exclusive
+    operation = f"move active sessions off {old_deployment}"
+    return _update_setting(access, attempt, SKEW_BOUNDARY_FIELD, boundary_ms, operation)
 
 
 def _build_identity(project: object) -> dict[str, object]:

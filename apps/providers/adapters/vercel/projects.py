@@ -23,21 +23,21 @@ def discover_projects(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
     personal_response = API.read(access, "/v10/projects", {"limit": PAGE_SIZE})
     if personal_response.status not in (200, 403, 404):
         raise API.build_read_error(access, personal_response, "The project list")
-    projects_by_id = {
-        resource.settings["project_id"]: resource for resource in _parse_projects(personal_response.json(), "", "")
-    }
+    personal_projects = _parse_projects(personal_response.json(), team_id="", team_name="")
+    projects_by_id = {resource.settings["project_id"]: resource for resource in personal_projects}
+
     teams = _list_teams(access)
     if not teams and personal_response.status != 200:
         raise API.build_read_error(access, personal_response, "The project list")
     for team in teams:
         team_name = str(dig(team, "name") or dig(team, "slug") or "")
-        projects_by_id |= {
-            resource.settings["project_id"]: resource
-            for resource in _iter_team_projects(access, str(dig(team, "id")), team_name)
-        }
+        for resource in _iter_team_projects(access, str(dig(team, "id")), team_name):
+            projects_by_id[resource.settings["project_id"]] = resource
         if len(projects_by_id) >= MAX_DISCOVERED_RESOURCES:
             break
-    return sorted(projects_by_id.values(), key=lambda resource: resource.name.casefold())[:MAX_DISCOVERED_RESOURCES]
+
+    resources = sorted(projects_by_id.values(), key=lambda resource: resource.name.casefold())
+    return resources[:MAX_DISCOVERED_RESOURCES]
 
 
 def _list_teams(access: ConnectionConfig) -> list[object]:
@@ -55,30 +55,36 @@ def _iter_team_projects(access: ConnectionConfig, team_id: str, team_name: str) 
         response = API.read(access, "/v10/projects", {"teamId": team_id, "limit": PAGE_SIZE, "from": cursor})
         if not response.ok:
             raise API.build_read_error(access, response, f"The project list for {team_name}")
-        return Page(_parse_projects(response.json(), team_id, team_name), dig(response.json(), "pagination", "next"))
+        body = response.json()
+        return Page(_parse_projects(body, team_id, team_name), dig(body, "pagination", "next"))
 
     return iter_items(fetch_page, start=None, max_pages=MAX_DISCOVERED_RESOURCES // PAGE_SIZE)
 
 
 def _parse_projects(body: object, team_id: str, team_name: str) -> Iterator[DiscoveredResource]:
-    projects = body if isinstance(body, list) else dig(body, "projects") or []
-    return (resource for resource in (_parse_project(project, team_id, team_name) for project in projects) if resource)
+    projects = body if isinstance(body, list) else dig(body, "projects")
+    for project in projects or []:
+        if resource := _parse_project(project, team_id, team_name):
+            yield resource
 
 
 def _parse_project(project: object, team_id: str, team_name: str) -> DiscoveredResource | None:
     project_id = dig(project, "id")
     if not isinstance(project_id, str):
         return None
-    settings = {"project_id": project_id, **({"team_id": team_id} if team_id else {})}
-    return DiscoveredResource(
-        str(dig(project, "name") or project_id), settings, _get_production_url(project), team_name
-    )
+    settings = {"project_id": project_id}
+    if team_id:
+        settings["team_id"] = team_id
+    name = str(dig(project, "name") or project_id)
+    return DiscoveredResource(name, settings, _get_production_url(project), team_name)
 
 
 def _get_production_url(project: object) -> str:
     """Return the public production URL, preferring a custom domain to a Vercel or `api.` domain."""
-    domains = [domain for domain in dig(project, "targets", "production", "alias") or [] if isinstance(domain, str)]
-    ranked_domains = sorted(
-        domains, key=lambda name: (name.endswith(VERCEL_DOMAINS), name.startswith("api."), len(name), name)
-    )
-    return f"https://{ranked_domains[0]}" if ranked_domains else ""
+    aliases = dig(project, "targets", "production", "alias") or []
+    domains = [alias for alias in aliases if isinstance(alias, str)]
+    if not domains:
+        return ""
+    # Custom domains come first, then non-API ones, then the shortest.
+    domains.sort(key=lambda name: (name.endswith(VERCEL_DOMAINS), name.startswith("api."), len(name), name))
+    return f"https://{domains[0]}"

@@ -116,7 +116,9 @@ class Vercel(BaseHostingProvider):
     def validate_action(self, call: ActionCall) -> Sequence[str]:
         """Extend the base validation to reject an invalid maintenance page."""
         errors = super().validate_action(call)
-        if not errors and call.action == actions.MAINTENANCE_ON.name and (error := maintenance.validate_call(call)):
+        if errors or call.action != actions.MAINTENANCE_ON.name:
+            return errors
+        if error := maintenance.validate_call(call):
             return (error,)
         return errors
 
@@ -163,6 +165,5 @@ class Vercel(BaseHostingProvider):
         """Return the dashboard URL for the action. Vercel prompts for the project, as its URLs use names."""
         if access.base_url not in ("", self.default_base_url):
             return ""
-        return (
-            f"https://vercel.com/d?to=%2F%5Bteam%5D%2F%5Bproject%5D%2F{DASHBOARD_PAGES.get(call.action, 'deployments')}"
-        )
+        page = DASHBOARD_PAGES.get(call.action, "deployments")
+        return f"https://vercel.com/d?to=%2F%5Bteam%5D%2F%5Bproject%5D%2F{page}"  # /[team]/[project]/<page>

@@ -55,20 +55,23 @@ class BuildSource:
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     """Warn if nothing will be rebuilt, or if the build cannot go live automatically. Raises ProviderError."""
     warnings = []
-    if call.action != BUILD.name and (source := _resolve_source(access, call)).prebuilt:
-        text = (
-            f"{source.name} was prebuilt (vercel deploy --prebuilt), so Vercel reuses its output and "
-            "build-time variables are not updated. Run your own pipeline to rebuild it."
-        )
-        warnings.append(("warning", text))
-    pinned = None if _is_staged_only(call) else production_state.fetch_production(access).pinned
-    if not pinned:
-        return ResolvedParameters(notes=tuple(warnings))
-    text = (
-        f"This step will fail because auto-promotion has been off since the rollback to {pinned.reference}. "
-        f"In the playbook, set “until: built” on this step and add a “{PROMOTE_BUILD.name}” step."
-    )
-    return ResolvedParameters(notes=(*warnings, ("warning", text)))
+    if call.action != BUILD.name:
+        source = _resolve_source(access, call)
+        if source.prebuilt:
+            text = (
+                f"{source.name} was prebuilt (vercel deploy --prebuilt), so Vercel reuses its output and "
+                "build-time variables are not updated. Run your own pipeline to rebuild it."
+            )
+            warnings.append(("warning", text))
+    if not _is_staged_only(call):
+        pinned = production_state.fetch_production(access).pinned
+        if pinned:
+            text = (
+                f"This step will fail because auto-promotion has been off since the rollback to {pinned.reference}. "
+                f"In the playbook, set “until: built” on this step and add a “{PROMOTE_BUILD.name}” step."
+            )
+            warnings.append(("warning", text))
+    return ResolvedParameters(notes=tuple(warnings))
 
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
@@ -79,11 +82,13 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     if not build:
         text = f"This step has not built {source.name}."
         return Observation(ObservedState.OTHER, text, identity, as_of=datetime.now(UTC))
+
     state = str(dig(build, "readyState") or dig(build, "state") or "unknown")
     readings = {"deployment": client.get_deployment_id(build), "state": state, "error": _get_alias_error(build)}
     commit = dig(build, "meta", "githubCommitSha")
     if isinstance(commit, str) and commit:
-        readings["commit"] = f"{commit[:7]}: {sanitise_text(dig(build, 'meta', 'githubCommitMessage'))}"
+        commit_message = sanitise_text(dig(build, "meta", "githubCommitMessage"))
+        readings["commit"] = f"{commit[:7]}: {commit_message}"
     text = f"Build {readings['deployment']} is {state}."
     return Observation(ObservedState.DESIRED, text, {**identity, "build": "there"}, readings, datetime.now(UTC))
 
@@ -96,12 +101,14 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         "name": source.project,
         "target": "production",
         "meta": {"action": "redeploy", STEP_META_KEY: attempt.marker, RUN_META_KEY: attempt.run},
-        **({"autoAssignCustomDomains": False} if _is_staged_only(call) else {}),
     }
+    if _is_staged_only(call):
+        body["autoAssignCustomDomains"] = False
     query = {"forceNew": "1", **client.get_team_query(access)}
     response = API.mutate(access, attempt, "POST", "/v13/deployments", query, body=body)
     if not response.ok:
         return outcomes.classify_error(access, response, f"build {source.name}")
+
     deployment = response.json()
     deployment_id = client.get_deployment_id(deployment)
     if not deployment_id or dig(deployment, "error"):
@@ -118,10 +125,11 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
 def verify(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
 ) -> Verification:
-    """Verify that the build is ready and, unless it is held back, that all production aliases serve it."""
-    deployment_id, state = str(observation.readings.get("deployment", "")), str(observation.readings.get("state", ""))
+    """Verify that the build is ready and, unless it is only staged, that all production aliases serve it."""
     if observation.state is not ObservedState.DESIRED:
         return verify_from_observation(observation)
+    deployment_id = str(observation.readings.get("deployment", ""))
+    state = str(observation.readings.get("state", ""))
     if state in FAILED_STATES:
         text = (
             f"Build {deployment_id} ended with status {state}. Production was not changed. See the build logs in "
@@ -134,11 +142,13 @@ def verify(
         commit_note = f" of commit {observation.readings['commit']}" if "commit" in observation.readings else ""
         text = f"Build {deployment_id}{commit_note} is ready. It receives no traffic until it is promoted."
         return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
+
     try:
         production = production_state.fetch_production(access)
     except ProviderError as error:
         return Verification(VerificationStatus.NOT_YET, str(error), (("running", str(error)),), cause=error.cause)
-    return _verify_live(production, deployment_id, str(observation.readings.get("error", "")))
+    alias_error = str(observation.readings.get("error", ""))
+    return _verify_live(production, deployment_id, alias_error)
 
 
 def list_lasting_effects(call: ActionCall) -> Sequence[str]:
@@ -153,10 +163,7 @@ def list_lasting_effects(call: ActionCall) -> Sequence[str]:
 
 def _verify_live(production: production_state.ProductionState, deployment_id: str, alias_error: str) -> Verification:
     """Verify that a ready build is live. Fail if blocked releases or an alias error prevent that."""
-    lines = tuple(
-        ("done" if served_id == deployment_id else "running", f"{alias} → {served_id}")
-        for alias, served_id in production.live.addresses.items()
-    )
+    lines = outcomes.format_alias_readings(production.live.addresses, deployment_id)
     if production.live.reference == deployment_id:
         return Verification(VerificationStatus.SATISFIED, f"Build {deployment_id} is live.", lines)
     if production.pinned:
@@ -182,20 +189,30 @@ def _resolve_source(access: ConnectionConfig, call: ActionCall) -> BuildSource:
     deployment_id = quote_path_segment(call.parameters["deployment"], "a deployment ID")
     response = API.read(access, f"/v13/deployments/{deployment_id}", client.get_team_query(access))
     body = response.json() if response.ok else None
-    if not response.ok or not isinstance(dig(body, "name"), str):
+    name = dig(body, "name")
+    if not isinstance(name, str):
         raise API.build_read_error(access, response, f"Deployment {deployment_id}")
+
     project_id = str(dig(body, "project", "id") or dig(body, "projectId") or "")
-    project_identifiers = (project_id, str(dig(body, "project", "name") or ""), "")
-    if project_id and access.settings.get("project_id") not in project_identifiers:
+    project_name = str(dig(body, "project", "name") or "")
+    # The setting may hold the project's ID or its name. An empty setting matches any project.
+    is_own_project = access.settings.get("project_id") in (project_id, project_name, "")
+    if project_id and not is_own_project:
         raise ProviderError(f"Deployment {deployment_id} belongs to another project ({project_id}).")
     canonical_id = client.get_deployment_id(body) or deployment_id
-    return BuildSource(canonical_id, dig(body, "name"), {"deploymentId": canonical_id}, dig(body, "prebuilt") is True)
+    return BuildSource(
+        name=canonical_id,
+        project=name,
+        request_fields={"deploymentId": canonical_id},
+        prebuilt=dig(body, "prebuilt") is True,
+    )
 
 
 def _resolve_branch_source(access: ConnectionConfig, branch: str) -> BuildSource:
     """Return the head of a branch in the project's linked repository. Raises ProviderError."""
     project = production_state.fetch_project(access)
-    git_provider, repo_id = dig(project, "link", "type"), dig(project, "link", "repoId")
+    git_provider = dig(project, "link", "type")
+    repo_id = dig(project, "link", "repoId")
     if git_provider != "github" or not repo_id:
         raise ProviderError("Cannot build the branch: the Vercel project is not connected to a GitHub repository.")
     request_fields = {
@@ -224,6 +241,7 @@ def _find_build_by_meta(access: ConnectionConfig, key: str, marker: str) -> obje
 def observe_promotion(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe whether production serves this run's build. Before it exists, report what is live."""
     build = _find_build_by_meta(access, RUN_META_KEY, attempt.run) if attempt and attempt.run else None
+    # Without a build, the placeholder matches no deployment.
     deployment_id = client.get_deployment_id(build) if build else "the build of this run"
     return production_switch.observe(access, ActionCall(PROMOTE.name, {"deployment": deployment_id}), attempt)
 
@@ -236,9 +254,8 @@ def promote_build(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
             f"No build from this run found in Vercel. Nothing was sent. Add a {REDEPLOY.name} or {BUILD.name} "
             "step before this one."
         )
-    return production_switch.apply(
-        access, ActionCall(PROMOTE.name, {"deployment": client.get_deployment_id(build)}), attempt
-    )
+    promotion = ActionCall(PROMOTE.name, {"deployment": client.get_deployment_id(build)})
+    return production_switch.apply(access, promotion, attempt)
 
 
 HANDLER = ActionHandler(
