@@ -97,8 +97,12 @@ def _apply_form(request: Request, id: UUID, form: ChoicesForm | CorrectionForm, 
         return _render_document(request, document, state, error)
     if request.headers.get("HX-Request"):
         return _render_document(request, document, state)
-    anchors = [*(f"#line-{line}" for line in changes.corrections), *(f"#outline-{line}" for line in changes.roles), ""]
-    return redirect(f"{reverse('playbooks:document', args=[id])}?{state.query}{anchors[0]}")
+
+    page_url = reverse("playbooks:document", args=[id])
+    anchors = [f"#line-{line}" for line in changes.corrections]
+    anchors += [f"#outline-{line}" for line in changes.roles]
+    first_change_anchor = anchors[0] if anchors else ""
+    return redirect(f"{page_url}?{state.query}{first_change_anchor}")
 
 
 def _render_document(

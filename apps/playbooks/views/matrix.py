@@ -22,12 +22,15 @@ def decision_matrix(request: Request) -> HttpResponse:
     conflicts = get_conflicts_by_row(rows)
     page = search_list(request, rows, get_text=get_search_text, singular="row", plural="rows", key=lambda row: row.pk)
     lines = page.with_rows(build_lines(request.organisation, page.rows, conflicts))
-    groups = [
-        (severity, [line for line in lines if line.row.rule.severity == severity]) for severity in (*SEVERITIES, "")
-    ]
-    context: dict[str, object] = {
-        "groups": [group for group in groups if group[1]],
+    groups = []
+    for severity in (*SEVERITIES, ""):  # rows without a severity come last
+        severity_lines = [line for line in lines if line.row.rule.severity == severity]
+        if severity_lines:
+            groups.append((severity, severity_lines))
+    context = {
+        "groups": groups,
         "has_conflicts": bool(conflicts),
+        "entries": lines,
+        "may_edit": permissions.may_edit(request.person),
     }
-    context |= {"entries": lines, "may_edit": permissions.may_edit(request.person)}
     return render(request, "playbooks/matrix.html", context)

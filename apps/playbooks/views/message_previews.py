@@ -18,7 +18,10 @@ STEP_SUBJECT_PARAMETERS = ("subject", "title", "name")
 
 def add_row_messages(form: SectionForm, definition: Definition) -> list[LayoutNode]:
     """Attach the entered message and the placeholders to each message row of the form, and return those rows."""
-    rows = [row for node in form.layout if node.name == "messages" for row in node.rows]
+    rows: list[LayoutNode] = []
+    for node in form.layout:
+        if node.name == "messages":
+            rows.extend(node.rows)
     for row in rows:
         row.message = _read_message(row)
         row.placeholders = list_placeholders(definition)
@@ -42,8 +45,11 @@ def list_step_previews(
     form: StepForm, organisation: Organisation, definition: Definition
 ) -> list[tuple[str, MessagePreview]]:
     """Return the name and preview of the step being edited if it sends a message, otherwise nothing."""
-    step, text = form.step, _read_parameter(form, STEP_TEXT_PARAMETERS)
-    if not (isinstance(step, ActionStep) and step.is_message and text):
+    step = form.step
+    if not isinstance(step, ActionStep) or not step.is_message:
+        return []
+    text = _read_parameter(form, STEP_TEXT_PARAMETERS)
+    if not text:
         return []
     subject = _read_parameter(form, STEP_SUBJECT_PARAMETERS)
     return [(step.name, preview_step(organisation, definition, role=step.role, text=text, subject=subject))]

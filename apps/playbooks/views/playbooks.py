@@ -145,18 +145,22 @@ def _get_revision(request: Request, slug: str, number: int) -> Revision:
 def _open_editor(request: Request, playbook: Playbook | None, initial: dict[str, object]) -> HttpResponse:
     """Render the editor with the user's autosave if there is one, otherwise with `initial`."""
     autosave = unsaved.find(playbook, "text", by=request.person)
-    initial |= unsaved.to_query_dict(autosave).dict() if autosave else {}
+    if autosave:
+        initial |= unsaved.to_query_dict(autosave).dict()
     return _render_editor(request, playbook, DraftForm(initial=initial), autosave=autosave)
 
 
 def _handle_save(request: Request, playbook: Playbook, operation: str) -> HttpResponse:
+    """Save the submitted YAML as a draft, then continue to the dry run or publication that `operation` requests."""
     form = DraftForm(request.POST)
     if not form.is_valid():
         return _render_editor(request, playbook, form, status=422)
     if operation == Operation.DRY_RUN:
         saved_text = drafts.get_editor_content(playbook).text
-        if form.text.replace("\r\n", "\n").strip() == saved_text.strip():
+        submitted_text = form.text.replace("\r\n", "\n")
+        if submitted_text.strip() == saved_text.strip():  # nothing to save
             return redirect_to_dry_run(request, playbook.slug)
+
     comment = form.cleaned_data["comment"]
     try:
         if operation == Operation.PUBLISH and comment:
@@ -167,6 +171,7 @@ def _handle_save(request: Request, playbook: Playbook, operation: str) -> HttpRe
             revision = drafts.save(playbook, by=request.person, content=form.text, version=form.get_version())
     except ApplicationError as error:
         return _render_save_error(request, playbook, form, error)
+
     if operation == Operation.DRY_RUN:
         _discard_yaml_autosaves(request, playbook)
         return redirect_to_dry_run(request, playbook.slug)
@@ -232,7 +237,8 @@ def redirect_after_save(request: Request, revision: Revision) -> HttpResponse:
 
 def redirect_with_outcome(request: Request, revision: Revision) -> HttpResponse:
     """Flash the revision's state, and redirect to the playbook, to the review or back to the editor."""
-    outcome, slug = _describe_outcome(revision), revision.playbook.slug
+    outcome = _describe_outcome(revision)
+    slug = revision.playbook.slug
     messages.success(request, f"Revision {revision.number} of {revision.playbook.name} is {outcome}.")
     if outcome == IN_REVIEW:
         return redirect("playbooks:revision", slug, revision.number)

@@ -90,21 +90,23 @@ def _build_step_row(
     position: int, step: Step, catalogue: Catalogue, hosts: Collection[str], role_names: Mapping[str, str]
 ) -> StepRow:
     hold_seconds = step.check.holds_minutes * 60 if isinstance(step, CheckStep) else 0
-    details = [*_get_step_details(step), *(("Data loss", loss.text) for loss in step.losses)]
+    timeout_seconds = get_step_timeout_seconds(step, catalogue, hosts) + hold_seconds
+
+    templates = _get_step_details(step)
+    templates += [("Data loss", loss.text) for loss in step.losses]
+    details = [(label, format_template(text)) for label, text in templates if text]
+    details += [("Only if", condition.describe()) for condition in step.only_if]
+    details += _get_approval_details(step, role_names)
     return StepRow(
         position=position,
         name=step.name,
         line=step.line,
         description=_describe_step(step, catalogue, hosts),
         instructions=format_template(step.instructions) if isinstance(step, HumanStep) else "",
-        details=[
-            *((label, format_template(text)) for label, text in details if text),
-            *(("Only if", condition.describe()) for condition in step.only_if),
-            *_get_approval_details(step, role_names),
-        ],
+        details=details,
         typical_seconds=estimate_step_seconds(step, catalogue, hosts) or None,
         is_duration_assumed=isinstance(step, HumanStep | GateStep) and not step.usual_seconds,
-        timeout_seconds=get_step_timeout_seconds(step, catalogue, hosts) + hold_seconds or None,
+        timeout_seconds=timeout_seconds or None,
         on_failure=ON_FAILURE_LABELS[step.on_failure],
         destructive=is_destructive(step, catalogue),
     )
@@ -168,26 +170,30 @@ def _get_approval_details(step: Step, role_names: Mapping[str, str]) -> list[tup
 def describe_check(check: Check) -> str:
     """Describe a check's target and expected result."""
     if check.use:
-        parameter_text = "; ".join(
-            f"{name.replace('_', ' ')} {_format_parameter(value)}" for name, value in check.parameters.items()
-        )
-        return (
-            f"{check.use}{f' with {parameter_text}' if parameter_text else ''}, must pass within "
-            f"{check.within_seconds}s"
-        )
+        parameters = []
+        for name, value in check.parameters.items():
+            label = name.replace("_", " ")
+            parameters.append(f"{label} {_format_parameter(value)}")
+        description = check.use
+        if parameters:
+            description += " with " + "; ".join(parameters)
+        return f"{description}, must pass within {check.within_seconds}s"
+
     expectations = [f"status {check.status}" if check.status else "any 2xx status"]
     if check.contains:
         expectations.append(f"“{check.contains}” in the response")
     expectations += [f"{name}: {value}" for name, value in check.header.items()]
     if check.json:
         expectations.append(f"JSON fields {_format_parameter(check.json)}")
-    return f"{check.path or check.url}, expects {', '.join(expectations)} within {check.within_seconds}s"
+    target = check.path or check.url
+    return f"{target}, expects {', '.join(expectations)} within {check.within_seconds}s"
 
 
 def build_approval_rows(definition: Definition, role_names: dict[str, str]) -> list[ApprovalRow]:
     """Return a row for the default approval rule, and one for each severity override."""
     overrides = definition.approvals_by_severity
-    rules = {"Default" if overrides else "All severities": definition.approvals}
+    default_label = "Default" if overrides else "All severities"
+    rules = {default_label: definition.approvals}
     rules |= {severity: overrides[severity] for severity in SEVERITIES if severity in overrides}
     return [ApprovalRow(label, _describe_approvers(rule, role_names), rule) for label, rule in rules.items()]
 
@@ -197,14 +203,20 @@ def _describe_approvers(rule: Approvals, role_names: Mapping[str, str]) -> str:
 
 
 def describe_trigger(trigger: Trigger) -> str:
-    signal = trigger.signal.replace("_", " ")
-    threshold = f" above {trigger.above}" if trigger.above is not None else ""
+    """Describe a trigger, such as "Errors spike (error rate above 5 for 10 min)"."""
+    condition = trigger.signal.replace("_", " ")
+    if trigger.above is not None:
+        condition += f" above {trigger.above}"
     if trigger.above_usual_percent is not None:
-        threshold = f"{threshold} {trigger.above_usual_percent}% above baseline"
-    window = f" for {trigger.for_minutes} min" if trigger.for_minutes else ""
-    window += f" within {trigger.within_minutes} min" if trigger.within_minutes else ""
-    condition = f"{signal}{threshold}{window}".strip()
-    return f"{trigger.text} ({condition})" if trigger.text and condition else trigger.text or condition
+        condition += f" {trigger.above_usual_percent}% above baseline"
+    if trigger.for_minutes:
+        condition += f" for {trigger.for_minutes} min"
+    if trigger.within_minutes:
+        condition += f" within {trigger.within_minutes} min"
+    condition = condition.strip()
+    if trigger.text and condition:
+        return f"{trigger.text} ({condition})"
+    return trigger.text or condition
 
 
 def build_finding_rows(preview: Preview, editor_url: str) -> list[FindingRow]:
@@ -221,17 +233,17 @@ def _link_to_line(row: FindingRow, editor_url: str) -> FindingRow:
 
 
 def build_change_rows(changes: Iterable[str]) -> list[dict[str, str]]:
-    """Split change descriptions into a bold subject and its detail, for `parts/_difference`."""
+    """Split change descriptions into a bold subject (`fact`) and its detail, for the `parts/_difference` template."""
     rows = []
     for sentence in changes:
-        # Split at the first separator, because the values after it may contain either.
+        # Split only once, because the old and new values may contain separators too.
         fact, *detail = CHANGE_SEPARATOR_RE.split(sentence, maxsplit=1)
         rows.append({"fact": fact, "text": "".join(detail)})
     return rows
 
 
 def build_diff_rows(diff: Difference) -> list[dict[str, object]]:
-    """Return the lines of a diff in the format of `parts/_difference`."""
+    """Return the lines of a diff for the `parts/_difference` template. The kind "…" marks omitted lines."""
     return [
         {
             "sign": " " if line.kind == "…" else line.kind,

@@ -41,16 +41,18 @@ def suggest_change_description(revision: Revision) -> str:
 
 def list_unsaved_tabs(draft: Revision, person: Person) -> list[dict[str, str]]:
     """Return the title and URL of each editor tab with input that the person has not saved to the draft."""
-    pages, slug = unsaved.list_pages(draft.playbook, by=person), draft.playbook.slug
-    if not pages:
+    unsaved_pages = unsaved.list_pages(draft.playbook, by=person)
+    if not unsaved_pages:
         return []
-    tabs = [
-        (f"steps/{sections.hash_value(step)}", f"Step {position}", reverse("playbooks:step", args=[slug, position]))
-        for position, step in enumerate(read_document(draft.content)["steps"], start=1)
-    ]
-    tabs += [
-        (f"parts/{section.slug}", section.title, reverse("playbooks:section", args=[slug, section.slug]))
-        for section in sections.SECTIONS
-    ]
-    tabs.append(("text", "YAML", reverse("playbooks:draft", args=[slug])))
-    return [{"title": title, "url": url} for page, title, url in tabs if page in pages]
+    slug = draft.playbook.slug
+    tabs = []
+    steps = read_document(draft.content)["steps"]
+    for position, step in enumerate(steps, start=1):
+        if f"steps/{sections.hash_value(step)}" in unsaved_pages:
+            tabs.append({"title": f"Step {position}", "url": reverse("playbooks:step", args=[slug, position])})
+    for section in sections.SECTIONS:
+        if f"parts/{section.slug}" in unsaved_pages:
+            tabs.append({"title": section.title, "url": reverse("playbooks:section", args=[slug, section.slug])})
+    if "text" in unsaved_pages:
+        tabs.append({"title": "YAML", "url": reverse("playbooks:draft", args=[slug])})
+    return tabs

@@ -28,10 +28,12 @@ def revision_detail(request: Request, slug: str, number: int) -> HttpResponse:
     permissions.may_read(request.person).raise_if_denied()
     revision = _get_revision(request, slug, number)
     form = _build_publication_form(revision)
-    form.initial = {"edits": revision.edits, "comment": request.GET.get("comment") or revision.comment}
-    # The description also justifies warnings, which a generated summary must not do.
-    if revision.state == "draft" and not form.initial["comment"] and not form.open_findings:
-        form.initial["comment"] = publishing.suggest_change_description(revision)
+    comment = request.GET.get("comment") or revision.comment
+    # The comment doubles as the default justification for lint warnings, so only generate one if none are open.
+    may_generate_comment = revision.state == "draft" and not comment
+    if may_generate_comment and not form.open_findings:
+        comment = publishing.suggest_change_description(revision)
+    form.initial = {"edits": revision.edits, "comment": comment}
     return _render_revision(request, revision, form)
 
 

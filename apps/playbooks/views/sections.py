@@ -33,8 +33,10 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
         return redirect("playbooks:section", slug, part)
     if request.method == "GET":
         autosave = unsaved.find(playbook, autosave_key, by=request.person)
-        form = _build_form(playbook, section, unsaved.to_query_dict(autosave) if autosave else None)
+        autosaved_data = unsaved.to_query_dict(autosave) if autosave else None
+        form = _build_form(playbook, section, autosaved_data)
         return _render_section(request, playbook, section, form, autosave=autosave)
+
     form = _build_form(playbook, section, request.POST)
     autosave = unsaved.store(playbook, autosave_key, request.POST, by=request.person)
     if operation == Operation.AUTOSAVE:
@@ -43,11 +45,19 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
         return _render_section(request, playbook, section, form)
     if not form.is_valid():
         return _render_section(request, playbook, section, form, status=422)
-    if operation == Operation.DRY_RUN and drafts.has_same_definition(
-        drafts.get_editor_content(playbook).text, _apply_form_input(playbook, section, form)
-    ):
-        unsaved.discard(playbook, autosave_key, by=request.person)
-        return redirect_to_dry_run(request, slug)
+    return _save_section(request, playbook, section, form, operation, autosave_key)
+
+
+def _save_section(
+    request: Request, playbook: Playbook, section: EditorSection, form: SectionForm, operation: str, autosave_key: str
+) -> HttpResponse:
+    """Save a valid form to the draft, then continue to the dry run or publication that `operation` requests."""
+    if operation == Operation.DRY_RUN:
+        saved_content = drafts.get_editor_content(playbook).text
+        new_content = _apply_form_input(playbook, section, form)
+        if drafts.has_same_definition(saved_content, new_content):  # nothing to save
+            unsaved.discard(playbook, autosave_key, by=request.person)
+            return redirect_to_dry_run(request, playbook.slug)
     try:
         draft = drafts.save_section(
             playbook,
@@ -58,13 +68,14 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
         )
     except ApplicationError as error:
         return _render_save_error(request, playbook, section, form, error)
+
     unsaved.discard(playbook, autosave_key, by=request.person)
     if operation == Operation.DRY_RUN:
-        return redirect_to_dry_run(request, slug)
+        return redirect_to_dry_run(request, playbook.slug)
     if operation == Operation.PUBLISH:
         return redirect_to_publication(draft)
     messages.success(request, f"“{section.title}” saved to the draft.")
-    return redirect("playbooks:section", slug, part)
+    return redirect("playbooks:section", playbook.slug, section.slug)
 
 
 def _build_form(playbook: Playbook, section: EditorSection, data: QueryDict | None) -> SectionForm:
@@ -105,7 +116,8 @@ def _render_save_error(
         form.rebase()
     problems = error.extra.get("problems", ())
     form.add_problems(tuple(Problem(**problem) for problem in problems))
-    return _render_section(request, playbook, section, form, error=None if problems else error, status=error.status)
+    page_error = None if problems else error
+    return _render_section(request, playbook, section, form, error=page_error, status=error.status)
 
 
 def _render_section(

@@ -54,32 +54,42 @@ def edit_step(request: Request, slug: str, position: int) -> HttpResponse:
         return redirect("playbooks:step", slug, position)
     if request.method == "GET":
         autosave = unsaved.find(playbook, autosave_key, by=request.person)
-        editor = _build_editor(playbook, saved, position, unsaved.to_query_dict(autosave) if autosave else None)
+        autosaved_data = unsaved.to_query_dict(autosave) if autosave else None
+        editor = _build_editor(playbook, saved, position, autosaved_data)
         return _render_step(request, editor, autosave=autosave)
+
     editor = _build_editor(playbook, saved, position, request.POST)
-    if operation == Operation.AUTOSAVE or editor.form.is_row_change:
+    if operation == Operation.AUTOSAVE:
         autosave = unsaved.store(playbook, autosave_key, request.POST, by=request.person)
-        if operation == Operation.AUTOSAVE:
-            return _render_preview(request, editor, autosave)
+        return _render_preview(request, editor, autosave)
+    if editor.form.is_row_change:
+        unsaved.store(playbook, autosave_key, request.POST, by=request.person)
         return _render_step(request, editor)
     if not editor.form.is_valid():
         return _render_step(request, editor, status=422)
+    return _save_step(request, editor, operation, autosave_key)
+
+
+def _save_step(request: Request, editor: StepEditor, operation: str, autosave_key: str) -> HttpResponse:
+    """Save a valid form to the draft, then continue to the dry run or publication that `operation` requests."""
+    playbook = editor.playbook
     new_content = editor.apply_input()
-    if operation == Operation.DRY_RUN and drafts.has_same_definition(saved.text, new_content):
+    if operation == Operation.DRY_RUN and drafts.has_same_definition(editor.content, new_content):
         unsaved.discard(playbook, autosave_key, by=request.person)
-        return redirect_to_dry_run(request, slug)
+        return redirect_to_dry_run(request, playbook.slug)
     try:
         draft = drafts.save(playbook, by=request.person, content=new_content, version=editor.form.get_version())
     except ApplicationError as error:
         if error.code == "changed_meanwhile":
             editor.form.rebase()
         return _render_step(request, editor, error=error, status=error.status)
+
     unsaved.discard(playbook, autosave_key, by=request.person)
     if operation == Operation.DRY_RUN:
-        return redirect_to_dry_run(request, slug)
+        return redirect_to_dry_run(request, playbook.slug)
     if operation == Operation.PUBLISH:
         return redirect_to_publication(draft)
-    return redirect("playbooks:step", slug, position)
+    return redirect("playbooks:step", playbook.slug, editor.position)
 
 
 @require_POST
@@ -123,7 +133,7 @@ def remove_step(request: Request, slug: str, position: int) -> HttpResponse:
         lines = step_actions.remove(playbook, position, by=request.person, expected_digest=digest)
         name = steps[position - 1].name
         request.session["removed_step"] = {"playbook": slug, "at": position, "lines": lines, "name": name}
-        return max(position - 1, 1)
+        return max(position - 1, 1)  # open the previous step
 
     return _run_step_action(request, slug, remove)
 
@@ -154,14 +164,16 @@ def _run_step_action(
         return redirect_with_error(request, slug, error)
     response = redirect("playbooks:step", slug, position)
     if pressed:
-        response["Location"] += f"?pressed={'down' if pressed == 'down' else 'up'}"
+        direction = "down" if pressed == "down" else "up"
+        response["Location"] += f"?pressed={direction}"
     return response
 
 
 def _find_current_position(content: str, position: int, original_name: str) -> int:
     """Return the current position of the step that was called `original_name` when its form was opened."""
     step_names = [step.name for step in parse(content).steps]
-    if not original_name or step_names[position - 1 : position] == [original_name]:
+    is_unmoved = 1 <= position <= len(step_names) and step_names[position - 1] == original_name
+    if not original_name or is_unmoved:
         return position
     if original_name not in step_names:
         raise ApplicationError(

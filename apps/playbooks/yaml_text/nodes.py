@@ -116,7 +116,8 @@ class _NodeConverter:
 
     def _enforce_limits(self, value: object, path: str, depth: int) -> None:
         self.value_count += 1
-        self.character_count += len(value) if isinstance(value, (str, dict)) else 0
+        if isinstance(value, (str, dict)):
+            self.character_count += len(value)
         if depth > MAX_DEPTH:
             raise InvalidPlaybookError([Problem(f"is nested more than {MAX_DEPTH} levels deep", path[:200])])
         if self.value_count > MAX_VALUES or self.character_count > MAX_PLAYBOOK_BYTES:
@@ -169,13 +170,19 @@ def build_source_map(root: Node) -> SourceMap:
 
 def _iter_positions(node: Node, indent: int = 1) -> Iterator[tuple[str, SourcePosition]]:
     """Yield the path and position of each node. A block that starts below its key gets the key's position."""
-    line, column = node.line or 1, node.column or 1
+    line = node.line or 1
+    column = node.column or 1
     starts_below_key = node.key_line and node.key_line != line
-    yield node.path, SourcePosition(node.key_line, indent) if starts_below_key else SourcePosition(line, column)
+    if starts_below_key:
+        yield node.path, SourcePosition(node.key_line, indent)
+    else:
+        yield node.path, SourcePosition(line, column)
+
+    is_root = not node.path
     if isinstance(node.value, dict):
         for name, child in node.value.items():
             yield from _iter_positions(child, column)
-            if not node.path and name in FIELD_ALIASES:
+            if is_root and name in FIELD_ALIASES:  # also locate the field under its canonical name
                 yield FIELD_ALIASES[name], SourcePosition(child.key_line or line, column)
     elif isinstance(node.value, list):
         for child in node.value:

@@ -20,17 +20,21 @@ BEFORE_COMMENT_RE = re.compile(f"[{UNICODE_SPACES}]+(?=#)")
 
 
 def strip_code_fences(text: str) -> str:
-    """Return the fenced content if `text` has exactly one fenced block, otherwise `text` unchanged."""
+    """Blank out the lines around a single fenced block, keeping line numbers. Return any other text unchanged."""
     lines = text.split("\n")
     fences = [index for index, line in enumerate(lines) if FENCE_RE.fullmatch(line)]
-    if len(fences) != 2 or any(line.strip() and not line.startswith("#") for line in lines[: fences[0]]):
+    if len(fences) != 2:
         return text
-    end = fences[1]
-    return "\n".join("" if index <= fences[0] or index >= end else line for index, line in enumerate(lines))
+    opening, closing = fences
+    has_content_before = any(line.strip() and not line.startswith("#") for line in lines[:opening])
+    if has_content_before:
+        return text
+    return "\n".join(line if opening < index < closing else "" for index, line in enumerate(lines))
 
 
 def normalise_spaces(text: str) -> str:
     """Replace Unicode spaces with ASCII spaces wherever YAML syntax requires them."""
     text = INDENT_RE.sub(lambda match: UNICODE_SPACE_RE.sub(" ", match[0]), text)
-    text = KEY_SEPARATOR_RE.sub(r"\1: ", FLOW_SEPARATOR_RE.sub(r"\1 ", text))
+    text = FLOW_SEPARATOR_RE.sub(r"\1 ", text)
+    text = KEY_SEPARATOR_RE.sub(r"\1: ", text)
     return BEFORE_COMMENT_RE.sub(" ", text)

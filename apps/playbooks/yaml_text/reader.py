@@ -130,17 +130,23 @@ def _describe_syntax_error(error: MarkedYAMLError, text: str) -> Problem:
     mark = error.problem_mark or error.context_mark
     message = f"Invalid YAML: {error.problem or error.context}."
     if mark is None:
-        return Problem(message, "", None, None)
-    character = text[mark.index : mark.index + 1]
-    is_line_start = not character or not text[mark.index - mark.column : mark.index].strip()
-    start = error.context_mark if isinstance(error, ScannerError) else None
+        return Problem(message)
+    character = text[mark.index : mark.index + 1]  # empty at the end of the text
+    line_prefix = text[mark.index - mark.column : mark.index]
+    is_line_start = not character or not line_prefix.strip()
+
+    # A scanner error can be caused by a token that starts on an earlier line.
+    token_start = error.context_mark if isinstance(error, ScannerError) else None
+    earlier_token = token_start if token_start and token_start.line < mark.line else None
     if character == "\t":
         message = "YAML does not allow a tab here. Replace it with spaces."
-    elif start and start.line < mark.line and text[start.index] in "\"'":
+    elif earlier_token and text[earlier_token.index] in "\"'":
         if is_line_start:
-            mark, message = start, "Invalid YAML: the quote that opens on this line is never closed."
-    elif start and start.line < mark.line and text[start.index] not in "|>":
-        mark, message = start, "Invalid YAML: this line needs a colon and a space after its name, or more indentation."
+            mark = earlier_token
+            message = "Invalid YAML: the quote that opens on this line is never closed."
+    elif earlier_token and text[earlier_token.index] not in "|>":  # not a block scalar
+        mark = earlier_token
+        message = "Invalid YAML: this line needs a colon and a space after its name, or more indentation."
     elif is_line_start:
         message += " Check this line's indentation, and that the quotes and brackets above it are closed."
     elif character == ":":
@@ -154,7 +160,9 @@ def _locate_error(error: Exception, text: str) -> SourcePosition:
     position = getattr(error, "position", None)
     if not isinstance(position, int) or position > len(text):
         return SourcePosition()
-    return SourcePosition(text.count("\n", 0, position) + 1, position - text.rfind("\n", 0, position))
+    line = text.count("\n", 0, position) + 1
+    previous_newline = text.rfind("\n", 0, position)
+    return SourcePosition(line, column=position - previous_newline)
 
 
 class _NodeBuilder:
@@ -194,7 +202,9 @@ class _NodeBuilder:
 
     def _build_mapping(self, path: str, depth: int) -> dict[str, Node]:
         mapping: dict[str, Node] = {}
-        while not isinstance(event := next(self.events), MappingEndEvent):
+        for event in self.events:
+            if isinstance(event, MappingEndEvent):
+                break
             self._validate_event(event, path, depth)
             if not isinstance(event, ScalarEvent):
                 raise self._make_error(event, "Field names must be plain strings.", path)
@@ -204,22 +214,24 @@ class _NodeBuilder:
             if key in mapping:
                 first_line = mapping[key].key_line
                 raise self._make_error(event, f"Duplicate key “{key[:60]}”, first defined on line {first_line}.", path)
-            mapping[key] = self._build_node(
-                next(self.events), join_path(path, key), depth + 1, event.start_mark.line + 1
-            )
+            value_event = next(self.events)
+            key_line = event.start_mark.line + 1
+            mapping[key] = self._build_node(value_event, join_path(path, key), depth + 1, key_line)
         return mapping
 
     def _build_sequence(self, path: str, depth: int) -> list[Node]:
         nodes: list[Node] = []
-        while not isinstance(event := next(self.events), SequenceEndEvent):
-            nodes.append(self._build_node(event, join_path(path, len(nodes)), depth + 1))
+        for index, event in enumerate(self.events):
+            if isinstance(event, SequenceEndEvent):
+                break
+            nodes.append(self._build_node(event, join_path(path, index), depth + 1))
         return nodes
 
     def _build_scalar(self, event: ScalarEvent, path: str) -> Scalar:
-        # `implicit[0]` is true for unquoted scalars, which may be null, booleans or numbers.
-        value = resolve_scalar(event.value) if event.implicit[0] else event.value
+        is_unquoted = event.implicit[0]  # only an unquoted scalar can be null, a boolean or a number
+        value = resolve_scalar(event.value) if is_unquoted else event.value
         reason = get_scalar_error(value)
-        if event.implicit[0] and NON_FINITE_RE.fullmatch(event.value):
+        if is_unquoted and NON_FINITE_RE.fullmatch(event.value):
             reason = "must be a finite number"
         if reason:
             raise self._make_error(event, f"The value {reason}.", path)

@@ -33,24 +33,26 @@ def _emit_mapping(fields: Mapping[str, object], depth: int) -> Iterator[str]:
 
 
 def _emit_field(key: str, value: object, depth: int) -> Iterator[str]:
+    """Yield the YAML lines of one field. Short, simple values stay on one line, except top-level mappings."""
     indent = "  " * depth
-    line = f"{indent}{key}: {_format_inline(value)}"
-    if depth and _suits_flow_style(value) and len(line) <= MAX_LINE_LENGTH:
-        yield line
+    inline = f"{indent}{key}: {_format_inline(value)}"
+    fits_inline = _suits_flow_style(value) and len(inline) <= MAX_LINE_LENGTH
+    is_top_level_mapping = depth == 0 and isinstance(value, dict)
+    if fits_inline and not is_top_level_mapping:
+        yield inline
     elif isinstance(value, dict) and value:
         yield f"{indent}{key}:"
         yield from _emit_mapping(value, depth + 1)
     elif isinstance(value, list) and value:
-        if not any(isinstance(item, (dict, list)) for item in value) and len(line) <= MAX_LINE_LENGTH:
-            yield line
-            return
         yield f"{indent}{key}:"
         yield from _emit_list(value, depth + 1)
     elif isinstance(value, str) and _fits_literal_block(value):
-        yield f"{indent}{key}: {'|' if value.endswith(chr(10)) else '|-'}"
-        yield from (f"{indent}  {part}" if part else "" for part in value.removesuffix("\n").split("\n"))
+        block_header = "|" if value.endswith("\n") else "|-"
+        yield f"{indent}{key}: {block_header}"
+        for line in value.removesuffix("\n").split("\n"):
+            yield f"{indent}  {line}" if line else ""
     else:
-        yield line
+        yield inline
 
 
 def _emit_list(items: list[object], depth: int) -> Iterator[str]:
@@ -60,9 +62,9 @@ def _emit_list(items: list[object], depth: int) -> Iterator[str]:
         if _suits_flow_style(item) and len(line) <= MAX_LINE_LENGTH:
             yield line
         elif isinstance(item, dict) and item:
-            lines = list(_emit_mapping(item, depth + 1))
-            yield f"{indent}- {lines[0].lstrip(' ')}"
-            yield from lines[1:]
+            first_line, *other_lines = _emit_mapping(item, depth + 1)
+            yield f"{indent}- {first_line.lstrip(' ')}"
+            yield from other_lines
         elif isinstance(item, list) and item:
             yield f"{indent}-"
             yield from _emit_list(item, depth + 1)
@@ -76,7 +78,8 @@ def _suits_flow_style(value: object) -> bool:
         return all(_suits_flow_style(child) and not isinstance(child, dict) for child in value.values())
     if isinstance(value, list):
         return not any(isinstance(child, (dict, list)) for child in value)
-    return not isinstance(value, str) or not _fits_literal_block(value)
+    is_multiline = isinstance(value, str) and _fits_literal_block(value)
+    return not is_multiline
 
 
 def _format_inline(value: object) -> str:
@@ -108,7 +111,9 @@ def _fits_literal_block(text: str) -> bool:
     if UNICODE_SPACE_RE.search(text):
         return False
     lines = text.removesuffix("\n").split("\n")
-    has_clean_whitespace = all(line == line.rstrip() and "\t" not in line for line in lines)
-    return (
-        len(lines) > 1 and has_clean_whitespace and bool(lines[0]) and not lines[0].startswith(" ") and bool(lines[-1])
-    )
+    if len(lines) < 2:
+        return False
+    has_blank_edge = not lines[0] or not lines[-1]
+    if has_blank_edge or text.startswith(" "):
+        return False
+    return all(line == line.rstrip() and "\t" not in line for line in lines)
