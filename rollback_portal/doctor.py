@@ -83,9 +83,11 @@ def run_checks() -> Iterator[Finding]:
 def _describe_connection_error(error: DatabaseError) -> Finding:
     """Tell a rejected sign-in from an outage. Such errors have no SQLSTATE, so this pings the server."""
     params = connection.get_connection_params()
-    names = ("host", "port", "user", "dbname", "sslmode", "connect_timeout")
-    conninfo = make_conninfo(**{name: params[name] for name in names if params.get(name)})
-    if psycopg.pq.PGconn.ping(conninfo.encode()) == psycopg.pq.Ping.OK:
+    param_names = ("host", "port", "user", "dbname", "sslmode", "connect_timeout")
+    ping_params = {name: params[name] for name in param_names if params.get(name)}
+    conninfo = make_conninfo(**ping_params)
+    ping_result = psycopg.pq.PGconn.ping(conninfo.encode())
+    if ping_result == psycopg.pq.Ping.OK:
         return Finding(
             ERROR,
             f"PostgreSQL is running but rejected the connection: {error}. Check the user, password and database "
@@ -100,8 +102,9 @@ def _database_checks() -> Iterator[Finding]:
         return
     yield from _check_database()
     yield from _check_database_role()
-    yield (migrations := _check_migrations())
-    if migrations.level == ERROR:  # the other checks would query columns that do not exist yet
+    migrations_finding = _check_migrations()
+    yield migrations_finding
+    if migrations_finding.level == ERROR:  # the other checks would query columns that do not exist yet
         return
     status = load_engine_status()
     yield from _check_writes(status)
@@ -126,10 +129,11 @@ def _check_writes(status: EngineStatus) -> Iterator[Finding]:
 
 def _check_freezes(status: EngineStatus) -> Iterator[Finding]:
     if status.restore_freeze_count:
-        slugs = sorted(set(restore_guard.get_restore_freezes().values_list("organisation__slug", flat=True)))
+        slugs = restore_guard.get_restore_freezes().values_list("organisation__slug", flat=True)
+        organisations = ", ".join(sorted(set(slugs)))
         yield Finding(
             ERROR,
-            f"Rollbacks are frozen after a database restore or failover in: {', '.join(slugs)}. Compare recent runs "
+            f"Rollbacks are frozen after a database restore or failover in: {organisations}. Compare recent runs "
             f"with your providers, then lift the freeze in the portal or with `{format_command('portal unfreeze')} "
             "--all`.",
         )
@@ -148,22 +152,24 @@ def check_workers(status: EngineStatus) -> Iterator[Finding]:
             ERROR,
             "No worker heartbeat in the last 15 seconds. Approved rollbacks will not run until you start a worker.",
         )
-    if healthy_count := status.healthy_worker_count:
+    healthy_count = status.healthy_worker_count
+    if healthy_count:
+        noun = "worker" if healthy_count == 1 else "workers"
         yield Finding(
-            OK,
-            f"{healthy_count} worker{'s' if healthy_count > 1 else ''} running. The self-test passed "
-            f"{status.self_test_age_seconds:.0f}s ago.",
+            OK, f"{healthy_count} {noun} running. The self-test passed {status.self_test_age_seconds:.0f}s ago."
         )
+    problem_level = WARNING if healthy_count else ERROR
     for worker, worker_status in status.workers.items():
         if worker_status != WorkerStatus.OK:
-            machine = worker.owner.partition("|")[0]
-            yield Finding(
-                WARNING if healthy_count else ERROR, f"A worker on {machine} {WORKER_PROBLEMS[worker_status]}"
-            )
+            machine, _, _ = worker.owner.partition("|")  # the owner ID starts with the machine's name
+            yield Finding(problem_level, f"A worker on {machine} {WORKER_PROBLEMS[worker_status]}")
 
 
 def check_periodic_tasks(status: EngineStatus) -> Iterator[Finding]:
-    """Report the periodic tasks that keep failing. Failing items are a warning, since the others are processed."""
+    """Report the periodic tasks that keep failing.
+
+    A task that fails only on some of its items is a warning, not an error, because it still processes the others.
+    """
     failing_tasks = task_health.list_failing_tasks(status.workers)
     for task in failing_tasks:
         summary = f"The periodic task “{task.name}” has been failing since {task.since} with {task.error_type}"
@@ -198,8 +204,10 @@ def _check_probe_rate() -> Iterator[Finding]:
 def _check_database() -> Iterator[Finding]:
     with connection.cursor() as cursor:
         cursor.execute("SHOW server_version")
-        yield Finding(OK, f"PostgreSQL {cursor.fetchone()[0]}.")
-        skew_seconds = abs((timezone.now() - database_now()).total_seconds())
+        (server_version,) = cursor.fetchone()
+        yield Finding(OK, f"PostgreSQL {server_version}.")
+        clock_skew = timezone.now() - database_now()
+        skew_seconds = abs(clock_skew.total_seconds())
         if skew_seconds > MAX_CLOCK_SKEW_SECONDS:
             yield Finding(
                 WARNING,
@@ -208,7 +216,8 @@ def _check_database() -> Iterator[Finding]:
             )
         for name in DURABILITY_SETTINGS:
             cursor.execute("SELECT current_setting(%s)", [name])
-            if cursor.fetchone()[0] == "off":
+            (value,) = cursor.fetchone()
+            if value == "off":
                 yield Finding(ERROR, f"{name} is off, so a PostgreSQL crash can lose committed data. Turn it on.")
 
 
@@ -239,7 +248,8 @@ def _check_migrations() -> Finding:
 
 
 def _check_worker_settings() -> Iterator[Finding]:
-    for machine, names in shared_settings.find_mismatches(list(get_live_workers())).items():
+    mismatches_by_machine = shared_settings.find_mismatches(list(get_live_workers()))
+    for machine, names in mismatches_by_machine.items():
         yield Finding(
             WARNING,
             f"Settings on worker {machine} differ from this machine: {', '.join(names)}. Use the same values "
@@ -248,7 +258,8 @@ def _check_worker_settings() -> Iterator[Finding]:
 
 
 def _check_demo_accounts() -> Iterator[Finding]:
-    if not people.is_demo():
+    has_demo_accounts = people.is_demo()
+    if not has_demo_accounts:
         return
     if settings.MODE == "demo":
         yield Finding(WARNING, "Demo mode is on and the sign-in credentials are public. Do not store real data here.")
@@ -262,10 +273,13 @@ def _check_demo_accounts() -> Iterator[Finding]:
 
 def _check_audit_log() -> Iterator[Finding]:
     """Verify a short audit log in full. For a long one, check the latest anchors and report the daily verification."""
-    daily_report, current_report = daily_check.load_latest_report(), None
+    daily_report = daily_check.load_latest_report()
+    current_report = None
     try:
         yield from _check_anchors()
-        if (ChainHead.objects.aggregate(count=Sum("seq"))["count"] or 0) <= MAX_VERIFIED_ENTRIES:
+        # Each organisation's latest sequence number is the length of its log.
+        entry_count = ChainHead.objects.aggregate(count=Sum("seq"))["count"] or 0
+        if entry_count <= MAX_VERIFIED_ENTRIES:
             current_report = daily_check.verify_all()
         else:
             yield Finding(
@@ -282,15 +296,21 @@ def _check_audit_log() -> Iterator[Finding]:
             "affected. Until this is fixed, the audit log is not anchored and a database restore may go "
             "undetected.",
         )
-    reports = list(filter(None, (current_report, daily_report)))
-    report = max(reports, key=lambda candidate: bool(candidate.faults), default=None)  # a fault takes precedence
-    if report and report.faults:
-        yield from (Finding(ERROR, f"Audit log verification failed at {report.at}: {fault}") for fault in report.faults)
-    elif report:
-        yield Finding(OK, f"Audit log verified at {report.at}: {report.records} entries intact.")
+
+    # Prefer a report with faults, and otherwise the newer report.
+    reports = [report for report in (current_report, daily_report) if report]
+    for report in reports:
+        if report.faults:
+            for fault in report.faults:
+                yield Finding(ERROR, f"Audit log verification failed at {report.at}: {fault}")
+            return
+    if reports:
+        newest = reports[0]
+        yield Finding(OK, f"Audit log verified at {newest.at}: {newest.records} entries intact.")
 
 
 def _check_anchors() -> Iterator[Finding]:
+    """Check that the anchors, the audit log hashes stored outside the database, match the log and are up to date."""
     latest_anchors = writer.read_latest_anchors()
     mismatched = [anchor for anchor in latest_anchors.values() if not writer.matches_chain(anchor)]
     for anchor in mismatched:
@@ -301,7 +321,8 @@ def _check_anchors() -> Iterator[Finding]:
             f"{format_command('portal audit verify')}.",
         )
     unanchored_since = writer.find_oldest_unanchored_at()
-    if unanchored_since and (database_now() - unanchored_since).total_seconds() > MAX_ANCHOR_LAG_SECONDS:
+    lag_seconds = (database_now() - unanchored_since).total_seconds() if unanchored_since else 0
+    if lag_seconds > MAX_ANCHOR_LAG_SECONDS:
         yield Finding(
             WARNING,
             f"Audit log entries since {unanchored_since:%Y-%m-%d %H:%M} UTC are not anchored in "
@@ -319,9 +340,11 @@ def _check_disk_space() -> Iterator[Finding]:
             "Free space on the database server is unknown, because its disk is not visible from here. The workers' "
             "self-test reports that disk only once it is full, so monitor it separately.",
         )
-    if (free_space := disk.get_free_bytes()) is None:
+    free_space = disk.get_free_bytes()
+    if free_space is None:
         return
-    summary = f"{free_space // 1_000_000:,} MB free in {settings.DATA_DIR}"
+    free_megabytes = free_space // 1_000_000
+    summary = f"{free_megabytes:,} MB free in {settings.DATA_DIR}"
     if free_space < disk.MIN_FREE_BYTES:
         yield Finding(ERROR, f"Only {summary}. Data can no longer be written. Free up disk space.")
     elif free_space < DISK_WARNING_BYTES:
@@ -333,14 +356,13 @@ def _check_disk_space() -> Iterator[Finding]:
 def _check_anchor_webhooks() -> Iterator[Finding]:
     for url in settings.ANCHOR_WEBHOOKS:
         state = webhooks.load_state(url)
-        if state.trouble:
+        if last_error := state.trouble:
             yield Finding(
                 WARNING,
-                f"Anchor webhook delivery has been failing since {state.since}: {state.trouble} Delivery will be "
-                "retried.",
+                f"Anchor webhook delivery has been failing since {state.since}: {last_error} Delivery will be retried.",
             )
-        elif state.taken_at:
-            yield Finding(OK, f"Latest anchors delivered to {state.host} at {state.taken_at}.")
+        elif delivered_at := state.taken_at:
+            yield Finding(OK, f"Latest anchors delivered to {state.host} at {delivered_at}.")
 
 
 def _check_encryption_keys() -> Iterator[Finding]:
@@ -350,19 +372,21 @@ def _check_encryption_keys() -> Iterator[Finding]:
     except known_keys.KeyMismatchError as mismatch_error:
         yield Finding(ERROR, str(mismatch_error))
     try:
-        credentials.encrypt("", "doctor")  # requires a key even if nothing is stored yet
+        credentials.encrypt("", "doctor")  # a trial encryption detects a missing key even if no secret is stored yet
         key_usage = key_rotation.get_key_usage()
     except credentials.EncryptionKeysError as missing_error:
         yield Finding(ERROR, str(missing_error))
         return
     decryptable_count = key_usage.current_count + key_usage.outdated_count
-    if key_usage.lost:
-        names = ", ".join(key_usage.lost[:MAX_LISTED_SECRETS]) + (
-            " and others" if len(key_usage.lost) > MAX_LISTED_SECRETS else ""
-        )
+    undecryptable_names = key_usage.lost
+    if undecryptable_names:
+        total_count = decryptable_count + len(undecryptable_names)
+        names = ", ".join(undecryptable_names[:MAX_LISTED_SECRETS])
+        if len(undecryptable_names) > MAX_LISTED_SECRETS:
+            names += " and others"
         yield Finding(
             ERROR,
-            f"{len(key_usage.lost)} of {decryptable_count + len(key_usage.lost)} stored secrets cannot be "
+            f"{len(undecryptable_names)} of {total_count} stored secrets cannot be "
             f"decrypted with ENCRYPTION_KEYS: {names}. Restore the missing key or re-enter the secrets.",
         )
     else:
@@ -373,7 +397,7 @@ def _check_encryption_keys() -> Iterator[Finding]:
             f"{key_usage.outdated_count} stored secrets are still encrypted with an old key. Run "
             f"`{format_command('portal reencrypt')}`, then remove the old key from ENCRYPTION_KEYS.",
         )
-    elif len(settings.ENCRYPTION_KEYS) > 1 and not key_usage.lost:
+    elif len(settings.ENCRYPTION_KEYS) > 1 and not undecryptable_names:
         yield Finding(OK, "The old keys in ENCRYPTION_KEYS are no longer used and can be removed.")
 
 
@@ -384,13 +408,9 @@ def _check_broker() -> Iterator[Finding]:
     client = redis.Redis.from_url(settings.REDIS_URL, socket_timeout=2)
     server_info = client.info("server")
     policy = client.info("memory").get("maxmemory_policy", "noeviction")
-    yield Finding(
-        OK,
-        (
-            f"{server_info.get('server_name', 'redis').capitalize()} "
-            f"{server_info.get('valkey_version', server_info['redis_version'])}."
-        ),
-    )
+    server_name = server_info.get("server_name", "redis").capitalize()
+    server_version = server_info.get("valkey_version", server_info["redis_version"])
+    yield Finding(OK, f"{server_name} {server_version}.")
     if policy != "noeviction":
         yield Finding(WARNING, f"The broker's eviction policy is {policy}. Set maxmemory-policy to noeviction.")
 

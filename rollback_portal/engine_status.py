@@ -35,7 +35,7 @@ class EngineStatus:
         return list(self.workers.values()).count(WorkerStatus.OK)
 
     def list_blockers(self) -> list[str]:
-        """Return a code for each reason why a rollback could not run. A user's freeze is intended, so it is not one."""
+        """Return a code for each reason why a rollback could not run. Deliberate freezes by users do not count."""
         conditions = {
             "database_read_only": self.is_read_only,
             "disk_full": disk.is_embedded_database_full(),
@@ -45,6 +45,7 @@ class EngineStatus:
         }
         blockers = {code for code, is_met in conditions.items() if is_met}
         if not self.healthy_worker_count:
+            # Each worker's status says why it is unhealthy.
             blockers.update(status.value for status in self.workers.values())
         return sorted(blockers)
 
@@ -55,11 +56,13 @@ def load_engine_status() -> EngineStatus:
         cursor.execute(DATABASE_STATE_SQL)
         is_read_only, schema_epoch, now = cursor.fetchone()
     workers = list(get_live_workers().order_by("owner"))
-    pass_ages = [
-        max(0.0, (now - worker.self_test_passed_at).total_seconds())
-        for worker in workers
-        if worker.self_test_passed_at and worker.schema_epoch == schema_epoch
-    ]
+    pass_ages = []
+    for worker in workers:
+        if worker.self_test_passed_at and worker.schema_epoch == schema_epoch:
+            age = now - worker.self_test_passed_at
+            pass_ages.append(max(0.0, age.total_seconds()))
+
+    # Freezes are set either automatically after a restore, or by users.
     freeze_count = Freeze.objects.active().filter(stops="rollbacks").count()
     restore_freeze_count = restore_guard.get_restore_freezes().count() if freeze_count else 0
     return EngineStatus(

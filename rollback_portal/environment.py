@@ -18,11 +18,16 @@ from rollback_portal.distribution import format_command
 # Each variable's deprecated name, which is read if the standard one is unset.
 DEPRECATED_NAMES = {"OIDC_TRUST_EMAILS": "OIDC_TRUST_ADDRESSES", "RETENTION_DAYS": "KEEP_DAYS"}
 BASE_URL_RE = re.compile(r"(https?://[^/?#@\s]+)((?:/[\w~-][\w.~-]*)*)/*", re.ASCII | re.IGNORECASE)
+MIN_SECRET_KEY_LENGTH = 32
+MIN_SECRET_KEY_UNIQUE_CHARACTERS = 8
 
 
 def get_str(name: str, default: str = "") -> str:
     """Return a variable, or `default` if it is unset or empty. Compose passes omitted variables as empty."""
-    return os.environ.get(name, "").strip() or os.environ.get(DEPRECATED_NAMES.get(name, name), "").strip() or default
+    value = os.environ.get(name, "").strip()
+    if not value and name in DEPRECATED_NAMES:
+        value = os.environ.get(DEPRECATED_NAMES[name], "").strip()
+    return value or default
 
 
 def get_bool(name: str, default: bool = False) -> bool:
@@ -33,8 +38,10 @@ def get_bool(name: str, default: bool = False) -> bool:
 def get_choice(name: str, default: str, *alternatives: str) -> str:
     """Return a variable restricted to the given choices. Raises ImproperlyConfigured for any other value."""
     choice = get_str(name, default).lower()
-    if choice not in {default, *alternatives}:
-        raise ImproperlyConfigured(f"Invalid {name} value {choice}: expected {' or '.join((default, *alternatives))}.")
+    choices = (default, *alternatives)
+    if choice not in choices:
+        expected = " or ".join(choices)
+        raise ImproperlyConfigured(f"Invalid {name} value {choice}: expected {expected}.")
     return choice
 
 
@@ -51,7 +58,8 @@ def split_base_url(url: str) -> BaseUrl:
             "Invalid BASE_URL: expected a URL such as https://portal.example.com or https://example.com/portal, "
             "without credentials, a query or special characters in its path."
         )
-    return BaseUrl(match[1].lower(), match[2])
+    origin, path = match.groups()
+    return BaseUrl(origin.lower(), path)
 
 
 def require_strong_secret_key(key: str, *, allow_weak: bool) -> None:
@@ -59,7 +67,12 @@ def require_strong_secret_key(key: str, *, allow_weak: bool) -> None:
 
     `allow_weak` skips the check for a demo or with DEBUG.
     """
-    if not allow_weak and (len(key) < 32 or len(set(key)) < 8 or key.startswith("django-insecure")):
+    if allow_weak:
+        return
+    is_short = len(key) < MIN_SECRET_KEY_LENGTH
+    is_repetitive = len(set(key)) < MIN_SECRET_KEY_UNIQUE_CHARACTERS
+    is_example = key.startswith("django-insecure")
+    if is_short or is_repetitive or is_example:
         raise ImproperlyConfigured(
             "Cannot start: SECRET_KEY is too weak or is an example value. Use at least 32 random characters. "
             f"{format_command('up')} generates a key automatically; for Docker Compose, run bin/secrets."
@@ -84,11 +97,13 @@ def build_celery_broker_url(redis_url: str) -> str:
     Also requires certificate verification for `rediss://`, which Celery skips by default.
     """
     parts = urlsplit(redis_url)
-    if parts.scheme == "rediss" and "ssl_cert_reqs" not in parse_qs(parts.query):
-        return f"{redis_url}{'&' if parts.query else '?'}ssl_cert_reqs=required"
+    query = parse_qs(parts.query)
+    if parts.scheme == "rediss" and "ssl_cert_reqs" not in query:
+        separator = "&" if parts.query else "?"
+        return f"{redis_url}{separator}ssl_cert_reqs=required"
     if parts.scheme != "unix":
         return redis_url
-    database = parse_qs(parts.query).get("db", ["0"])[0]
+    database = query["db"][0] if "db" in query else "0"
     return f"redis+socket://{parts.path}?virtual_host={database}"
 
 
@@ -129,21 +144,25 @@ def parse_email_url(url: str) -> EmailConfig:
     parts = urlsplit(url)
     if parts.scheme in ANYMAIL_SCHEMES:
         return _build_anymail_config(parts.scheme.replace("-", "_"), parse_qs(parts.query))
+
+    invalid_message = (
+        "Invalid EMAIL_URL: expected smtp://user:password@mail.example.com:587, smtps://… or postmark://?server_token=…"
+    )
+    if parts.scheme not in {"smtp", "smtps"} or not parts.hostname:
+        raise ImproperlyConfigured(invalid_message)
     try:
-        port, tls = parts.port, {"smtp": False, "smtps": True}[parts.scheme]
-    except (KeyError, ValueError):
-        port, tls = None, None
-    if tls is None or not parts.hostname:
-        raise ImproperlyConfigured(
-            "Invalid EMAIL_URL: expected smtp://user:password@mail.example.com:587, smtps://… or "
-            "postmark://?server_token=…"
-        )
+        port = parts.port
+    except ValueError:
+        raise ImproperlyConfigured(invalid_message) from None
+
+    tls = parts.scheme == "smtps"
+    default_port = 465 if tls else 587
     options = {name: values[0] for name, values in parse_qs(parts.query).items()}
     starttls = not tls and options.get("starttls") != "no"
     return EmailConfig(
         backend="rollback_portal.smtp.EmailBackend",
         host=parts.hostname,
-        port=port or (465 if tls else 587),
+        port=port or default_port,
         user=unquote(parts.username or ""),
         password=unquote(parts.password or ""),
         starttls=starttls,
@@ -158,7 +177,8 @@ def _parse_oauth_options(options: Mapping[str, str], *, has_user: bool, is_encry
         return {}
     if method not in SMTP_OAUTH_OPTIONS:
         raise ImproperlyConfigured("Invalid EMAIL_URL: authentication must be password, microsoft or google.")
-    if missing_names := [name for name in SMTP_OAUTH_OPTIONS[method] if name not in options]:
+    missing_names = [name for name in SMTP_OAUTH_OPTIONS[method] if name not in options]
+    if missing_names:
         raise ImproperlyConfigured(f"Invalid EMAIL_URL: authentication={method} requires {', '.join(missing_names)}.")
     if not has_user or not is_encrypted:
         raise ImproperlyConfigured(
@@ -173,6 +193,7 @@ def _build_anymail_config(service: str, query: Mapping[str, list[str]]) -> Email
             f"EMAIL_URL has no credentials for {service}. Add the Anymail settings as lowercase query "
             "parameters, such as postmark://?server_token=… or mailgun://?api_key=…&sender_domain=…"
         )
+    # Anymail's settings have names such as POSTMARK_SERVER_TOKEN. The last value of a repeated parameter wins.
     options = {f"{service}_{option}".upper(): values[-1] for option, values in query.items()}
     return EmailConfig(f"anymail.backends.{service}.EmailBackend", anymail_settings=options)
 
@@ -216,7 +237,10 @@ def build_sso_config(
         return None
     parts = urlsplit(issuer)
     is_local_http = parts.scheme == "http" and parts.hostname in {"localhost", "127.0.0.1", "::1"}
-    if not parts.hostname or not (parts.scheme == "https" or is_local_http) or parts.query or parts.fragment:
+    has_allowed_scheme = parts.scheme == "https" or is_local_http
+    has_valid_origin = has_allowed_scheme and parts.hostname
+    has_query_or_fragment = parts.query or parts.fragment
+    if not has_valid_origin or has_query_or_fragment:
         raise ImproperlyConfigured(
             "Invalid OIDC_ISSUER: expected a URL such as https://sign-in.example.com, with no query string or fragment."
         )
@@ -234,8 +258,10 @@ def build_database_config(url: str) -> dict[str, Any]:
     config["CONN_HEALTH_CHECKS"] = True
     config["CONN_MAX_AGE"] = 0
     options: dict[str, object] = {**config.get("OPTIONS", {})}
-    for name in ("host", "port"):  # socket URLs have them in the query; `dbshell` reads them here
-        config[name.upper()] = options.pop(name, config[name.upper()])
+    # A socket URL has its host and port in the query string, but `dbshell` reads only HOST and PORT.
+    config["HOST"] = options.pop("host", config["HOST"])
+    config["PORT"] = options.pop("port", config["PORT"])
+
     # A worker advances a dozen runs concurrently, each with a lease renewal thread, plus its periodic tasks. The pool
     # reconnects with exponential backoff until `reconnect_timeout`. With the default of five minutes, recovery could
     # take as long again as the outage itself.

@@ -51,19 +51,20 @@ WRITE_ERROR_STATES = {"disk_full": "full", "read_only": "read_only"}
 
 def bad_request(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
     """Return 400 for a request that Django could not parse, or 413 if it was too large."""
-    too_large = isinstance(exception, RequestDataTooBig)
-    size_message = f"The request exceeds the {get_limit_megabytes(exception)} MB limit."
-    message = size_message if too_large else "The request is malformed."
-    error = InvalidInputError(message)
-    error.status = 413 if too_large else 400
+    if isinstance(exception, RequestDataTooBig):
+        error = InvalidInputError(f"The request exceeds the {get_limit_megabytes(exception)} MB limit.")
+        error.status = 413
+    else:
+        error = InvalidInputError("The request is malformed.")
+        error.status = 400
     return middleware.render_error(request, error)
 
 
 def forbidden(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
     """Return 403 for an action without the required permission."""
-    return middleware.render_error(
-        request, ForbiddenError(str(exception or "") or "You do not have permission to do this.")
-    )
+    reason = str(exception) if exception else ""
+    error = ForbiddenError(reason or "You do not have permission to do this.")
+    return middleware.render_error(request, error)
 
 
 def csrf_failure(request: HttpRequest, reason: str = "") -> HttpResponse:
@@ -89,16 +90,19 @@ def server_error(request: HttpRequest) -> HttpResponse:
 
     Uses neither the database nor the session.
     """
-    error = sys.exc_info()[1]
-    write_error = count_write_error(error)
-    if error and (write_error or isinstance(error, OperationalError | InterfaceError)):
+    error = sys.exception()
+    write_error_kind = count_write_error(error)  # empty unless the disk is full or the database is read-only
+    is_database_error = write_error_kind or isinstance(error, OperationalError | InterfaceError)
+    if error and is_database_error:
         is_outage = is_connection_error(error)
         summary = "database unavailable" if is_outage else "database error"
         traceback = None if is_outage else error
         logger.error(
             "%s: %s %s", summary, request.method, ascii(request.path), exc_info=traceback, extra={"request": request}
         )
-        return _database_unavailable(request, WRITE_ERROR_STATES.get(write_error, "away"))
+        database_state = WRITE_ERROR_STATES.get(write_error_kind, "away")  # "away" means unavailable
+        return _database_unavailable(request, database_state)
+
     error_id = uuid4().hex[:12]
     logger.error("error %s: %s %s", error_id, request.method, ascii(request.path), extra={"request": request})
     if is_api_path(request.path):

@@ -43,10 +43,14 @@ class HealthReport:
         return self.keys == "known"
 
     def is_ready_for(self, purpose: str) -> bool:
-        """Return the probe's result. Load balancers use the default, and lifting a restore freeze needs the pages."""
+        """Return whether the portal is ready for "pages", for "rollbacks" or, for any other value, for traffic."""
         if purpose == "pages":
             return self.can_serve_pages
-        return set(self.list_blockers()) <= (set() if purpose == "rollbacks" else {"restore_freeze"})
+        blockers = self.list_blockers()
+        if purpose == "rollbacks":
+            return not blockers
+        # Load balancers must keep sending traffic during a restore freeze, because users lift it in the portal.
+        return all(blocker == "restore_freeze" for blocker in blockers)
 
     def list_blockers(self) -> list[str]:
         """Return a code for each reason why an approved rollback could not run."""
@@ -56,7 +60,9 @@ class HealthReport:
             return [f"database_{self.database}"]
         if self.migrations == "missing":
             return ["migrations_missing"]
-        return ["keys_mismatch" if self.keys == "other" else "database_error"]
+        if self.keys == "other":  # the database has different keys registered
+            return ["keys_mismatch"]
+        return ["database_error"]
 
 
 @login_not_required
@@ -68,7 +74,8 @@ def readiness(request: HttpRequest) -> JsonResponse:
     """
     report = check_health()
     blockers = report.list_blockers()
-    is_ready = report.is_ready_for(request.GET.get("for", "")) and not is_shutting_down()
+    purpose = request.GET.get("for", "")
+    is_ready = report.is_ready_for(purpose) and not is_shutting_down()
     body = {
         "ready": is_ready,
         "version": VERSION,
@@ -90,15 +97,22 @@ def check_health() -> HealthReport:
     try:
         with connection.cursor() as cursor:
             cursor.execute("SELECT 1")
-        if version_error(connection.connection.info.server_version // 10000):
+        major_version = connection.connection.info.server_version // 10000
+        if version_error(major_version):
             report.database = "unsupported"
-        else:
-            report.database = "up"
-            report.migrations = "done" if _is_migrated() else "missing"
-        if report.migrations == "done":
-            report.keys = "known" if _has_known_keys() else "other"
-        if report.can_serve_pages:
-            report.engine = load_engine_status()
+            return report
+        report.database = "up"
+
+        if not _is_migrated():
+            report.migrations = "missing"
+            return report
+        report.migrations = "done"
+
+        if not _has_known_keys():
+            report.keys = "other"  # the database has different keys registered
+            return report
+        report.keys = "known"
+        report.engine = load_engine_status()
     except DatabaseError as error:
         log_database_error(logger, error, "The readiness check")
     return report
@@ -108,12 +122,17 @@ def _serialize_engine_status(engine: EngineStatus | None) -> dict[str, object]:
     if engine is None:
         return {"workers": 0, "healthy_workers": 0, "self_test_age_seconds": None, "freeze": "unknown"}
     age_seconds = engine.self_test_age_seconds
-    freeze_counts = {"restore": engine.restore_freeze_count, "user": engine.user_freeze_count}
+    if engine.restore_freeze_count:
+        freeze = "restore"
+    elif engine.user_freeze_count:
+        freeze = "user"
+    else:
+        freeze = "none"
     return {
         "workers": len(engine.workers),
         "healthy_workers": engine.healthy_worker_count,
         "self_test_age_seconds": None if age_seconds is None else round(age_seconds, 1),
-        "freeze": next((kind for kind, count in freeze_counts.items() if count), "none"),
+        "freeze": freeze,
     }
 
 
@@ -121,7 +140,8 @@ def _is_migrated() -> bool:
     """Return True if all migrations are applied. A positive result is cached for the life of the process."""
     if not _migrations_confirmed:
         executor = MigrationExecutor(connection)
-        if executor.migration_plan(executor.loader.graph.leaf_nodes()):
+        unapplied = executor.migration_plan(executor.loader.graph.leaf_nodes())
+        if unapplied:
             return False
         _migrations_confirmed.append(True)
     return True
@@ -141,7 +161,8 @@ def _has_known_keys() -> bool:
 
 def get_broker_status() -> str:
     """Return "up" or "down". The ping has a short timeout and is cached for a few seconds."""
-    if time.monotonic() - float(_broker_status_cache["checked_at"]) > BROKER_CACHE_SECONDS:
+    cache_age_seconds = time.monotonic() - float(_broker_status_cache["checked_at"])
+    if cache_age_seconds > BROKER_CACHE_SECONDS:
         try:
             timeouts = {"socket_connect_timeout": BROKER_TIMEOUT_SECONDS, "socket_timeout": BROKER_TIMEOUT_SECONDS}
             with redis.Redis.from_url(settings.REDIS_URL, **timeouts) as client:

@@ -6,7 +6,6 @@ from datetime import datetime, timedelta
 
 from rollback_portal.gallery.tables import build_rows
 
-VERSION_BOX_FIELDS = "label note version commit who when deployment checked note_tone"
 SWATCHES = [
     "canvas",
     "surface",
@@ -94,40 +93,66 @@ def build_context(now: datetime) -> dict[str, object]:
 
 
 def _build_version_boxes(now: datetime) -> list[dict[str, object]]:
-    current_live_at, target_live_at = now - timedelta(minutes=13), now - timedelta(days=4, hours=4)
-    return build_rows(
-        VERSION_BOX_FIELDS,
-        (
-            "Current, live for 13m",
-            "34.2% error rate",
-            "v2.31.0",
-            "9c41e7d",
-            "Tom Okafor",
-            current_live_at,
-            "dpl_7Qm2xVtR",
-            "",
-            "broken",
-        ),
-        (
-            "Rollback target",
-            "4 days in production",
-            "v2.30.4",
-            "4be02aa",
-            "Lena Fischer",
-            target_live_at,
-            "dpl_4Hc9nWbK",
-            "reachable, checked 3m ago",
-        ),
-    )
+    current_live_at = now - timedelta(minutes=13)
+    target_live_at = now - timedelta(days=4, hours=4)
+    return [
+        {
+            "label": "Current, live for 13m",
+            "note": "34.2% error rate",
+            "version": "v2.31.0",
+            "commit": "9c41e7d",
+            "who": "Tom Okafor",
+            "when": current_live_at,
+            "deployment": "dpl_7Qm2xVtR",
+            "checked": "",
+            "note_tone": "broken",
+        },
+        {
+            "label": "Rollback target",
+            "note": "4 days in production",
+            "version": "v2.30.4",
+            "commit": "4be02aa",
+            "who": "Lena Fischer",
+            "when": target_live_at,
+            "deployment": "dpl_4Hc9nWbK",
+            "checked": "reachable, checked 3m ago",
+        },
+    ]
 
 
 def build_votes(now: datetime) -> list[dict[str, object]]:
     """Return one vote in each state."""
-    return build_rows(
-        "state name role at note line ask_url because",
-        ("approved", "Josh Whitlam", "Client Success Lead", now - timedelta(seconds=60)),
-        ("waiting", "Mia Castellano", "Founder", None, "", "paged, not yet opened", "#"),
-        ("waiting_for_you", "You, on behalf of Mia Castellano", "Founder, on leave until 24 Aug"),
-        ("rejected", "Arun Mehta", "Security Specialist", now, "The old version has the token leak. Use the hotfix."),
-        ("cannot", "Tom Okafor", "Technical Lead", None, "", "", "", "Requester, cannot approve"),
-    )
+    return [
+        {"state": "approved", "name": "Josh Whitlam", "role": "Client Success Lead", "at": now - timedelta(seconds=60)},
+        {
+            "state": "waiting",
+            "name": "Mia Castellano",
+            "role": "Founder",
+            "at": None,
+            "note": "",
+            "line": "paged, not yet opened",
+            "ask_url": "#",
+        },
+        {
+            "state": "waiting_for_you",
+            "name": "You, on behalf of Mia Castellano",
+            "role": "Founder, on leave until 24 Aug",
+        },
+        {
+            "state": "rejected",
+            "name": "Arun Mehta",
+            "role": "Security Specialist",
+            "at": now,
+            "note": "The old version has the token leak. Use the hotfix.",
+        },
+        {
+            "state": "cannot",
+            "name": "Tom Okafor",
+            "role": "Technical Lead",
+            "at": None,
+            "note": "",
+            "line": "",
+            "ask_url": "",
+            "because": "Requester, cannot approve",
+        },
+    ]

@@ -34,10 +34,8 @@ class SampleForm(forms.Form):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        bind_pickers(
-            self,
-            where=StaticPicker("environment", [Choice(f"shop-{number}", f"Shop {number}") for number in range(1, 21)]),
-        )
+        choices = [Choice(f"shop-{number}", f"Shop {number}") for number in range(1, 21)]
+        bind_pickers(self, where=StaticPicker("environment", choices))
 
     def clean_gives_up(self) -> str:
         """Always fail, to show what a field error looks like."""

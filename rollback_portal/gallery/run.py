@@ -65,24 +65,35 @@ def build_readings(now: datetime, peak_only: bool = False) -> list[tuple[datetim
 def _get_error_rate(index: int, peak_only: bool) -> float:
     """Return the sample error rate at reading `index`: a baseline, a climb to 34% and then a partial recovery."""
     minutes = index / 6  # one reading every ten seconds
-    if minutes > 18.2 and not peak_only:
-        return max(11.4, 34 - (minutes - 18.2) * 9)
-    if minutes > 7.5:
-        return max(0.0, min(34.0, 0.4 + (minutes - 7.5) ** 1.7 * 8) + sin(index * 1.3))
-    return 0.4 + 0.2 * sin(index)
+    baseline_percent = 0.4
+    peak_percent = 34.0
+    recovered_percent = 11.4
+    minutes_since_fault = minutes - 7.5
+    minutes_since_rollback = minutes - 18.2
+
+    # The coefficients only shape the chart, and sin() adds repeatable jitter.
+    if minutes_since_rollback > 0 and not peak_only:
+        return max(recovered_percent, peak_percent - minutes_since_rollback * 9)
+    if minutes_since_fault > 0:
+        climb = minutes_since_fault**1.7 * 8
+        rate = min(peak_percent, baseline_percent + climb)
+        return max(0.0, rate + sin(index * 1.3))
+    return baseline_percent + 0.2 * sin(index)
 
 
 def build_chart_events(now: datetime) -> list[dict[str, object]]:
-    return build_rows(
-        "at label rest dotted",
-        (_seconds_before(now, 988), "v2.31.0", "live"),
-        (_seconds_before(now, 638), "Detected"),
-        (_seconds_before(now, 162), "Approved"),
-        (_seconds_before(now, 151), "Rollback sent", "", True),
-    )
+    """Return the sample chart's event markers. `rest` is text that follows the label."""
+    return [
+        {"at": _seconds_before(now, 988), "label": "v2.31.0", "rest": "live"},
+        {"at": _seconds_before(now, 638), "label": "Detected"},
+        {"at": _seconds_before(now, 162), "label": "Approved"},
+        {"at": _seconds_before(now, 151), "label": "Rollback sent", "rest": "", "dotted": True},
+    ]
 
 
 def _build_succeeded_step() -> dict[str, object]:
+    """Return a sample step that has succeeded. `used`, `usual` and `limit` are durations in seconds."""
+    indicators = [{"name": name, "state": "lit", "text": "14:12:15"} for name in ("Requested", "Accepted", "Effective")]
     return {
         "position": 1,
         "title": "Block new releases and turn off 2 flags",
@@ -91,13 +102,12 @@ def _build_succeeded_step() -> dict[str, object]:
         "used": 7,
         "usual": 6,
         "limit": 60,
-        "lamps": build_rows(
-            INDICATOR_FIELDS, *[(name, "lit", "14:12:15") for name in ("Requested", "Accepted", "Effective")]
-        ),
+        "lamps": indicators,
     }
 
 
 def _build_verifying_step(now: datetime) -> dict[str, object]:
+    """Return a sample step under verification, with progress indicators (`lamps`) and check results (`proofs`)."""
     sent_at = _seconds_before(now, 151)
     return {
         "position": 2,
@@ -135,6 +145,7 @@ def _build_verifying_step(now: datetime) -> dict[str, object]:
 
 
 def _build_row_count_step() -> dict[str, object]:
+    """Return a sample step that compares row counts. `usual` and `limit` are durations in seconds."""
     return {
         "position": 3,
         "title": "Check for missing rows",
@@ -152,7 +163,7 @@ def _build_row_count_step() -> dict[str, object]:
 
 
 def build_timeline(now: datetime) -> list[dict[str, object]]:
-    """Return timeline entries, newest first."""
+    """Return sample timeline entries, newest first. `ago` is in seconds, and a row may omit trailing fields."""
     entries = build_rows(
         "ago text icon actor note state of",
         (17, "Share domain is serving v2.30.4 (2 of 3)", "", "", "", "verifying", "step"),
@@ -165,6 +176,8 @@ def build_timeline(now: datetime) -> list[dict[str, object]]:
         (638, "Share link error rate above 1% for 2m", "activity"),
         (988, "v2.31.0 went live", "rocket"),
     )
-    return [
-        {**entry, "id": 900 - index, "at": _seconds_before(now, entry["ago"])} for index, entry in enumerate(entries)
-    ]
+    newest_id = 900
+    for index, entry in enumerate(entries):
+        entry["id"] = newest_id - index
+        entry["at"] = _seconds_before(now, entry["ago"])
+    return entries

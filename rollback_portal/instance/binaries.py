@@ -23,10 +23,9 @@ def ensure_database_binaries(database_dir: Path, user: DatabaseUser) -> Path:
     Raises LauncherError if they are missing and cannot be downloaded.
     """
     alternative = " Alternatively, set DATABASE_URL and REDIS_URL to use your own servers."
-    return (
-        ensure_installed(RUNTIME_LOCK, "Postgres and Valkey", user, database_dir / "programs", alternative=alternative)
-        / "bin"
-    )
+    fallback_dir = database_dir / "programs"
+    prefix = ensure_installed(RUNTIME_LOCK, "Postgres and Valkey", user, fallback_dir, alternative=alternative)
+    return prefix / "bin"
 
 
 def find_client_binaries() -> Path | None:
@@ -52,18 +51,13 @@ def ensure_cluster_binaries() -> Path:
 def ensure_installed(
     lock: Path, description: str, user: DatabaseUser, fallback_dir: Path, *, alternative: str = ""
 ) -> Path:
-    """Return the prefix with the builds in `lock`, downloading them on first use.
+    """Return the installation directory (prefix) of the packages in the lock file, downloading them on first use.
 
     The prefix is next to the Python packages, or in `fallback_dir` if `user` cannot reach those. The builds embed their
     path, so they are never copied and are reinstalled after a move. Raises LauncherError, with `description` and
     `alternative` in its message, if the download fails.
     """
-    dir_name = _get_prefix_name(lock)
-    python_prefix = Path(sys.prefix)
-    is_usable = user.can_reach(python_prefix) and (
-        _is_installed(python_prefix / "programs" / dir_name) or os.access(python_prefix, os.W_OK)
-    )
-    prefix = (python_prefix / "programs" if is_usable else fallback_dir) / dir_name
+    prefix = _choose_prefix(lock, user, fallback_dir)
     if _is_installed(prefix):
         return prefix
     prefix.parent.mkdir(exist_ok=True)
@@ -75,12 +69,25 @@ def ensure_installed(
         staged = Path(temp_dir) / prefix.name
         process = subprocess.run([*INSTALL_COMMAND, lock, staged, prefix], cwd=ROOT, capture_output=True, text=True)
         if process.returncode:
+            stderr_tail = process.stderr.strip()[-600:]
             raise LauncherError(
                 f"could not download {description} from conda-forge. Nothing was started. Check the "
-                f"connection and try again.{alternative}\n{process.stderr.strip()[-600:]}"
+                f"connection and try again.{alternative}\n{stderr_tail}"
             )
         _move_into_place(staged, prefix)
     return prefix
+
+
+def _choose_prefix(lock: Path, user: DatabaseUser, fallback_dir: Path) -> Path:
+    """Return the installation directory: in the Python environment if that is usable, otherwise in `fallback_dir`."""
+    dir_name = _get_prefix_name(lock)
+    python_prefix = Path(sys.prefix)
+    if not user.can_reach(python_prefix):
+        return fallback_dir / dir_name
+    preferred_prefix = python_prefix / "programs" / dir_name
+    if _is_installed(preferred_prefix) or os.access(python_prefix, os.W_OK):
+        return preferred_prefix
+    return fallback_dir / dir_name
 
 
 def _is_installed(prefix: Path) -> bool:
@@ -92,7 +99,8 @@ def _is_installed(prefix: Path) -> bool:
     pkg_config = prefix / "lib" / "pkgconfig" / "libpq.pc"
     if not pkg_config.exists():
         return prefix.exists()
-    original_prefix = pkg_config.read_bytes().partition(b"\n")[0].removeprefix(b"prefix=")
+    first_line, _, _ = pkg_config.read_bytes().partition(b"\n")
+    original_prefix = first_line.removeprefix(b"prefix=")
     return os.path.exists(original_prefix) and prefix.samefile(os.fsdecode(original_prefix))
 
 

@@ -81,7 +81,11 @@ def build_prepare(
     `single_node` means that no other machine can use this database. Changed keys are then treated as intentional, and a
     moved or copied data directory gets new cookies.
     """
-    options = [*(["--demo"] if demo else []), *(["--single-node"] if single_node else [])]
+    options = []
+    if demo:
+        options.append("--demo")
+    if single_node:
+        options.append("--single-node")
     return ChildSpec("prepare", (PYTHON, "manage.py", "prepare", *options), env, output=stdout_path)
 
 
@@ -95,9 +99,8 @@ def build_web(listen_address: ListenAddress, env: Mapping[str, str]) -> ChildSpe
     bind_options = ("--host", listen_address.host, "--port", str(listen_address.port))
     server_options = ("--timeout-graceful-shutdown", "3", "--no-access-log")
     command = (PYTHON, "-m", "uvicorn", "rollback_portal.asgi:application", *bind_options, *server_options)
-    return ChildSpec(
-        "web", command, _without_owner_url(env), lame_duck_seconds=float(env.get("UVICORN_TIMEOUT_LAME_DUCK") or 0)
-    )
+    lame_duck_seconds = float(env.get("UVICORN_TIMEOUT_LAME_DUCK") or 0)  # time to keep serving after a stop signal
+    return ChildSpec("web", command, _without_owner_url(env), lame_duck_seconds=lame_duck_seconds)
 
 
 def build_worker(number: int, env: Mapping[str, str]) -> ChildSpec:

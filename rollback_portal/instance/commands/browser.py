@@ -29,7 +29,8 @@ def ensure_chromium() -> str:
             return configured_path
         raise LauncherError(f"could not run {configured_path} (set in CHROMIUM). No tests were run.")
     for find in (_find_on_path, _find_playwright_chromium, _install_with_apt, _install_with_playwright):
-        if (path := find()) and _is_runnable(path):
+        path = find()
+        if path and _is_runnable(path):
             return path
     raise LauncherError(INSTALL_FAILED_MESSAGE)
 
@@ -49,9 +50,13 @@ def _install_with_apt() -> str | None:
         return None
     print_message("Installing Chromium for the browser tests (apt-get) …")
     env = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
-    for command in (["update"], *(["install", "-y", package] for package in DEBIAN_PACKAGES)):
+    commands = [["update"]]
+    commands += [["install", "-y", package] for package in DEBIAN_PACKAGES]  # alternatives, tried in order
+    for command in commands:
         process = subprocess.run([apt, *command], env=env, stdin=subprocess.DEVNULL, stdout=sys.stderr)
-        if process.returncode == 0 and (path := _find_on_path()):
+        if process.returncode != 0:
+            continue
+        if path := _find_on_path():
             return path
     print_message("Could not install Chromium with apt-get.")
     return None

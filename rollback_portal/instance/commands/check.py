@@ -63,11 +63,11 @@ def main(checks: tuple[Check, ...] = CHECKS) -> int:
     """Run all checks, one per core at a time. Return 1 if any fails."""
     started_at = time.monotonic()
     with ThreadPoolExecutor(os.cpu_count() or 1) as pool:
-        failed_names = [
-            check.name for check, passed in zip(checks, pool.map(_run_check, checks), strict=True) if not passed
-        ]
+        results = list(pool.map(_run_check, checks))
+    failed_names = [check.name for check, passed in zip(checks, results, strict=True) if not passed]
     summary = f"Failed: {', '.join(failed_names)}" if failed_names else "All checks passed"
-    print_message(f"{summary} ({time.monotonic() - started_at:.1f}s).")
+    elapsed_seconds = time.monotonic() - started_at
+    print_message(f"{summary} ({elapsed_seconds:.1f}s).")
     return 1 if failed_names else 0
 
 
@@ -84,10 +84,12 @@ def _run_check(check: Check) -> bool:
         stderr=subprocess.STDOUT,
         text=True,
     )
-    status = "FAILED" if process.returncode else "passed"
-    output = f"\n{process.stdout.rstrip()}\n" if process.returncode else ""
-    print_message(f"{check.name:<20} {status:<6} {time.monotonic() - started_at:5.1f}s{output}")
-    return not process.returncode
+    elapsed_seconds = time.monotonic() - started_at
+    has_passed = process.returncode == 0
+    status = "passed" if has_passed else "FAILED"
+    output = "" if has_passed else f"\n{process.stdout.rstrip()}\n"
+    print_message(f"{check.name:<20} {status:<6} {elapsed_seconds:5.1f}s{output}")
+    return has_passed
 
 
 if __name__ == "__main__":

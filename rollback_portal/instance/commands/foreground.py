@@ -21,8 +21,10 @@ def run_in_foreground(command: Sequence[str], env: Mapping[str, str]) -> int:
         process.send_signal(number)
 
     # The terminal also sends Ctrl-C to the command, which decides how to handle it.
-    previous_handlers = {signal.SIGINT: signal.signal(signal.SIGINT, lambda *_: None)}
-    previous_handlers |= {signum: signal.signal(signum, forward_signal) for signum in FORWARDED_SIGNALS}
+    previous_handlers = {}
+    previous_handlers[signal.SIGINT] = signal.signal(signal.SIGINT, lambda *_: None)
+    for signum in FORWARDED_SIGNALS:
+        previous_handlers[signum] = signal.signal(signum, forward_signal)
     try:
         code = process.wait()
     finally:

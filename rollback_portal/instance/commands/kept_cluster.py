@@ -36,7 +36,8 @@ MIGRATE_COMMAND = (children.PYTHON, "-m", "tests.template")
 
 def copy_into(data_dir: DataDir) -> dict[str, str]:
     """Copy the cached cluster into the data directory, building it first if needed, and return its secrets."""
-    cached_cluster = CACHE_DIR / preparation.compute_fingerprint([], patterns=SCHEMA_INPUT_PATTERNS)[:16]
+    schema_fingerprint = preparation.compute_fingerprint([], patterns=SCHEMA_INPUT_PATTERNS)
+    cached_cluster = CACHE_DIR / schema_fingerprint[:16]
     CACHE_DIR.mkdir(parents=True, exist_ok=True)
     with _lock_cache(fcntl.LOCK_SH):
         if cached_cluster.exists():
@@ -56,19 +57,27 @@ def _lock_cache(lock_mode: int) -> Iterator[None]:
 
 def _copy_cached_cluster(cached_cluster: Path, data_dir: DataDir) -> dict[str, str]:
     cached_cluster.touch()  # for least-recently-used eviction
-    database_dir = privileges.ensure_database_dir(data_dir.databases, privileges.get_database_user(data_dir.databases))
+    database_user = privileges.get_database_user(data_dir.databases)
+    database_dir = privileges.ensure_database_dir(data_dir.databases, database_user)
     _copy_tree(cached_cluster / "postgres", database_dir / "postgres")
     shutil.copy(cached_cluster / "keys", data_dir.keys)
     return secret_keys.load_or_create(data_dir.keys, databases=data_dir.databases)
 
 
-def _build_cached_cluster(cached_cluster: Path) -> None:
-    """Migrate a new cluster and add it to the cache atomically. A killed run leaves only a draft directory."""
+def _prune_cache() -> None:
+    """Delete unfinished builds and the least recently used clusters, leaving room for one new cluster."""
     for staging_dir in CACHE_DIR.glob("draft-*"):
         shutil.rmtree(staging_dir)
-    oldest_first = sorted(CACHE_DIR.glob("[0-9a-f]*/"), key=lambda cluster: cluster.stat().st_mtime)
-    for stale_cluster in oldest_first[: 1 - MAX_CACHED_CLUSTERS]:  # leaves room for the new cluster
+    clusters = CACHE_DIR.glob("[0-9a-f]*/")  # named after their schema's fingerprint
+    oldest_first = sorted(clusters, key=lambda cluster: cluster.stat().st_mtime)
+    keep_count = MAX_CACHED_CLUSTERS - 1
+    for stale_cluster in oldest_first[:-keep_count]:
         shutil.rmtree(stale_cluster)
+
+
+def _build_cached_cluster(cached_cluster: Path) -> None:
+    """Migrate a new cluster and add it to the cache atomically. A killed run leaves only a draft directory."""
+    _prune_cache()
     staging_dir = Path(tempfile.mkdtemp(prefix="draft-", dir=CACHE_DIR))
     data_dir = DataDir(Path(tempfile.mkdtemp(prefix="rollback-portal-test-")))
     data_dir.root.chmod(0o711)  # under root, the database user must traverse it
@@ -91,14 +100,15 @@ def _migrate(data_dir: DataDir) -> None:
     databases = DatabaseServers(data_dir, secrets, throwaway=True)
     with Supervisor(data_dir) as supervisor:
         databases.start(supervisor)
-        instance_env = environment.build_instance_env(data_dir, ListenAddress("127.0.0.1", 8000, "up"), secrets)
-        supervisor.run_once(
-            ChildSpec("prepare", MIGRATE_COMMAND, {**os.environ, **instance_env, **databases.get_urls()})
-        )
+        listen_address = ListenAddress("127.0.0.1", 8000, "up")  # the settings need one, but nothing is served
+        instance_env = environment.build_instance_env(data_dir, listen_address, secrets)
+        env = {**os.environ, **instance_env, **databases.get_urls()}
+        supervisor.run_once(ChildSpec("prepare", MIGRATE_COMMAND, env))
 
 
 def _copy_tree(source: Path, target: Path) -> None:
     """Copy a directory, preserving ownership, with reflinks if the filesystem supports them."""
     process = subprocess.run(["/bin/cp", "-a", str(source), str(target)], capture_output=True, text=True)
     if process.returncode:
-        raise LauncherError(f"could not copy the test database. No tests were run.\n{process.stderr.strip()[-600:]}")
+        stderr_tail = process.stderr.strip()[-600:]
+        raise LauncherError(f"could not copy the test database. No tests were run.\n{stderr_tail}")
