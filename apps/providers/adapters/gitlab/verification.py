@@ -29,19 +29,21 @@ def check_pipeline(access: ConnectionConfig, params: Mapping[str, object]) -> Ch
     pipelines = [
         candidate
         for candidate in paginate(access, "/pipelines", query, "The pipeline list")
-        if dig(candidate, "sha") == sha
+        if dig(candidate, "sha") == sha and dig(candidate, "source") not in AUTOMATED_SOURCES
     ]
-    pipeline = next((candidate for candidate in pipelines if dig(candidate, "source") not in AUTOMATED_SOURCES), None)
-    if pipeline is None:
+    if not pipelines:
         return _build_result(False, f"No pipeline has run for {sha[:7]} on {branch} yet.")
-    status = require_text(pipeline, "status", expected="a pipeline")
-    url = sanitise_text(dig(pipeline, "web_url"))
-    if status not in FINISHED_STATUSES:
-        manual_note = ", waiting for a job to be started in GitLab" if status == "manual" else ""
-        return _build_result(
-            False, f"The pipeline for {sha[:7]} has not finished: {status.replace('_', ' ')}{manual_note} ({url})."
-        )
-    return _build_result(status == "success", f"The pipeline for {sha[:7]} on {branch} finished: {status} ({url}).")
+
+    latest_pipeline = pipelines[0]
+    status = require_text(latest_pipeline, "status", expected="a pipeline")
+    url = sanitise_text(dig(latest_pipeline, "web_url"))
+    if status in FINISHED_STATUSES:
+        return _build_result(status == "success", f"The pipeline for {sha[:7]} on {branch} finished: {status} ({url}).")
+
+    progress = status.replace("_", " ")
+    if status == "manual":
+        progress += ", waiting for a job to be started in GitLab"
+    return _build_result(False, f"The pipeline for {sha[:7]} has not finished: {progress} ({url}).")
 
 
 def check_commit_status(access: ConnectionConfig, params: Mapping[str, object]) -> CheckResult:
@@ -53,15 +55,17 @@ def check_commit_status(access: ConnectionConfig, params: Mapping[str, object]) 
         raise ProviderError("Unexpected response from GitLab: expected a list of statuses.")
     if not statuses:
         return _build_result(False, f"No checks reported for {sha[:7]} on {branch} yet.")
-    readings = [
-        (_get_reading_state(status), f"{sanitise_text(dig(status, 'name'))}: {dig(status, 'status')}")
-        for status in statuses
-    ]
-    failures = [detail for mark, detail in readings if mark != "done"]
-    detail = "; ".join(failures) or f"all {len(readings)} passed"
-    return CheckResult(
-        not failures, f"Checks for {sha[:7]} on {branch}: {detail}.", tuple(readings), is_transient=bool(failures)
-    )
+
+    readings = []
+    for status in statuses:
+        name = sanitise_text(dig(status, "name"))
+        readings.append((_get_reading_state(status), f"{name}: {dig(status, 'status')}"))
+
+    failures = [text for state, text in readings if state != "done"]
+    passed = not failures
+    summary = f"all {len(readings)} passed" if passed else "; ".join(failures)
+    message = f"Checks for {sha[:7]} on {branch}: {summary}."
+    return CheckResult(passed, message, tuple(readings), is_transient=not passed)
 
 
 def check_deployment(access: ConnectionConfig, params: Mapping[str, Any]) -> CheckResult:

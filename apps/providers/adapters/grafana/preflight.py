@@ -14,11 +14,9 @@ MISSING_SECRET_MESSAGE = (
 
 def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Errors are returned as findings, not raised."""
-    findings = (
-        []
-        if access.credentials.get("webhook_secret")
-        else [Finding("warning", MISSING_SECRET_MESSAGE, "webhook-secret")]
-    )
+    findings = []
+    if not access.credentials.get("webhook_secret"):
+        findings.append(Finding("warning", MISSING_SECRET_MESSAGE, "webhook-secret"))
     if not access.base_url:
         message = "No URL is set, so connectivity was not checked. Grafana can still send alerts."
         return [*findings, Finding("warning", message, "address")]
@@ -33,10 +31,13 @@ def _check_health(access: ConnectionConfig) -> Finding:
     if not response.ok and response.status != 503:  # 503 means that its database is failing
         raise API.build_read_error(access, response, "Grafana's health status")
     body = response.json()
-    if not dig(body, "database"):
+    database_status = dig(body, "database")
+    if not database_status:
         raise ProviderError("This URL is not a Grafana server: the response has no health status.")
-    version = f" {sanitise_text(dig(body, 'version'))}" if dig(body, "version") else ""
-    if dig(body, "database") != "ok":
-        message = f"Grafana{version} is reachable, but its database status is “{sanitise_text(dig(body, 'database'))}”."
+
+    version = dig(body, "version")
+    server = f"Grafana {sanitise_text(version)}" if version else "Grafana"
+    if database_status != "ok":
+        message = f"{server} is reachable, but its database status is “{sanitise_text(database_status)}”."
         return Finding("warning", message, "database")
-    return Finding("ok", f"Connected to Grafana{version}.", "address")
+    return Finding("ok", f"Connected to {server}.", "address")

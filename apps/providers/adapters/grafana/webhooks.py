@@ -43,7 +43,9 @@ class GrafanaHook(TimestampHeaderScheme):
             return BEARER_HOOK.accepts(headers, body, secret, now)
         if headers.get(self.stamp_header):
             return super().accepts(headers, body, secret, now)
-        return not re.match(rb"\s*[0-9]+:", body) and self.signs(headers.get(self.header, ""), body, secret)
+        if re.match(rb"\s*[0-9]+:", body):
+            return False
+        return self.signs(headers.get(self.header, ""), body, secret)
 
     def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         """Return the deduplication identity, derived from the notification's alert group."""

@@ -41,7 +41,8 @@ def fetch_object(access: ConnectionConfig, path: str, subject: str) -> Json:
 def fetch_range(access: ConnectionConfig, path: str, subject: str, page_range: str) -> ListRange:
     """GET the part of a list that a `Range` header selects. The status is 206 if there is more."""
     response = _fetch(access, path, subject, {"Range": page_range})
-    if not isinstance(items := response.json(), list):
+    items = response.json()
+    if not isinstance(items, list):
         raise InvalidResponseError(f"{subject} could not be read: Heroku did not return a list.")
     return ListRange(items, response)
 

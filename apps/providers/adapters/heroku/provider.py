@@ -75,7 +75,10 @@ class Heroku(HostingProvider[App]):
     lasting_effects = ("Add-ons, their data and the number of dynos stay as they are.",)
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Heroku also accepts an app's ID, which may match any name until one of the connections is checked."""
+        """Return the default accounts plus the app, identified by ID or by name, whichever the setting holds.
+
+        An ID may match any name until one of the connections is checked.
+        """
         app = access.settings.get("app", "")
         names = {"id": app.replace("-", "")} if APP_ID_RE.fullmatch(app) else {"name": app}
         return (*super().accounts(access), Account.from_names(f"{self.slug} app", "", **names))
@@ -104,7 +107,8 @@ class Heroku(HostingProvider[App]):
     def check_access(self, access: ConnectionConfig, state: HostState[App]) -> list[Finding]:
         """Check the token's scopes, the rate limit and maintenance mode, and report the app's ID and name."""
         app = dig(state.resource.current, "app")
-        names = {"id": sanitise_text(dig(app, "id")).replace("-", ""), "name": sanitise_text(dig(app, "name"))}
+        app_id = sanitise_text(dig(app, "id")).replace("-", "")
+        names = {"id": app_id, "name": sanitise_text(dig(app, "name"))}
         first_finding, *other_findings = self._check_token(access, state)
         return [replace(first_finding, names=names), *other_findings]
 
@@ -113,7 +117,7 @@ class Heroku(HostingProvider[App]):
         if error := get_scope_error(app):
             return [Finding("error", error, "scopes", may_write=False)]
         warnings = [Finding("warning", warning, "app") for warning in list_app_warnings(access, app)]
-        if not app.scopes:
+        if not app.scopes:  # Heroku did not report them, so fall back to the generic check
             return [*super().check_access(access, state), *warnings]
         message = "The token has a write scope. Its user's team permissions are not checked; run a drill to test them."
         return [Finding("ok", message, "scopes"), *warnings]
@@ -122,9 +126,11 @@ class Heroku(HostingProvider[App]):
         """Create the release, unless it exists: each request makes another one and restarts the dynos."""
         if goal.is_requested(state):
             return
-        target, body = state.resource.releases[goal.reference], {"release": goal.reference}
+        target = state.resource.releases[goal.reference]
         if is_code_only(access):
             body = get_artifact(target) | {"description": CODE_ONLY_DESCRIPTION.format(version=target["version"])}
+        else:
+            body = {"release": goal.reference}
         changes.send(
             "POST",
             f"{get_app_path(access)}/releases",

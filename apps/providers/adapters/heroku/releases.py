@@ -51,7 +51,8 @@ def get_artifact(release: Json) -> dict[str, str]:
     """Return the slug or image that a release runs, as the fields that create a release. Empty if Heroku has none."""
     if slug_id := dig(release, "slug", "id"):
         return {"slug": slug_id}
-    images = [artifact["id"] for artifact in release.get("artifacts") or () if artifact["type"] != "slug"]
+    artifacts = release.get("artifacts") or ()
+    images = [artifact["id"] for artifact in artifacts if artifact["type"] != "slug"]
     return {"oci_image": images[0]} if len(images) == 1 else {}
 
 
@@ -61,49 +62,75 @@ def read_app_state(access: ConnectionConfig) -> HostState[App]:
     releases, response = fetch_range(access, f"{path}/releases", "The releases", RELEASE_RANGE)
     all_dynos = fetch_range(access, f"{path}/dynos", "The dynos", DYNO_RANGE).items
     dynos = [dyno for dyno in all_dynos if dyno["type"] not in ONE_OFF_DYNO_TYPES and not dyno.get("attach_url")]
-    remaining = response.headers.get("ratelimit-remaining", "")
-    app = App(
-        {release["id"]: release for release in releases},
-        frozenset(response.headers.get("oauth-scope", "").replace(",", " ").split()),
-        int(remaining) if remaining.isdecimal() else None,
-    )
+    app = _build_app(releases, response.headers)
+
     references = _resolve_references(releases, is_code_only(access))
-    current_id, current_version = (app.current["id"], app.current["version"]) if app.current else ("", 0)
-    current = references.get(current_id, "")
+    current_id = app.current["id"] if app.current else ""
+    current_version = app.current["version"] if app.current else 0
+    current_reference = references.get(current_id, "")
     newer_releases = [release for release in releases if release["version"] > current_version]
-    pending = next((references[release["id"]] for release in newer_releases if release["status"] == "pending"), "")
-    latest_statuses = {references[release["id"]]: release["status"] for release in reversed(newer_releases)}
-    failures = {
-        reference: FAILURE_BY_STATUS[status]
-        for reference, status in latest_statuses.items()
-        if status in FAILURE_BY_STATUS and reference != current
-    }
-    if pending != current and any(dyno["state"] == "crashed" and dyno["release"]["id"] == current_id for dyno in dynos):
-        failures[current] = "Check the app's logs."
+    pending_ids = [release["id"] for release in newer_releases if release["status"] == "pending"]
+    pending_reference = references[pending_ids[0]] if pending_ids else ""
+
+    # The current release counts as failed only if its dynos crashed and it is not being released again.
+    failures = _collect_failures(newer_releases, references)
+    failures.pop(current_reference, None)
+    if pending_reference != current_reference and _has_crashed_dyno(dynos, current_id):
+        failures[current_reference] = "Check the app's logs."
+
     return HostState(
         releases=_build_releases(access, releases, references),
         serving=_calculate_shares(dynos, references, current_id),
-        desired=pending or current,
+        desired=pending_reference or current_reference,
         resource=app,
-        is_rolling_out=bool(pending) or not all(_is_settled(dyno, current_id) for dyno in dynos),
+        is_rolling_out=bool(pending_reference) or not all(_is_settled(dyno, current_id) for dyno in dynos),
         failures=failures,
         problem=_describe_problem(dynos),
         is_complete=response.status != HTTPStatus.PARTIAL_CONTENT,
     )
 
 
+def _build_app(releases: Sequence[Json], headers: Mapping[str, str]) -> App:
+    scopes = headers.get("oauth-scope", "").replace(",", " ").split()
+    remaining = headers.get("ratelimit-remaining", "")
+    return App(
+        releases={release["id"]: release for release in releases},
+        scopes=frozenset(scopes),
+        remaining_requests=int(remaining) if remaining.isdecimal() else None,
+    )
+
+
+def _collect_failures(releases: Sequence[Json], references: Mapping[str, str]) -> dict[str, str]:
+    """Return a failure message for each reference whose latest release failed. `releases` is ordered newest first."""
+    latest_statuses = {references[release["id"]]: release["status"] for release in reversed(releases)}
+    return {
+        reference: FAILURE_BY_STATUS[status]
+        for reference, status in latest_statuses.items()
+        if status in FAILURE_BY_STATUS
+    }
+
+
+def _has_crashed_dyno(dynos: Sequence[Json], release_id: str) -> bool:
+    return any(dyno["state"] == "crashed" and dyno["release"]["id"] == release_id for dyno in dynos)
+
+
 def _resolve_references(releases: Sequence[Json], code_only: bool) -> dict[str, str]:
-    """Return each release's canonical reference.
+    """Map each release ID to its canonical reference: the original's ID for a rollback's copy, otherwise its own.
 
     A code-only copy has other config vars than its original, so it is an alias only where rollbacks ignore them.
     """
     by_version = {release["version"]: release for release in releases}
     references: dict[str, str] = {}
-    for release in reversed(releases):
-        match = COPY_DESCRIPTION_RE.fullmatch(release["description"])
-        original = by_version.get(int(match["version"])) if match and (code_only or not match["code_only"]) else None
-        original_id = original["id"] if original and get_artifact(original) == get_artifact(release) else ""
-        references[release["id"]] = references.get(original_id) or release["id"]
+    for release in reversed(releases):  # oldest first, so that originals precede their copies
+        references[release["id"]] = release["id"]
+        copy_match = COPY_DESCRIPTION_RE.fullmatch(release["description"])
+        if not copy_match:
+            continue
+        if copy_match["code_only"] and not code_only:
+            continue
+        original = by_version.get(int(copy_match["version"]))
+        if original and get_artifact(original) == get_artifact(release):
+            references[release["id"]] = references.get(original["id"]) or release["id"]
     return references
 
 
@@ -138,27 +165,34 @@ def _describe_problem(dynos: Sequence[Json]) -> str:
 def _build_releases(
     access: ConnectionConfig, releases: Sequence[Json], references: Mapping[str, str]
 ) -> tuple[HostedDeployment, ...]:
+    """Build one deployment per canonical release. The IDs and versions of its copies become its aliases."""
     aliases: dict[str, list[str]] = {}
     commit_by_artifact: dict[tuple[str, ...], str] = {}  # a config change runs the commit of an earlier deploy
     for release in releases:
-        aliases.setdefault(references[release["id"]], []).extend([release["id"], f"v{release['version']}"])
+        reference = references[release["id"]]
+        aliases.setdefault(reference, []).extend([release["id"], f"v{release['version']}"])
         match = DEPLOY_DESCRIPTION_RE.fullmatch(release["description"])
         artifact = get_artifact(release)
         if match and artifact:
             commit_by_artifact[tuple(artifact.values())] = match["commit"]
-    return tuple(
-        HostedDeployment(
+
+    deployments = []
+    for release in releases:
+        if release["id"] not in aliases:  # a copy of another release
+            continue
+        artifact = get_artifact(release)
+        is_candidate = bool(artifact) if is_code_only(access) else release.get("eligible_for_rollback")
+        deployment = HostedDeployment(
             reference=release["id"],
             created_at=parse_timestamp(release["created_at"]),
             ready=release["status"] == "succeeded",
             served_production=release["status"] == "succeeded",
-            commit=commit_by_artifact.get(tuple(get_artifact(release).values()), ""),
+            commit=commit_by_artifact.get(tuple(artifact.values()), ""),
             message=sanitise_text(release["description"]),
             author=sanitise_text(dig(release, "user", "email")),
-            is_candidate=bool(get_artifact(release)) if is_code_only(access) else release.get("eligible_for_rollback"),
+            is_candidate=is_candidate,
             version=f"v{release['version']}",
             aliases=tuple(alias for alias in aliases[release["id"]] if alias != release["id"]),
         )
-        for release in releases
-        if release["id"] in aliases
-    )
+        deployments.append(deployment)
+    return tuple(deployments)

@@ -18,27 +18,35 @@ MAX_LISTED_NAMES = 30
 
 def review_switch(access: ConnectionConfig, state: HostState[App], goal: Goal) -> ResolvedParameters:
     """Return the risks and warnings of a switch, or why it is impossible."""
-    app, code_only = state.resource, is_code_only(access)
+    app = state.resource
+    code_only = is_code_only(access)
     if error := get_scope_error(app):
         return ResolvedParameters(refusals=(error,))
     if goal.is_requested(state):
         return ResolvedParameters()
-    target, current = app.releases[goal.reference], app.current or {}
+
+    target = app.releases[goal.reference]
+    current = app.current or {}
     slug = _fetch_slug(access, target)
     if slug and slug.get("deleted_at"):
         return ResolvedParameters(refusals=(f"Heroku has deleted the slug of {goal.label}.",))
+
     warnings = [*list_app_warnings(access, app), *_list_release_warnings(goal, target, current, slug)]
-    if get_artifact(target) and get_artifact(target) == get_artifact(current) and goal.reference != state.desired:
+    target_artifact = get_artifact(target)
+    runs_same_code = bool(target_artifact) and target_artifact == get_artifact(current)
+    if runs_same_code and goal.reference != state.desired:
         message = _describe_same_code(state, goal)
         if code_only:
             return ResolvedParameters(refusals=(f"A code-only rollback would change nothing. {message}",))
         warnings.append(message)
+
     risks = [] if code_only else _list_config_risks(access, goal)
     if code_only:
         summary = "This connection rolls back code only, so config vars keep their current values."
     else:
         summary = "Config vars are restored too." if risks else f"The config vars are the same in {goal.label}."
-    return ResolvedParameters(notes=[("ok", summary), *(("warning", warning) for warning in warnings)], risks=risks)
+    warning_notes = [("warning", warning) for warning in warnings]
+    return ResolvedParameters(notes=[("ok", summary), *warning_notes], risks=risks)
 
 
 def get_scope_error(app: App) -> str:
@@ -75,27 +83,30 @@ def _list_release_warnings(goal: Goal, target: Json, current: Json, slug: Json |
         yield f"If {goal.label} has a release phase, it {consequence}"
     elif "release" in slug["process_types"]:
         yield f"The release phase of {goal.label} {consequence}"
-    if plans := set(target.get("addon_plan_names") or ()) ^ set(current.get("addon_plan_names") or ()):
-        yield f"Add-ons have changed since {goal.label} and are not rolled back: {_format_names(plans)}."
+
+    target_plans = set(target.get("addon_plan_names") or ())
+    current_plans = set(current.get("addon_plan_names") or ())
+    if changed_plans := target_plans.symmetric_difference(current_plans):
+        yield f"Add-ons have changed since {goal.label} and are not rolled back: {_format_names(changed_plans)}."
 
 
 def _describe_same_code(state: HostState[App], goal: Goal) -> str:
-    releases = state.resource.releases
-    earlier_versions = (
-        release.version
-        for release in state.releases[state.releases.index(goal.release) :]
-        if release.ready
-        and release.is_candidate
-        and get_artifact(releases[release.reference]) != get_artifact(releases[goal.reference])
-    )
-    version = next(earlier_versions, "")
-    advice = f" The last release with different code is {version}." if version else ""
-    return f"{goal.label} runs the same code as the current release.{advice}"
+    """Say that the target runs the current code, and suggest the last usable release with different code, if any."""
+    message = f"{goal.label} runs the same code as the current release."
+    heroku_releases = state.resource.releases
+    target_artifact = get_artifact(heroku_releases[goal.reference])
+    target_index = state.releases.index(goal.release)
+    for release in state.releases[target_index:]:  # from the target to the oldest
+        is_usable = release.ready and release.is_candidate
+        if is_usable and get_artifact(heroku_releases[release.reference]) != target_artifact:
+            return f"{message} The last release with different code is {release.version}."
+    return message
 
 
 def _list_config_risks(access: ConnectionConfig, goal: Goal) -> list[str]:
     """Name the config vars that the rollback changes. Their values are only compared, and never leave this function."""
-    path, release_id = get_app_path(access), quote_path_segment(goal.reference, "a release ID")
+    path = get_app_path(access)
+    release_id = quote_path_segment(goal.reference, "a release ID")
     try:
         current = fetch_object(access, f"{path}/config-vars", "The config vars")
         target = fetch_object(access, f"{path}/releases/{release_id}/config-vars", "The release's config vars")

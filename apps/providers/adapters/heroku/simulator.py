@@ -42,6 +42,7 @@ def get_app(world: World, request: Request, name: str) -> Response:
 
 @routes.add("GET", "/apps/{name}/releases")
 def list_releases(world: World, request: Request, name: str) -> Response:
+    """List releases in the order and up to the maximum given in the Range header. Status 206 means there are more."""
     app = _get_app(world, name)
     page_range = request.headers.get("range", "")
     rollouts = app.rollouts if "order=desc" in page_range else app.rollouts[::-1]
@@ -63,18 +64,21 @@ def get_release(world: World, request: Request, name: str, identity: str) -> Res
 
 @routes.add("POST", "/apps/{name}/releases")
 def create_release(world: World, request: Request, name: str) -> Response:
-    app, body = _get_app(world, name), request.json_object()
+    """Roll back to the release in the body, or deploy the slug in the body with the current config vars."""
+    app = _get_app(world, name)
+    body = request.json_object()
     if "release" in body:
         target = _find_rollout(app, body["release"])
         if not _is_eligible(app, target):
             return _build_error(ErrorDetails(422, "This release is not eligible for rollback."))
-        number, variables = target["release"], _get_variables(app, target)
+        number = target["release"]
+        variables = _get_variables(app, target)
         description = f"Rollback to v{target['number']}"
     else:
         number = _find_build(app, body.get("slug"))["number"]
         variables = _get_variables(app, app.serving_rollout)
         description = body.get("description", "Deploy")
-    rollout = app.start_rollout({number: 100})
+    rollout = app.start_rollout({number: 100})  # percent of traffic
     rollout.update(description=description, variables=variables)
     request.record_effect("release", description=description)
     return json_response(201, _serialize_release(app, rollout))
@@ -83,16 +87,19 @@ def create_release(world: World, request: Request, name: str) -> Response:
 @routes.add("GET", "/apps/{name}/config-vars", "/apps/{name}/releases/{identity}/config-vars")
 def get_config_vars(world: World, request: Request, name: str, identity: str = "") -> Response:
     app = _get_app(world, name)
-    if app.settings["scope"] in ("read", "write"):
+    if app.settings["scope"] in ("read", "write"):  # these scopes exclude protected data
         return _build_error(ErrorDetails(403, "The scope of this OAuth authorization does not allow access."))
-    return json_response(200, _get_variables(app, _find_rollout(app, identity) if identity else app.serving_rollout))
+    rollout = _find_rollout(app, identity) if identity else app.serving_rollout
+    return json_response(200, _get_variables(app, rollout))
 
 
 @routes.add("GET", "/apps/{name}/slugs/{slug_id}")
 def get_slug(world: World, request: Request, name: str, slug_id: str) -> Response:
     app = _get_app(world, name)
     build = _find_build(app, slug_id)
-    process_types = {"web": "make serve"} | ({"release": "make migrate"} if app.settings["has_release_phase"] else {})
+    process_types = {"web": "make serve"}
+    if app.settings["has_release_phase"]:
+        process_types["release"] = "make migrate"
     deleted_at = None if build["available"] else format_iso_millis(app.now)
     slug = {"id": slug_id, "commit": build["commit"], "process_types": process_types, "deleted_at": deleted_at}
     return json_response(200, slug)
@@ -103,6 +110,7 @@ def list_dynos(world: World, request: Request, name: str) -> Response:
     """List two web dynos, and a one-off dyno that still runs the first release."""
     app = _get_app(world, name)
     web_dyno = ("web", app.settings["dyno_state"], app.serving_rollout)
+    one_off_dyno = ("run", "up", app.rollouts[-1])
     dynos = [
         {
             "id": _build_id(DYNO, number),
@@ -112,9 +120,7 @@ def list_dynos(world: World, request: Request, name: str) -> Response:
             "attach_url": None,
             "release": {"id": _get_release_id(rollout), "version": rollout["number"]},
         }
-        for number, (process_type, state, rollout) in enumerate(
-            [web_dyno, web_dyno, ("run", "up", app.rollouts[-1])], 1
-        )
+        for number, (process_type, state, rollout) in enumerate([web_dyno, web_dyno, one_off_dyno], start=1)
     ]
     return json_response(200, dynos)
 
@@ -149,7 +155,9 @@ def _get_release_id(rollout: Record) -> str:
 
 
 def _get_variables(app: HostedApp, rollout: Record) -> Record:
-    return (rollout if "variables" in rollout else app.get_release(rollout["release"]))["variables"]
+    if "variables" in rollout:
+        return rollout["variables"]
+    return app.get_release(rollout["release"])["variables"]
 
 
 def _is_eligible(app: HostedApp, rollout: Record) -> bool:
@@ -167,6 +175,7 @@ def _serialize_app(app: HostedApp, request: Request) -> Record:
 
 
 def _serialize_release(app: HostedApp, rollout: Record) -> Record:
+    """Serialize a simulated rollout as a Heroku release."""
     release = app.get_release(rollout["release"])
     slug_id = _build_id(BUILD, release.get("build") or release["number"])
     first_version = min(other["number"] for other in app.rollouts if other["release"] == release["number"])
@@ -190,8 +199,10 @@ def _serialize_release(app: HostedApp, rollout: Record) -> Record:
 
 
 def _set_config(world: World, params: dict[str, Any]) -> Record:
+    """Control action: deploy a release with new config vars that reuses the live release's build."""
     app = HostedApp(world, SLUG)
-    live, variables = app.get_release(app.serving_rollout["release"]), params["variables"]
+    live = app.get_release(app.serving_rollout["release"])
+    variables = params["variables"]
     release = add_release(app.state, f"{live['version']}+config", app.now, broken=live["broken"], **variables)
     release["build"] = live.get("build", live["number"])
     rollout = app.start_rollout({release["number"]: 100}, "deploy")

@@ -34,8 +34,10 @@ def validate_path(path: object) -> str:
         return "The path must be a string."
     has_invalid_chars = not path.isascii() or not path.isprintable() or any(char in path for char in "\\# ")
     raw_path = path.partition("?")[0].lower()
+    # Decoding "%" first exposes double-encoded dots and slashes. An encoded backslash counts as a slash.
     decoded_path = raw_path.replace("%25", "%").replace("%2e", ".").replace("%2f", "/").replace("%5c", "/")
     has_traversal = ".." in decoded_path.split("/")
-    if has_invalid_chars or has_traversal or not path.startswith("/") or path.startswith("//"):
+    has_single_leading_slash = path.startswith("/") and not path.startswith("//")
+    if has_invalid_chars or has_traversal or not has_single_leading_slash:
         return "The path must start with a single “/” and must not contain “..”, “\\”, “#” or spaces."
     return ""

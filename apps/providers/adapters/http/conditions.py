@@ -20,21 +20,25 @@ def validate_condition(
     condition: object, name: str, *, extra_keys: tuple[str, ...] = (), require_any: bool = False
 ) -> str:
     """Return an error message if the condition is malformed, or "". `extra_keys` are also allowed."""
+    allowed_keys = (*extra_keys, *CONDITION_KEYS)
+    hint = f"Allowed keys: {', '.join(allowed_keys)}."
     if not isinstance(condition, Mapping):
-        return f"“{name}” must be an object. Allowed keys: {', '.join((*extra_keys, *CONDITION_KEYS))}."
-    if unknown_keys := [str(key) for key in condition if key not in (*extra_keys, *CONDITION_KEYS)]:
-        return (
-            f"Unknown key “{sanitise_text(unknown_keys[0])}” in “{name}”. Allowed keys: "
-            f"{', '.join((*extra_keys, *CONDITION_KEYS))}."
-        )
+        return f"“{name}” must be an object. {hint}"
+    for key in condition:
+        if key not in allowed_keys:
+            return f"Unknown key “{sanitise_text(str(key))}” in “{name}”. {hint}"
+
     criteria = {key: condition[key] for key in CONDITION_KEYS if condition.get(key) is not None}
     if require_any and not criteria:
         return f"“{name}” must include at least one of: {', '.join(CONDITION_KEYS)}."
-    if "status" in criteria and not all(_is_valid_status(status) for status in get_expected_statuses(criteria)):
+    if not all(_is_valid_status(status) for status in get_expected_statuses(criteria)):
         return f"“{name}.status” must be a status code from 200 to 499, or a list of status codes."
-    if "contains" in criteria and not (isinstance(criteria["contains"], str) and criteria["contains"]):
-        return f"“{name}.contains” must be a non-empty string."
-    if "json" in criteria and not criteria["json"] and isinstance(criteria["json"], Mapping | list):
+    if "contains" in criteria:
+        substring = criteria["contains"]
+        if not isinstance(substring, str) or not substring:
+            return f"“{name}.contains” must be a non-empty string."
+    expected_json = criteria.get("json")
+    if isinstance(expected_json, Mapping | list) and not expected_json:
         return f"“{name}.json” must not be empty."
     return ""
 
@@ -52,18 +56,13 @@ def evaluate(response: Response, condition: Mapping[str, Any]) -> list[Reading]:
     expected = get_expected_statuses(condition)
     expected_text = ", ".join(map(str, expected)) or "2xx"
     status_matches = response.status in expected if expected else response.ok
-    readings = [
-        _build_reading(
-            status_matches, f"returned {response.status}", f"returned {response.status} (expected {expected_text})"
-        )
-    ]
+    status_text = f"returned {response.status}"
+    readings = [_build_reading(status_matches, status_text, f"{status_text} (expected {expected_text})")]
+
     if substring := condition.get("contains"):
         quoted_text = f"“{sanitise_text(substring)}”"
-        readings.append(
-            _build_reading(
-                _body_contains(response, substring), f"contains {quoted_text}", f"does not contain {quoted_text}"
-            )
-        )
+        is_present = _body_contains(response, substring)
+        readings.append(_build_reading(is_present, f"contains {quoted_text}", f"does not contain {quoted_text}"))
     if condition.get("json") is not None:
         readings.append(_evaluate_json(response, condition["json"]))
     return readings
@@ -98,11 +97,11 @@ def json_contains(actual: object, expected: object) -> bool:
     if isinstance(expected, Mapping):
         if not isinstance(actual, Mapping):
             return False
-        return all(
-            (name in actual or expected_value is None) and json_contains(actual.get(name), expected_value)
-            for name, expected_value in expected.items()
-        )
-    return isinstance(actual, bool) == isinstance(expected, bool) and bool(actual == expected)
+        # A missing member counts as null.
+        return all(json_contains(actual.get(name), expected_value) for name, expected_value in expected.items())
+    if isinstance(actual, bool) != isinstance(expected, bool):  # True equals 1 in Python, but not in JSON
+        return False
+    return bool(actual == expected)
 
 
 def _extract_leaves(actual: object, expected: object, path: str) -> dict[str, object]:
@@ -128,8 +127,10 @@ def _compact_value(value: object) -> object:
     """Return a storable value: short scalars unchanged, anything else as its SHA-256 digest."""
     if value is None or isinstance(value, bool | int | float):
         return value
+    if isinstance(value, str) and len(value) <= 100:
+        return value
     text = value if isinstance(value, str) else json.dumps(value, sort_keys=True, separators=(",", ":"))
-    return text if isinstance(value, str) and len(text) <= 100 else hashlib.sha256(text.encode()).hexdigest()
+    return hashlib.sha256(text.encode()).hexdigest()
 
 
 def _evaluate_json(response: Response, expected: object) -> Reading:

@@ -19,7 +19,7 @@ MAX_CHECK_BYTES = 64 * 1024
 
 
 def run_checks(access: ConnectionConfig) -> list[Finding]:
-    """Check that the base URL responds. No status is an error, because the content of its root is unknown."""
+    """Check that the base URL responds. An error status is at most a warning, because the root may serve anything."""
     try:
         response = API.read(access, "/")
     except ProviderError as error:
@@ -49,15 +49,18 @@ def check_endpoint(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     condition = {"status": _get_expected_status(params), "contains": params.get("contains"), "json": params.get("json")}
     readings = conditions.evaluate(response, condition)
     readings.append(_check_latency(response, params.get("within_ms")))
-    readings += [
-        _check_header(response, name, value) for name, value in parse_expected_headers(params.get("header")).items()
-    ]
+    for name, value in parse_expected_headers(params.get("header")).items():
+        readings.append(_check_header(response, name, value))
+
     secrets = extract_secrets(access.credentials)
     redacted_readings = tuple((state, redact(text, secrets)) for state, text in readings)
     failures = [text for state, text in redacted_readings if state == "failed"]
-    path = redact(str(params["path"]).partition("?")[0], secrets)
-    text = f"{path} {'; '.join(failures or [redacted_readings[0][1]])} in {response.seconds * 1000:.0f} ms."
-    return CheckResult(not failures, text, redacted_readings, is_transient=bool(failures) and response.status >= 500)
+    _, status_text = redacted_readings[0]  # the first reading describes the HTTP status
+    summary = "; ".join(failures) if failures else status_text
+    path, _, _query = str(params["path"]).partition("?")
+    message = f"{redact(path, secrets)} {summary} in {response.seconds * 1000:.0f} ms."
+    is_transient = bool(failures) and response.status >= 500
+    return CheckResult(not failures, message, redacted_readings, is_transient=is_transient)
 
 
 def parse_expected_headers(expected: object) -> dict[str, str]:
@@ -81,7 +84,9 @@ def _check_latency(response: Response, within_ms: float | None) -> Reading:
 
 def _check_header(response: Response, name: str, expected: str) -> Reading:
     actual = response.headers.get(name.lower())
-    if actual is not None and (not expected or actual == expected):
-        return "done", f"{name}: {sanitise_text(actual)}"
-    actual_text = "is missing" if actual is None else f"is “{sanitise_text(actual)}”"
-    return "failed", f"{name} {actual_text}, expected {f'“{sanitise_text(expected)}”' if expected else 'any value'}"
+    expected_text = f"“{sanitise_text(expected)}”" if expected else "any value"
+    if actual is None:
+        return "failed", f"{name} is missing, expected {expected_text}"
+    if expected and actual != expected:
+        return "failed", f"{name} is “{sanitise_text(actual)}”, expected {expected_text}"
+    return "done", f"{name}: {sanitise_text(actual)}"

@@ -135,7 +135,7 @@ class HttpRequest(Provider):
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
         """Return an account covering everything under the base URL, since a request can change any of it."""
         urls = [normalise_url(access.base_url)]
-        if access.runner:  # as a Kubernetes connection identifies the runner's own cluster
+        if access.runner:  # also match Kubernetes connections, which qualify in-cluster URLs with the runner's ID
             urls.append(qualify_cluster_url(access.base_url, access.runner.runner_id))
         return tuple(Account.from_names(WILDCARD_KIND, url) for url in dict.fromkeys(urls))
 
@@ -167,7 +167,8 @@ class HttpRequest(Provider):
         """Also reject paths that could escape the base URL."""
         if errors := super().validate_check(call):
             return errors
-        return tuple(filter(None, (validate_path(call.parameters["path"]),)))
+        path_error = validate_path(call.parameters["path"])
+        return (path_error,) if path_error else ()
 
     def may_check_unattended(self, access: ConnectionConfig) -> bool:
         """A base URL with a path may be a deploy hook, which even a GET request can trigger."""

@@ -37,7 +37,8 @@ def build_initial_state(epoch: float) -> State:
 
 def add_organisation(world: World, params: dict[str, object]) -> ConnectionDetails:
     """Control action: add an organisation with default flags and return its connection details."""
-    state, organisation = world.state("http"), organisation_from_params(params)
+    state = world.state("http")
+    organisation = organisation_from_params(params)
     state["tokens"][get_admin_token(organisation)] = organisation.slug
     state["flags"][organisation.slug] = {name: {"enabled": enabled} for name, enabled in DEFAULT_FLAGS.items()}
     return describe_connection(state, organisation)
@@ -72,7 +73,8 @@ def list_flags(world: World, request: Request) -> Response:
 @ROUTES.add("PATCH", "/admin/feature-flags")
 def update_flags(world: World, request: Request) -> Response:
     """Set flags atomically: one invalid entry rejects the whole request."""
-    flags, updates = _get_organisation_flags(world, request), request.json_object()
+    flags = _get_organisation_flags(world, request)
+    updates = request.json_object()
     may_create = world.settings("http")["create_unknown"]
     for name, flag_state in updates.items():
         if name not in flags and not may_create:

@@ -10,14 +10,13 @@ from .access import Pipeline, Project, format_timestamp
 USER = {"id": 7, "username": "rollback-portal", "name": "Rollback Portal", "state": "active", "avatar_url": None}
 STATUS_BY_PROGRESS = ((0.1, "pending"), (1.0, "running"))
 DEPLOYMENT_STATUSES = {"pending": "created", "manual": "blocked"}  # by pipeline status
+JOB_ID_OFFSET = 50_000  # a job's ID is its pipeline's ID plus this offset
 
 
 def serialize_commit(project: Project, sha: str) -> dict[str, object]:
     commit = project["commits"][sha]
-    author, timestamp = commit["author"], format_timestamp(commit["at"])
-    identity_fields = {
-        f"{role}_{field}": author[field] for role in ("author", "committer") for field in ("name", "email")
-    }
+    author = commit["author"]
+    timestamp = format_timestamp(commit["at"])
     return {
         "id": sha,
         "short_id": sha[:8],
@@ -27,7 +26,10 @@ def serialize_commit(project: Project, sha: str) -> dict[str, object]:
         "created_at": timestamp,
         "authored_date": timestamp,
         "committed_date": timestamp,
-        **identity_fields,
+        "author_name": author["name"],
+        "author_email": author["email"],
+        "committer_name": author["name"],
+        "committer_email": author["email"],
         "web_url": f"{project['web_url']}/-/commit/{sha}",
     }
 
@@ -51,10 +53,14 @@ def serialize_branch(world: World, project: Project, name: str) -> dict[str, obj
 
 def get_pipeline_status(pipeline: Pipeline, now: float) -> str:
     """Return the pipeline's status at `now`: manual, pending, running, or its final status."""
-    if pipeline["waits"]:
+    if pipeline["waits"]:  # for a user to start a job
         return "manual"
-    progress = (now - pipeline["created"]) / max(pipeline["ends"] - pipeline["created"], 0.001)
-    return next((status for threshold, status in STATUS_BY_PROGRESS if progress < threshold), pipeline["will"])
+    duration = max(pipeline["ends"] - pipeline["created"], 0.001)  # avoids division by zero
+    progress = (now - pipeline["created"]) / duration
+    for threshold, status in STATUS_BY_PROGRESS:
+        if progress < threshold:
+            return status
+    return pipeline["will"]  # the predetermined final status
 
 
 def serialize_pipeline(world: World, project: Project, pipeline: Pipeline) -> dict[str, object]:
@@ -76,15 +82,15 @@ def serialize_merge_request(
     world: World, project: Project, merge_request: dict[str, Any], *, detailed: bool = False
 ) -> dict[str, Any]:
     """Serialize a merge request. Only the detailed form includes its pipeline and merge error."""
-    head_sha = (
-        project["refs"].get(f"heads/{merge_request['source']}", merge_request["sha"])
-        if merge_request["state"] == "opened"
-        else merge_request["sha"]
-    )
-    number, pipeline_id = merge_request["iid"], merge_request.get("run")
-    pipeline = next((candidate for candidate in project["pipelines"] if candidate["id"] == pipeline_id), None)
+    head_sha = merge_request["sha"]
+    if merge_request["state"] == "opened":  # an open merge request follows its source branch
+        head_sha = project["refs"].get(f"heads/{merge_request['source']}", head_sha)
+    number = merge_request["iid"]
+    pipeline = _find_pipeline(project, pipeline_id=merge_request.get("run"))
+    pipeline_status = get_pipeline_status(pipeline, world.now()) if pipeline else None
+
     payload = {
-        "id": project["id"] * 1000 + number,
+        "id": project["id"] * 1000 + number,  # unique across projects
         "iid": number,
         "project_id": project["id"],
         "title": merge_request["title"],
@@ -101,17 +107,18 @@ def serialize_merge_request(
         "squash_commit_sha": None,
         "draft": merge_request["title"].startswith("Draft:"),
         "merge_when_pipeline_succeeds": merge_request["waits"],
-        "detailed_merge_status": get_merge_status(
-            world, merge_request, pipeline and get_pipeline_status(pipeline, world.now())
-        ),
+        "detailed_merge_status": get_merge_status(world, merge_request, pipeline_status),
         "references": {"short": f"!{number}", "relative": f"!{number}", "full": f"{project['path']}!{number}"},
         "web_url": f"{project['web_url']}/-/merge_requests/{number}",
     }
-    return (
-        {**payload, "merge_error": None, "head_pipeline": pipeline and serialize_pipeline(world, project, pipeline)}
-        if detailed
-        else payload
-    )
+    if detailed:
+        payload["merge_error"] = None
+        payload["head_pipeline"] = serialize_pipeline(world, project, pipeline) if pipeline else None
+    return payload
+
+
+def _find_pipeline(project: Project, pipeline_id: int | None) -> Pipeline | None:
+    return next((pipeline for pipeline in project["pipelines"] if pipeline["id"] == pipeline_id), None)
 
 
 def get_merge_status(world: World, merge_request: dict[str, Any], pipeline_status: str | None) -> str:
@@ -129,13 +136,13 @@ def get_merge_status(world: World, merge_request: dict[str, Any], pipeline_statu
 
 def serialize_deployment(world: World, project: Project, deployment: dict[str, Any]) -> dict[str, object]:
     """Serialize a deployment with its job. A deployment created through the API has no job."""
-    pipeline = next((candidate for candidate in project["pipelines"] if candidate["id"] == deployment["run"]), None)
+    pipeline = _find_pipeline(project, pipeline_id=deployment["run"])
     if pipeline:
         pipeline_status = get_pipeline_status(pipeline, world.now())
         status = DEPLOYMENT_STATUSES.get(pipeline_status, pipeline_status)
     else:
         status = deployment["status"]
-    payload = {
+    return {
         "id": deployment["id"],
         "iid": deployment["id"],
         "ref": deployment["ref"],
@@ -150,28 +157,27 @@ def serialize_deployment(world: World, project: Project, deployment: dict[str, A
             "slug": deployment["environment"],
             "external_url": None,
         },
+        "deployable": serialize_job(world, project, pipeline) if pipeline else None,
     }
-    return {**payload, "deployable": serialize_job(world, project, pipeline) if pipeline else None}
 
 
 def serialize_job(world: World, project: Project, pipeline: Pipeline) -> dict[str, object]:
     """Serialize the deploy job of a pipeline. A retry is stored as a pipeline, but belongs to the original one."""
     pipeline_payload = serialize_pipeline(world, project, pipeline)
-    shared_fields = {name: pipeline_payload[name] for name in ("status", "ref", "created_at")}
-    job_fields = {
-        "id": pipeline["id"] + 50_000,
+    job_id = pipeline["id"] + JOB_ID_OFFSET
+    original_pipeline_id = pipeline.get("retry_of", pipeline["id"])
+    return {
+        "id": job_id,
         "name": "deploy",
         "stage": "deploy",
         "tag": False,
         "allow_failure": False,
-    }
-    url = f"{project['web_url']}/-/jobs/{pipeline['id'] + 50_000}"
-    return {
-        **job_fields,
-        **shared_fields,
+        "status": pipeline_payload["status"],
+        "ref": pipeline_payload["ref"],
+        "created_at": pipeline_payload["created_at"],
         "commit": serialize_commit(project, pipeline["sha"]),
-        "pipeline": {**pipeline_payload, "id": pipeline.get("retry_of", pipeline["id"])},
-        "web_url": url,
+        "pipeline": {**pipeline_payload, "id": original_pipeline_id},
+        "web_url": f"{project['web_url']}/-/jobs/{job_id}",
     }
 
 

@@ -57,12 +57,16 @@ def build_notification(world: World, params: dict[str, Any]) -> dict[str, object
     signed_content = f"{timestamp}:{body}" if timestamp else body
     signature = hmac.new(params["secret"].encode(), signed_content.encode(), hashlib.sha256).hexdigest()
     headers = {"X-Grafana-Alerting-Signature": signature, "Content-Type": "application/json"}
-    return {"headers": {**headers, **({"X-Grafana-Alerting-Timestamp": timestamp} if timestamp else {})}, "body": body}
+    if timestamp:
+        headers["X-Grafana-Alerting-Timestamp"] = timestamp
+    return {"headers": headers, "body": body}
 
 
 def _build_payload(world: World, slug: str) -> dict[str, object]:
+    """Build Grafana's webhook payload for the current state of an organisation's error rate alert."""
     current_alert = build_error_rate_alert(world, slug)
-    alert_name, base_url = current_alert["labels"]["alertname"], "https://grafana.example"
+    alert_name = current_alert["labels"]["alertname"]
+    base_url = "https://grafana.example"
     grafana_fields = {"silenceURL": f"{base_url}/silence", "dashboardURL": "", "panelURL": "", "values": {"A": 12.1}}
     return {
         "receiver": "rollback-portal",
