@@ -42,7 +42,8 @@ class Visibility:
         if self.unrestricted:
             return ""
         id_sets = (self.services, self.environments, self.parent_services)
-        return ";".join(",".join(sorted(map(str, id_set))) for id_set in id_sets)
+        id_lists = [",".join(sorted(map(str, id_set))) for id_set in id_sets]
+        return ";".join(id_lists)
 
     def includes(self, scope: Scope) -> bool:
         """Return whether the scope is visible. The empty scope always is."""
@@ -67,10 +68,9 @@ def get_visibility(person: Actor, permission: str = SEE) -> Visibility:
         return Visibility()
     cache = person.__dict__.setdefault("_visibility_cache", {})
     if permission not in cache:
-        services, environments = (
-            frozenset(UUID(scope_id) for scope_id in scope_ids)
-            for scope_ids in get_scopes_with_permission(person, permission)
-        )
+        scope_ids = get_scopes_with_permission(person, permission)
+        services = frozenset(UUID(service_id) for service_id in scope_ids.services)
+        environments = frozenset(UUID(environment_id) for environment_id in scope_ids.environments)
         cache[permission] = Visibility(
             services=services, environments=environments, parent_services=_get_parent_services(environments)
         )
@@ -79,9 +79,12 @@ def get_visibility(person: Actor, permission: str = SEE) -> Visibility:
 
 def get_internal_visibility(person: Principal) -> Visibility:
     """Return the scopes in which the person has both SEE and SEE_INTERNAL."""
-    visibility, internal = get_visibility(person), get_visibility(person, SEE_INTERNAL)
-    if visibility.unrestricted or internal.unrestricted:
-        return internal if visibility.unrestricted else visibility
+    visibility = get_visibility(person)
+    internal = get_visibility(person, SEE_INTERNAL)
+    if visibility.unrestricted:
+        return internal
+    if internal.unrestricted:
+        return visibility
     environments = visibility.environments & internal.environments
     return Visibility(
         services=visibility.services & internal.services,
@@ -94,10 +97,12 @@ def parse_visibility_key(key: str) -> Visibility:
     """Rebuild a Visibility from its `key`."""
     if not key:
         return FULL_VISIBILITY
-    services, environments, parent_services = (
-        frozenset(UUID(object_id) for object_id in id_list.split(",") if object_id) for id_list in key.split(";")
-    )
+    services, environments, parent_services = (_parse_ids(id_list) for id_list in key.split(";"))
     return Visibility(services=services, environments=environments, parent_services=parent_services)
+
+
+def _parse_ids(id_list: str) -> IdSet:
+    return frozenset(UUID(object_id) for object_id in id_list.split(",") if object_id)
 
 
 def filter_visible_to(queryset: QuerySetT, person: Principal) -> QuerySetT:
@@ -133,47 +138,53 @@ def _get_parent_services(environments: IdSet) -> IdSet:
 
 def _build_filter(model: type[Model], visibility: Visibility, prefix: str = "") -> Q:
     """Return the filter for visible rows of `model`, reached through the lookup `prefix`."""
-    field_names = {field.name for field in model._meta.local_fields}
     if model._meta.label_lower == SERVICE_LABEL:
-        return Q(**{f"{prefix}pk__in": visibility.services | visibility.parent_services})
+        return _prefixed_q(prefix, pk__in=visibility.services | visibility.parent_services)
     if model._meta.label_lower == ENVIRONMENT_LABEL:
-        return Q(**{f"{prefix}service__in": visibility.services}) | Q(**{f"{prefix}pk__in": visibility.environments})
+        in_visible_service = _prefixed_q(prefix, service__in=visibility.services)
+        return in_visible_service | _prefixed_q(prefix, pk__in=visibility.environments)
+
+    # A row without a service or environment of its own inherits the visibility of its parent.
+    field_names = {field.name for field in model._meta.local_fields}
+    parent_fields: list[str] = [name for name in PARENT_FIELDS if name in field_names]
+    parent_visible = _build_parent_filter(model, parent_fields, visibility, prefix)
     scope_fields: list[str] = [name for name in ("service", "environment") if name in field_names]
+    if not scope_fields:
+        return parent_visible
     in_scope = _build_scope_filter(scope_fields, visibility, prefix)
     unscoped = Q(**{f"{prefix}{name}__isnull": True for name in scope_fields})
-    parent_visible = _build_parent_filter(
-        model, [name for name in PARENT_FIELDS if name in field_names], visibility, prefix
-    )
-    return in_scope | (unscoped & parent_visible) if scope_fields else parent_visible
+    return in_scope | (unscoped & parent_visible)
 
 
 def _build_parent_filter(model: type[Model], parent_fields: list[str], visibility: Visibility, prefix: str) -> Q:
     """Return the filter that requires a row's first non-null parent to be visible. A row without one passes."""
     if not parent_fields:
         return Q()
-    lookup, remaining_fields = f"{prefix}{parent_fields[0]}", parent_fields[1:]
-    field: Any = model._meta.get_field(parent_fields[0])
-    parent_visible = _build_filter(field.remote_field.model, visibility, f"{lookup}__")
+    field_name, *remaining_fields = parent_fields
+    field: Any = model._meta.get_field(field_name)
+    parent_prefix = f"{prefix}{field_name}__"
+    parent_visible = _build_filter(field.remote_field.model, visibility, parent_prefix)
     if not field.null:
         return parent_visible
-    has_parent, no_parent = Q(**{f"{lookup}__isnull": False}), Q(**{f"{lookup}__isnull": True})
-    return (has_parent & parent_visible) | (
-        no_parent & _build_parent_filter(model, remaining_fields, visibility, prefix)
-    )
+    has_parent = _prefixed_q(parent_prefix, isnull=False)
+    no_parent = _prefixed_q(parent_prefix, isnull=True)
+    next_parent_visible = _build_parent_filter(model, remaining_fields, visibility, prefix)
+    return (has_parent & parent_visible) | (no_parent & next_parent_visible)
 
 
 def _build_scope_filter(scope_fields: list[str], visibility: Visibility, prefix: str) -> Q:
     """Return the filter for rows in a visible scope. `scope_fields` lists which scope columns the model has."""
-    if scope_fields == ["environment"]:
-        within_service = Q(**{f"{prefix}environment__service__in": visibility.services})
-        return within_service | Q(**{f"{prefix}environment__in": visibility.environments})
     if scope_fields == ["service"]:
-        return Q(**{f"{prefix}service__in": visibility.services | visibility.parent_services})
-    if not scope_fields:
-        return Q()
-    directly_visible = Q(**{f"{prefix}service__in": visibility.services}) | Q(
-        **{f"{prefix}environment__in": visibility.environments}
-    )
-    return directly_visible | Q(
-        **{f"{prefix}environment__isnull": True, f"{prefix}service__in": visibility.parent_services}
-    )
+        return _prefixed_q(prefix, service__in=visibility.services | visibility.parent_services)
+    in_visible_environment = _prefixed_q(prefix, environment__in=visibility.environments)
+    if scope_fields == ["environment"]:
+        return _prefixed_q(prefix, environment__service__in=visibility.services) | in_visible_environment
+
+    in_visible_service = _prefixed_q(prefix, service__in=visibility.services)
+    # Access to one environment also shows the rows that apply to its service as a whole.
+    is_service_wide = _prefixed_q(prefix, environment__isnull=True, service__in=visibility.parent_services)
+    return in_visible_service | in_visible_environment | is_service_wide
+
+
+def _prefixed_q(prefix: str, **lookups: object) -> Q:
+    return Q(**{prefix + lookup: value for lookup, value in lookups.items()})

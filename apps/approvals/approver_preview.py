@@ -91,21 +91,25 @@ class ApproverPreview:
 
 def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPreview:
     """Return who could approve the situation in `query`. Costs a few queries, plus two per person checked."""
+    procedure_impacts = query.procedure.impacts() if query.procedure else frozenset()
+    fallback_policy = query.procedure.get_policy(query.severity) if query.procedure else None
     policy_decision = evaluate_policy(
         organisation,
         kind=query.kind,
         severity=query.severity,
         procedure=query.procedure.slug if query.procedure else "",
         environment=query.environment,
-        impacts=query.impacts | (query.procedure.impacts() if query.procedure else frozenset()),
-        otherwise=query.procedure.get_policy(query.severity) if query.procedure else None,
+        impacts=query.impacts | procedure_impacts,
+        otherwise=fallback_policy,
     )
+
     pool = _CandidatePool(organisation, policy_decision, query.environment or organisation)
     slot_roles = expand_slots(policy_decision.required_approvers)
     eligible_by_slot = [pool.list_eligible(roles) for roles in slot_roles]
     unfillable_indexes = set(find_unfillable_slots(eligible_by_slot))
     slots = tuple(
-        _build_slot_preview(index, roles, pool, index in unfillable_indexes) for index, roles in enumerate(slot_roles)
+        _build_slot_preview(index, roles, pool, is_unfillable=index in unfillable_indexes)
+        for index, roles in enumerate(slot_roles)
     )
     acknowledgers = pool.list_holders(policy_decision.acknowledgement_roles)
     return ApproverPreview(
@@ -121,7 +125,8 @@ def parse_query(
     organisation: Organisation, params: Mapping[str, Any], environment: EnvironmentLike | None
 ) -> PreviewQuery:
     """Build the query from page or API parameters. Raises InvalidInputError naming the field."""
-    kind, severity = params.get("kind") or "rollback.start", params.get("severity") or "P1"
+    kind = params.get("kind") or "rollback.start"
+    severity = params.get("severity") or "P1"
     if kind not in REQUEST_KINDS:
         raise InvalidInputError(f"kind: must be one of {', '.join(REQUEST_KINDS)}.", field="kind")
     if severity not in SEVERITIES:
@@ -130,7 +135,8 @@ def parse_query(
     slug = params.get("procedure") or ""
     if slug and slug not in procedures:
         raise InvalidInputError("procedure: not found.", code="unknown_reference", field="procedure")
-    return PreviewQuery(kind, severity, procedures.get(slug), environment, frozenset(params.get("impacts") or ()))
+    impacts = frozenset(params.get("impacts") or ())
+    return PreviewQuery(kind, severity, procedures.get(slug), environment, impacts)
 
 
 class _CandidatePool:
@@ -140,8 +146,11 @@ class _CandidatePool:
         self.names_by_role = get_role_names(organisation.pk)
         self.permission = policy_decision.required_permission
         self.scope = scope
-        slot_roles = expand_slots(policy_decision.required_approvers)
-        relevant_roles = set(policy_decision.acknowledgement_roles).union(*slot_roles)
+
+        relevant_roles = set(policy_decision.acknowledgement_roles)
+        for slot_roles in expand_slots(policy_decision.required_approvers):
+            relevant_roles.update(slot_roles)
+
         people = Person.objects.filter(organisation=organisation, active=True).select_related("user").order_by("name")
         holders = people.filter(roles__slug__in=relevant_roles).distinct()
         self.holders = list(holders.prefetch_related("roles"))
@@ -150,10 +159,11 @@ class _CandidatePool:
         self._denial_reasons: dict[UUID, str] = {}
 
     def list_holders(self, roles: Sequence[str]) -> tuple[Candidate, ...]:
-        """Return all holders of the roles, including those who cannot vote, with the reason."""
+        """Return all holders of the roles by name. Those who cannot vote come last and have a denial reason."""
         candidates = []
         for person in self.holders:
-            if held_roles := {role.slug for role in person.roles.all()}.intersection(roles):
+            held_roles = {role.slug for role in person.roles.all() if role.slug in roles}
+            if held_roles:
                 role_names = self._format_roles(roles, held_roles)
                 candidates.append(Candidate(person, role_names, self._get_denial_reason(person)))
         return tuple(sorted(candidates, key=lambda candidate: (not candidate.can_vote, candidate.person.name)))
@@ -162,10 +172,13 @@ class _CandidatePool:
         """Return the substitutes for the roles, in their configured order."""
         positions: dict[Candidate, int] = {}
         for person in self.substitutes:
-            if substitutions := [row for row in person.substitutes_for.all() if row.role.slug in roles]:
-                role_names = self._format_roles(roles, {row.role.slug for row in substitutions})
-                candidate = Candidate(person, role_names, self._get_denial_reason(person), is_substitute=True)
-                positions[candidate] = min(row.position for row in substitutions)
+            substitutions = [row for row in person.substitutes_for.all() if row.role.slug in roles]
+            if not substitutions:
+                continue
+            covered_roles = {substitution.role.slug for substitution in substitutions}
+            role_names = self._format_roles(roles, covered_roles)
+            candidate = Candidate(person, role_names, self._get_denial_reason(person), is_substitute=True)
+            positions[candidate] = min(substitution.position for substitution in substitutions)
         return tuple(sorted(positions, key=lambda candidate: (positions[candidate], candidate.person.name)))
 
     def list_eligible(self, roles: Sequence[str]) -> list[Person]:
@@ -191,9 +204,10 @@ class _CandidatePool:
 def _find_blocking_requesters(eligible_by_slot: Sequence[Sequence[Person]]) -> tuple[Person, ...]:
     """Return the people whose own request would make a slot unfillable, since they cannot approve it themselves."""
     if find_unfillable_slots(eligible_by_slot):
-        return ()
+        return ()  # blocked regardless of who requests
     blocking_requesters = []
-    for requester in dict.fromkeys(chain.from_iterable(eligible_by_slot)):
+    unique_approvers = dict.fromkeys(chain.from_iterable(eligible_by_slot))
+    for requester in unique_approvers:
         others_by_slot = [[person for person in people if person != requester] for people in eligible_by_slot]
         if find_unfillable_slots(others_by_slot):
             blocking_requesters.append(requester)
@@ -201,18 +215,18 @@ def _find_blocking_requesters(eligible_by_slot: Sequence[Sequence[Person]]) -> t
 
 
 def _build_slot_preview(index: int, roles: Sequence[str], pool: _CandidatePool, is_unfillable: bool) -> SlotPreview:
-    candidates, substitutes = pool.list_holders(roles), pool.list_substitutes(roles)
+    candidates = pool.list_holders(roles)
+    substitutes = pool.list_substitutes(roles)
     role_labels = join_role_names(roles, pool.names_by_role, "or")
     gap = _describe_gap(candidates, substitutes) if is_unfillable else ""
     return SlotPreview(position=index + 1, roles=role_labels, candidates=candidates, substitutes=substitutes, gap=gap)
 
 
 def _describe_gap(candidates: Sequence[Candidate], substitutes: Sequence[Candidate]) -> str:
-    substitute_note = (
-        " Only a backup approver can approve, once the request is overdue."
-        if any(candidate.can_vote for candidate in substitutes)
-        else ""
-    )
+    """Explain why an approver slot cannot be filled."""
+    substitute_note = ""
+    if any(substitute.can_vote for substitute in substitutes):
+        substitute_note = " Only a backup approver can approve, once the request is overdue."
     if not candidates:
         return f"This role has no members.{substitute_note}"
     if not any(candidate.can_vote for candidate in candidates):

@@ -45,7 +45,7 @@ class SignInView(LoginView):
 
     def form_invalid(self, form: SignInForm) -> HttpResponse:
         """Queue the failure for the audit log and redisplay the form, with status 429 if rate limited."""
-        if {"login", "password"} <= form.cleaned_data.keys():
+        if "login" in form.cleaned_data and "password" in form.cleaned_data:
             audit.queue_failure(self.request, form.cleaned_data["login"], audit.WRONG_PASSWORD)
         return rate_limits.apply_rate_limit_status(super().form_invalid(form), form)
 
@@ -70,27 +70,31 @@ def reauthenticate(request: HttpRequest) -> HttpResponse:
     """Prompt for a password, code, passkey or SSO sign-in, then return to the original page."""
     methods = reauthentication.get_methods(request.user)
     form_classes = {"password": ReauthenticateForm, "code": CodeForm, "credential": PasskeyForm}
-    submitted_method = next((name for name in form_classes if name in request.POST and name in methods.form_fields), "")
     forms = {name: _strip_hints(form_classes[name](user=request.user)) for name in methods.form_fields}
+
+    submitted_form = None
+    submitted_method = next((name for name in methods.form_fields if name in request.POST), None)
     if submitted_method:
-        fields = mfa.sanitise_credential(request.POST, AuthenticationResponse)
-        forms[submitted_method] = _strip_hints(form_classes[submitted_method](user=request.user, data=fields))
-        if forms[submitted_method].is_valid():
-            reauthentication.complete_reauthentication(request, forms[submitted_method])
+        form_class = form_classes[submitted_method]
+        form_data = mfa.sanitise_credential(request.POST, AuthenticationResponse)
+        submitted_form = _strip_hints(form_class(user=request.user, data=form_data))
+        if submitted_form.is_valid():
+            reauthentication.complete_reauthentication(request, submitted_form)
             return redirect(get_next_url(request))
         audit.queue_failure(request, cast(User, request.user).email, audit.REAUTHENTICATION_FAILED)
+        forms[submitted_method] = submitted_form
+
     if not methods.form_fields:
         request.session[NEXT_URL_SESSION_KEY] = get_next_url(request)  # return here after first-factor setup
     context = {
         "methods": methods,
         "forms": forms,
         "next": get_next_url(request),
-        "submitted_form": forms.get(submitted_method),
+        "submitted_form": submitted_form,
         "may_enrol_first_factor": reauthentication.may_enrol_first_factor(request),
     }
-    return rate_limits.apply_rate_limit_status(
-        render(request, "account/reauthenticate.html", context), forms.get(submitted_method)
-    )
+    response = render(request, "account/reauthenticate.html", context)
+    return rate_limits.apply_rate_limit_status(response, submitted_form)
 
 
 def set_password(request: HttpRequest) -> HttpResponse:

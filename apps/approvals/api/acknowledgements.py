@@ -64,10 +64,7 @@ def acknowledge_action(request: HttpRequest, id: str) -> Status[PendingAcknowled
     """You can only acknowledge on your own behalf. Repeating the request has no effect."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
-    acknowledgement = acknowledgements.acknowledge(
-        acknowledgements.get_acknowledgement_or_404(request, person, id), by=person
-    )
-    acknowledgement = PendingAcknowledgement.objects.select_related("approval_request", "person").get(
-        pk=acknowledgement.pk
-    )
-    return Status(201, PendingAcknowledgementResponse.from_model(acknowledgement))
+    acknowledgement = acknowledgements.get_acknowledgement_or_404(request, person, id)
+    acknowledgements.acknowledge(acknowledgement, by=person)
+    reloaded = PendingAcknowledgement.objects.select_related("approval_request", "person").get(pk=acknowledgement.pk)
+    return Status(201, PendingAcknowledgementResponse.from_model(reloaded))

@@ -84,7 +84,8 @@ def confirm_approval_request(request: HttpRequest, id: str) -> Status[ApprovalRe
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
-    return Status(201, ApprovalRequestResponse.from_model(confirm_request(approval_request, by=person)))
+    confirmed_request = confirm_request(approval_request, by=person)
+    return Status(201, ApprovalRequestResponse.from_model(confirmed_request))
 
 
 @router.delete("/approvals/{id}/votes/mine", response=ApprovalRequestResponse, summary="Withdraw your decision")

@@ -105,7 +105,8 @@ def create_review(request: HttpRequest, id: str, body: BreakGlassReview) -> Stat
     """Ends the session immediately and makes break-glass available again."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
-    session = break_glass.review(rest_api.get_or_404(BreakGlass, request, pk=id), by=person, text=body.review)
+    session = rest_api.get_or_404(BreakGlass, request, pk=id)
+    session = break_glass.review(session, by=person, text=body.review)
     return Status(201, BreakGlassSessionResponse.from_model(session))
 
 

@@ -83,6 +83,7 @@ class RuleSerializer:
         self.names_by_role = get_role_names(organisation_id)
         self.conflicts_by_rule: dict[UUID, list[RuleConflict]] = defaultdict(list)
         for overlap in find_overlaps(list(active_rules)):
+            # Each rule of the pair lists the other as a conflict.
             for rule, other_rule in ((overlap.rule_a, overlap.rule_b), (overlap.rule_b, overlap.rule_a)):
                 conflict = RuleConflict(rule=other_rule.pk, name=other_rule.name, deciding_rule=overlap.winner.name)
                 self.conflicts_by_rule[rule.pk].append(conflict)

@@ -139,9 +139,8 @@ def create_rule_change(request: Request, id: str, body: NewRule) -> Status[RuleC
 def create_rule_retirement(request: Request, id: str) -> Status[RuleChangeResponse]:
     """The rule no longer applies. If that leads to fewer or different approvers, another user must approve first."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    rule = rule_lifecycle.retire_rule(
-        rest_api.get_or_404(RULE_QUERYSET, request, pk=id), by=rest_api.require_person(request)
-    )
+    rule = rest_api.get_or_404(RULE_QUERYSET, request, pk=id)
+    rule = rule_lifecycle.retire_rule(rule, by=rest_api.require_person(request))
     return Status(201, _build_serializer(request).serialize_change(rule))
 
 
@@ -154,10 +153,10 @@ def get_eligible_approvers(request: Request, query: Query[EligibleApproversQuery
     """Returns the deciding rule and the reason, the candidates for each required approval, and any gaps."""
     may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
     environment = _resolve_environment(request, query.service or "", query.environment or "")
-    params = {**query.model_dump(), "procedure": query.playbook, "impacts": [query.impact] if query.impact else []}
-    preview = approver_preview.build_preview(
-        request.organisation, approver_preview.parse_query(request.organisation, params, environment)
-    )
+    impacts = [query.impact] if query.impact else []
+    params = {**query.model_dump(), "procedure": query.playbook, "impacts": impacts}
+    preview_query = approver_preview.parse_query(request.organisation, params, environment)
+    preview = approver_preview.build_preview(request.organisation, preview_query)
     return EligibleApproversResponse.from_preview(preview)
 
 

@@ -117,7 +117,9 @@ class ApprovalStatus(ResponseSchema):
     @classmethod
     def from_model(cls, approval_request: ApprovalRequest) -> Self:
         slots = list(approval_request.slots.all())
-        slot_counts = Counter("|".join(slot.roles) or "anybody" for slot in slots)
+        slot_labels = ["|".join(slot.roles) or "anybody" for slot in slots]  # any one of a slot's roles may fill it
+        slot_counts = Counter(slot_labels)
+        backup_start_times = [slot.substitutes_from for slot in slots if slot.substitutes_from]
         votes = approval_request.vote_source.votes.select_related("person")
         acknowledgements = approval_request.pending_acknowledgements.select_related("person")
         return cls(
@@ -134,7 +136,7 @@ class ApprovalStatus(ResponseSchema):
                 ApprovalInvolvedPerson(person=person.email, name=person.name, involvement=person.involvement)
                 for person in list_involved_people(approval_request)
             ],
-            backup_approvers_from=min((slot.substitutes_from for slot in slots if slot.substitutes_from), default=None),
+            backup_approvers_from=min(backup_start_times, default=None),
             escalation_policy=[
                 ApprovalEscalationLevel.model_validate(level) for level in approval_request.escalation_levels.all()
             ],

@@ -30,9 +30,10 @@ ACKNOWLEDGE_WITHIN_MINUTES = 60
 def may_bypass_approval(person: Person, approval_request: ApprovalRequest, *, now: datetime) -> PermissionResult:
     """Check whether `person` could start the request at `now`, under an open or a new break-glass session."""
     handlers = DECISION_HANDLERS.get(approval_request.kind)
-    if handlers is None or not handlers.allows_break_glass or approval_request.environment_id is None:
+    supports_break_glass = handlers is not None and handlers.allows_break_glass
+    if not supports_break_glass or approval_request.environment_id is None:
         return deny("Break-glass can only be used to start a rollback.")
-    if approval_request.joint_id:
+    if approval_request.joint_id:  # part of a request that covers several environments
         return deny("Break-glass covers one environment. Cancel this rollback and propose each environment separately.")
     if person.pk != approval_request.requester_id:
         return deny("Only the requester can start this rollback with break-glass.")
@@ -66,15 +67,18 @@ def start_without_approval(
     require_current_content(approval_request, content_hash)
     now = database_now()
     permission = may_bypass_approval(by, approval_request, now=now)
-    if not permission and not approval_request.is_open_at(now):
-        raise ApplicationError(permission.reason, code="decided", state=approval_request.state)
     if not permission:
+        if not approval_request.is_open_at(now):
+            raise ApplicationError(permission.reason, code="decided", state=approval_request.state)
         raise ForbiddenError(permission.reason, code="break_glass_refused")
     may(by, PROPOSE, approval_request.environment).raise_if_denied()
     require_acceptance(approval_request, accepts, confirm)
-    session = break_glass.get_active_session(by, approval_request.environment_id) or break_glass.open_session(
-        approval_request.environment, by=by, reason=reason, incident=approval_request.incident_id
-    )
+
+    session = break_glass.get_active_session(by, approval_request.environment_id)
+    if session is None:
+        session = break_glass.open_session(
+            approval_request.environment, by=by, reason=reason, incident=approval_request.incident_id
+        )
     approval_request.break_glass = session
     approval_request.save(update_fields=["break_glass"])
     close(approval_request, ApprovalState.GRANTED)
@@ -86,7 +90,8 @@ def start_without_approval(
 def _record_bypass(approval_request: ApprovalRequest, session: BreakGlass, by: Person) -> None:
     """Record who was bypassed, and create a pending acknowledgement for each of them."""
     bypassed_holders = _list_bypassed_holders(approval_request)
-    names = join_names(sorted({holder.person.name for holder in bypassed_holders}), "and") or "none"
+    unique_names = sorted({holder.person.name for holder in bypassed_holders})
+    names = join_names(unique_names, "and") or "none"
     record_request_event(
         events.BREAK_GLASS_USED,
         approval_request,
@@ -106,9 +111,7 @@ def _record_bypass(approval_request: ApprovalRequest, session: BreakGlass, by: P
 def _list_bypassed_holders(approval_request: ApprovalRequest) -> list[RoleAssignment]:
     """Return the role holders who could have filled an open slot, excluding those who voted."""
     voter_ids = {vote.person_id for vote in approval_request.votes.all()}
-    holders = [
-        holder
-        for slot in list_open_slots(approval_request)
-        for holder in get_eligible_holdings(approval_request, slot.roles).select_related("person", "role")
-    ]
+    holders: list[RoleAssignment] = []
+    for slot in list_open_slots(approval_request):
+        holders.extend(get_eligible_holdings(approval_request, slot.roles).select_related("person", "role"))
     return [holder for holder in holders if holder.person_id not in voter_ids]

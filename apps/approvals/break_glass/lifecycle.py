@@ -6,7 +6,7 @@ Another person must review each session before the next can start. Postgres enfo
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any
 from uuid import UUID
 
@@ -57,8 +57,10 @@ def set_enabled(organisation: Organisation, *, by: Person, allowed: bool) -> Org
         arguments={},
         affected_permissions=frozenset({APPROVE, APPROVE_RESTORES}),
     )
-    if allowed and request_second_approval(change, by=by):
-        return organisation
+    if allowed:
+        pending_change = request_second_approval(change, by=by)
+        if pending_change:
+            return organisation
     return _save_enabled(organisation, by=by, allowed=allowed)
 
 
@@ -79,8 +81,12 @@ def _save_enabled(organisation: Organisation, *, by: Person, allowed: bool) -> O
 
 
 def may_open(person: Person, environment: PermissionTarget | None, *, allowed: bool | None = None) -> PermissionResult:
-    """Check whether the person could open a break-glass session in the environment now."""
-    if not (person.organisation.break_glass_allowed if allowed is None else allowed):
+    """Check whether the person could open a break-glass session in the environment now.
+
+    `allowed` overrides the organisation's loaded setting, for a caller that has re-read it under a lock.
+    """
+    is_enabled = person.organisation.break_glass_allowed if allowed is None else allowed
+    if not is_enabled:
         return deny(DISABLED_MESSAGE)
     enabler_id = _get_enabler_id(person.organisation_id)
     if person.pk == enabler_id:
@@ -113,9 +119,9 @@ def open_session(environment: Any, *, by: Person, reason: str, incident: Model |
     may(by, PROPOSE, environment).raise_if_denied()
     permission = may_open(by, environment, allowed=organisation.break_glass_allowed)
     if not permission:
-        raise ForbiddenError(
-            permission.reason, code="break_glass_off" if permission.reason == DISABLED_MESSAGE else "review_missing"
-        )
+        code = "break_glass_off" if permission.reason == DISABLED_MESSAGE else "review_missing"
+        raise ForbiddenError(permission.reason, code=code)
+
     now = database_now()
     session = BreakGlass.objects.create(
         organisation=organisation,
@@ -126,7 +132,7 @@ def open_session(environment: Any, *, by: Person, reason: str, incident: Model |
         opened_at=now,
         ends_at=now,
     )
-    session.refresh_from_db()  # Postgres sets the timestamps
+    session.refresh_from_db()  # Postgres overwrites `opened_at` and `ends_at` on insert
     record_event(
         events.BREAK_GLASS_OPENED,
         session,
@@ -159,7 +165,9 @@ def review(session: BreakGlass, *, by: Person, text: str) -> BreakGlass:
         raise ApplicationError("This session has already been reviewed. Nothing was changed.", code="already_reviewed")
     session.review = _clean_text(text, "review", "Describe what was done and whether it was justified.")
     now = database_now()
-    session.reviewed_at, session.reviewed_by, session.ends_at = now, by, min(session.ends_at, now)
+    session.reviewed_at = now
+    session.reviewed_by = by
+    session.ends_at = min(session.ends_at, now)
     session.save(update_fields=["reviewed_at", "reviewed_by", "ends_at", "review"])
     record_event(
         events.BREAK_GLASS_REVIEWED,
@@ -182,7 +190,9 @@ def may_review(person: Person, session: BreakGlass) -> PermissionResult:
             f"Your account may be a duplicate of {session.person.name} ({session.person.email}), who opened "
             f"this session: both have {match_label}. Another user must review it."
         )
-    return ALLOWED if may(person, ADMINISTER, session) else may(person, APPROVE, session.environment)
+    if may(person, ADMINISTER, session):
+        return ALLOWED
+    return may(person, APPROVE, session.environment)
 
 
 def get_unreviewed(organisation_id: UUID) -> QuerySet[BreakGlass]:
@@ -215,8 +225,7 @@ def _lock_organisation(organisation_id: UUID) -> Organisation:
 
 def _lock_session(session: BreakGlass) -> BreakGlass:
     """Lock the session's row, then reload it with its relations."""
-    locking_query: Iterable[BreakGlass] = BreakGlass.objects.select_for_update().filter(pk=session.pk)
-    list(locking_query)
+    list(BreakGlass.objects.select_for_update().filter(pk=session.pk))  # evaluated only to take the lock
     return get_sessions(session.organisation_id).get(pk=session.pk)
 
 
