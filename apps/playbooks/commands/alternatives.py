@@ -20,22 +20,32 @@ class Branch(NamedTuple):
 
 
 def list_branches(lines: Sequence[str]) -> list[Branch]:
-    """Return each line's branch. A branch lasts until the next option, or else until the next commented paragraph."""
+    """Return the branch that each line belongs to. Branches with the same `group` are alternatives to each other.
+
+    A comment such as `# Option 2` or `# or` starts another branch of a group. Any other comment starts a new group.
+    """
     branches: list[Branch] = []
-    branch, option = Branch(0, 0), None
+    branch = Branch(group=0, start=0)
+    option: Branch | None = None  # the branch of the code block's latest `# Option` comment
     for number, (line, starts_paragraph) in enumerate(_iter_lines(lines)):
-        label = OPTION_COMMENT_RE.match(line)
+        option_comment = OPTION_COMMENT_RE.match(line)
         if FENCE_RE.fullmatch(line):
-            branch, option = Branch(number, number), None
-        elif label and option and label[1].lower() not in "1a":
-            branches[option.start :] = [option] * (number - option.start)
-            branch = option = Branch(option.group, number)
-        elif label:
-            branch = option = Branch(number, number)
+            branch = Branch(group=number, start=number)
+            option = None
+        elif option_comment:
+            label = option_comment[1].lower()
+            if option is None or label in ("1", "a"):
+                branch = Branch(group=number, start=number)
+            else:
+                # Every line since the previous option belongs to it, whatever other comments came in between.
+                for earlier_number in range(option.start, number):
+                    branches[earlier_number] = option
+                branch = Branch(group=option.group, start=number)
+            option = branch
         elif OR_COMMENT_RE.match(line):
-            branch = Branch(branch.group, number)
+            branch = Branch(group=branch.group, start=number)
         elif starts_paragraph:
-            branch = Branch(number, number)
+            branch = Branch(group=number, start=number)
         branches.append(branch)
     return branches
 
@@ -44,5 +54,7 @@ def _iter_lines(lines: Sequence[str]) -> Iterator[tuple[str, bool]]:
     """Yield each stripped line, and whether it is a comment that follows a command or a blank line."""
     follows_comment = False
     for line in map(str.strip, lines):
-        yield line, line.startswith("#") and not follows_comment
-        follows_comment = line.startswith("#")
+        is_comment = line.startswith("#")
+        starts_paragraph = is_comment and not follows_comment
+        yield line, starts_paragraph
+        follows_comment = is_comment

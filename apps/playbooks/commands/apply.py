@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from itertools import islice
 
 from apps.playbooks.commands.coverage import CoveredStep
-from apps.playbooks.commands.offers import Fields, Offer
+from apps.playbooks.commands.offers import Fields, Offer, count_automated_commands
 from apps.playbooks.commands.remainder import cut_out, strip_caption
 from apps.playbooks.commands.risk import assess
 from apps.playbooks.commands.script import Script
@@ -19,6 +19,7 @@ from apps.playbooks.commands.shell import is_command
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 
 MAX_KEPT_NAME_LENGTH = 70
+COMMAND_PREFIX_LENGTH = 20  # enough to recognise a name that was cut from a command
 # Names that describe typing, clicking or looking, rather than what the action does.
 UNSUITABLE_NAME_RE = re.compile(
     r"(?:run|execute|type|enter|use|do|click|open|go|follow|choose|select|check|list|view|find|identify|get|ssh|log|or"
@@ -29,49 +30,59 @@ WORD_RE = re.compile(r"\w+")
 
 
 def apply_offer(name: str, markdown: str, offer: Offer) -> list[Fields]:
-    """Return the steps that replace the manual step for which `offer` was made."""
+    """Return the offer's automated steps, with manual steps for the instructions that they do not replace."""
     script = Script(markdown)
     automated_steps = [dict(step) for step in offer.steps]
     automated_steps[0]["replaces"] = _format_original(name, markdown, offer.covered_steps)
-    is_suitable = _is_suitable_name(name, script.commands)
+    can_reuse_name = _is_suitable_name(name, script.commands)
+
     steps = automated_steps
-    if offer.step_counts:
+    if offer.step_counts:  # the offer replaces individual commands, not the whole text
         texts = cut_out(markdown, script.commands, script.invocations, offer.step_counts)
-        if not _repeats_text(name, markdown) and (not is_suitable or " then " in name.lower()):
+        # An instruction that appears only in the name must not be lost, so it moves into the first text.
+        name_has_instruction = not can_reuse_name or " then " in name.lower()
+        if name_has_instruction and not _repeats_text(name, markdown):
             texts[0] = f"{strip_caption(name)}\n\n{texts[0]}".strip()
-        steps = _interleave(name if is_suitable else offer.title, texts, automated_steps, offer)
-    if is_suitable and len(steps) == len(offer.steps) and sum(map(bool, offer.step_counts.values())) <= 1:
+        subject = name if can_reuse_name else offer.title
+        steps = _interleave(subject, texts, automated_steps, offer)
+
+    is_fully_automated = len(steps) == len(offer.steps)
+    if can_reuse_name and is_fully_automated and count_automated_commands(offer.step_counts) <= 1:
         steps[0]["name"] = name
     return steps
 
 
 def remove_covered(covered: CoveredStep) -> list[Fields]:
-    """Return what remains of a nearby step without the commands that the action covers: a manual step or nothing."""
+    """Return a manual step for what remains of a step after its automated commands are removed, or an empty list."""
     script = covered.step.script
-    [text] = cut_out(script.markdown, script.commands, script.invocations, dict.fromkeys(covered.indexes, 0))
+    step_counts = dict.fromkeys(covered.indexes, 0)  # no steps take their place, so the text stays in one piece
+    [text] = cut_out(script.markdown, script.commands, script.invocations, step_counts)
     if not text and not _repeats_text(covered.step.name, script.markdown):
+        # The name may have an instruction of its own.
         text = strip_caption(covered.step.name)
     return [_build_manual_step(covered.step.name, "continued", text)] if text else []
 
 
 def _interleave(subject: str, texts: Sequence[str], automated_steps: Sequence[Fields], offer: Offer) -> list[Fields]:
     """Return the automated steps in the places of their commands, and a manual step for each text around them."""
-    counts = [count for _, count in sorted(offer.step_counts.items()) if count]
-    pending = iter(automated_steps)
+    # Each text is followed by the steps that replace one command, except for the last text.
+    counts = [count for _index, count in sorted(offer.step_counts.items()) if count]
+    counts.append(0)
+    remaining_steps = iter(automated_steps)
     steps: list[Fields] = []
-    for text, count in zip(texts, [*counts, 0], strict=True):
+    for text, count in zip(texts, counts, strict=True):
         if text:
-            steps.append(_build_manual_step(subject, "continued" if steps else "preparation", text))
-        steps += islice(pending, count)
+            suffix = "continued" if steps else "preparation"
+            steps.append(_build_manual_step(subject, suffix, text))
+        steps.extend(islice(remaining_steps, count))
     return steps
 
 
 def _format_original(name: str, markdown: str, covered_steps: Sequence[CoveredStep]) -> str:
     """Return the original text of the step and of those that it covers, in order."""
-    passages = {0: _format_passage(name, markdown)}
-    passages |= {
-        covered.offset: _format_passage(covered.step.name, covered.step.script.markdown) for covered in covered_steps
-    }
+    passages = {0: _format_passage(name, markdown)}  # keyed by position relative to this step
+    for covered in covered_steps:
+        passages[covered.offset] = _format_passage(covered.step.name, covered.step.script.markdown)
     return "\n\n".join(passages[offset] for offset in sorted(passages))
 
 
@@ -85,8 +96,12 @@ def _repeats_text(name: str, markdown: str) -> bool:
 
 
 def _is_suitable_name(name: str, commands: Sequence[str]) -> bool:
-    is_code = is_command(name) or (" " in name and any(command.startswith(name[:20]) for command in commands))
-    return 0 < len(name) <= MAX_KEPT_NAME_LENGTH and not is_code and not UNSUITABLE_NAME_RE.match(name)
+    """Return whether a manual step's name can also name its automated replacement."""
+    if not name or len(name) > MAX_KEPT_NAME_LENGTH or is_command(name):
+        return False
+    prefix = name[:COMMAND_PREFIX_LENGTH]
+    quotes_command = " " in name and any(command.startswith(prefix) for command in commands)
+    return not quotes_command and not UNSUITABLE_NAME_RE.match(name)
 
 
 def _build_manual_step(subject: str, suffix: str, text: str) -> Fields:

@@ -12,6 +12,8 @@ from rollback_portal.sdk.contract import CommandLine
 
 # Subcommands that look up a revision or wait for the result. An action does both itself.
 LOOKUP_SUBCOMMANDS = frozenset({"history", "log", "ls", "list", "releases", "status"})
+BACKWARD = -1
+FORWARD = 1
 
 
 @dataclass(frozen=True)
@@ -24,17 +26,20 @@ class CoveredStep:
 
 
 def iter_covered(script: Script, declaration: Declaration, replaced: Collection[int]) -> Iterator[int]:
-    """Yield the step's lookups, and the commands that the action covers if no other change lies in between."""
+    """Yield the indexes of the invocations that become unnecessary once an action replaces those in `replaced`.
+
+    These are read-only lookups, and changes that the action also makes, unless an unrelated change lies in between.
+    """
     programs = list_programs(declaration.provider)
-    yield from (
-        index
-        for index, invocation in enumerate(script.invocations)
-        if index not in script.changing and _is_lookup(invocation, programs)
-    )
+    for index, invocation in enumerate(script.invocations):
+        if index not in script.changing and _is_lookup(invocation, programs):
+            yield index
+
     command = declaration.command
+    change_indexes = script.changing.union(replaced)
     for direction in _list_directions(command):
-        is_adjacent = False
-        for index in sorted(script.changing.union(replaced))[::direction]:
+        is_adjacent = False  # True from a replaced invocation up to the next unrelated change
+        for index in sorted(change_indexes, reverse=direction == BACKWARD):
             invocation = script.invocations[index]
             if index in replaced:
                 is_adjacent = True
@@ -47,23 +52,36 @@ def iter_covered(script: Script, declaration: Declaration, replaced: Collection[
 def iter_covered_steps(
     script: Script, command: CommandLine, removed: Collection[int], surroundings: Surroundings
 ) -> Iterator[CoveredStep]:
-    """Yield the nearby steps with commands that the action covers. `removed` has those of its own step."""
+    """Yield the nearby steps with commands that the action makes unnecessary.
+
+    `removed` has the indexes of the invocations that it removes from `script`. An unrelated change between those and
+    the next step stops the search in that direction.
+    """
     for direction in _list_directions(command):
-        edge = max(removed) if direction > 0 else min(removed)
-        beyond = (script.invocations[index] for index in script.changing if (index - edge) * direction > 0)
-        if not any(_ends_coverage(invocation, command) for invocation in beyond):
-            steps = surroundings.after if direction > 0 else surroundings.before
+        if direction == FORWARD:
+            last_removed = max(removed)
+            intervening = [index for index in script.changing if index > last_removed]
+            steps = surroundings.after
+        else:
+            first_removed = min(removed)
+            intervening = [index for index in script.changing if index < first_removed]
+            steps = surroundings.before
+        if not any(_ends_coverage(script.invocations[index], command) for index in intervening):
             yield from _walk_steps(steps, command, direction)
 
 
 def _walk_steps(steps: Sequence[NearbyStep], command: CommandLine, direction: int) -> Iterator[CoveredStep]:
-    """Yield covered steps up to the first other change. A step without commands may change anything."""
+    """Yield the steps with commands that the action makes unnecessary, up to the first unrelated change.
+
+    `steps` are nearest first, and `direction` is BACKWARD (-1) or FORWARD (1).
+    """
     for distance, step in enumerate(steps, start=1):
+        # A pinned step must stay as it is, and a step without commands may change anything.
         if step.is_pinned or not step.script.invocations:
             return
         covered: set[int] = set()
         has_ended = False
-        for index in sorted(step.script.changing)[::direction]:
+        for index in sorted(step.script.changing, reverse=direction == BACKWARD):
             invocation = step.script.invocations[index]
             if is_covered(invocation, command):
                 covered.add(index)
@@ -71,24 +89,25 @@ def _walk_steps(steps: Sequence[NearbyStep], command: CommandLine, direction: in
                 has_ended = True
                 break
         if covered:
-            yield CoveredStep(distance * direction, step, frozenset(covered))
+            yield CoveredStep(offset=distance * direction, step=step, indexes=frozenset(covered))
         if has_ended:
             return
 
 
 def _list_directions(command: CommandLine) -> list[int]:
-    """Return -1 for earlier commands and 1 for later ones. A restart covers only what prepares it."""
+    """Return where to look for commands that the action makes unnecessary. For a restart, only earlier ones count."""
     if not command.covers:
         return []
-    return [-1] if command.also_restarts else [-1, 1]
+    return [BACKWARD] if command.also_restarts else [BACKWARD, FORWARD]
 
 
 def _ends_coverage(invocation: Invocation, command: CommandLine) -> bool:
-    """Git commands before a restart do not, because they do not need the service to be stopped."""
+    """Return True unless it is a Git command before a restart, which does not need the service to be stopped."""
     return not (command.also_restarts and invocation.text.startswith("git "))
 
 
 def _is_lookup(invocation: Invocation, programs: Collection[str]) -> bool:
-    words = invocation.pipeline[0] if invocation.pipeline else ()
-    is_plain = bool(words) and words[0] in programs and not invocation.is_conditional
-    return is_plain and not LOOKUP_SUBCOMMANDS.isdisjoint(words)
+    """Return whether the invocation unconditionally runs one of `programs` with a subcommand such as `status`."""
+    if invocation.program not in programs or invocation.is_conditional:
+        return False
+    return any(word in LOOKUP_SUBCOMMANDS for word in invocation.words)

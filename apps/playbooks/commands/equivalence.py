@@ -41,45 +41,60 @@ IMAGE_EDIT_RE = re.compile(
 
 
 def is_equivalent(script: Script, index: int, surroundings: Surroundings) -> bool:
-    """Return whether the action that the invocation at `index` matches can replace it."""
+    """Return whether the script's invocation at `index` can safely be replaced by the action that it matches."""
     match = script.matches[index]
     command = match.declaration.command
     known_options = COMMON_OPTIONS.union(command.ignored_options.split())
-    if script.invocations[index].is_conditional or not known_options.issuperset(match.other_options):
+    has_unknown_options = any(option not in known_options for option in match.other_options)
+    if script.invocations[index].is_conditional or has_unknown_options:
         return False
     if command.runs_script and not _is_plain_script(script, index, surroundings):
         return False
-    if command.also_restarts and (
-        _is_stopped_again(script, index) or not _changes_release(script, index, surroundings)
-    ):
-        return False
+    if command.also_restarts:
+        # Such a command only rolls back if it starts another release and leaves it running.
+        if _is_stopped_again(script, index):
+            return False
+        if not _changes_release(script, index, surroundings):
+            return False
+
     depends_on_directory = command.runs_script or command.also_restarts
-    return not (depends_on_directory and _enters_scratch_directory(_list_earlier(script, index, surroundings)))
+    if not depends_on_directory:
+        return True
+    return not _enters_scratch_directory(_list_earlier(script, index, surroundings))
 
 
 def have_same_subject(script: Script, index: int, other_index: int) -> bool:
     """Return whether one action does the work of both invocations, such as two ways to roll back one workload."""
-    match, other = script.matches[index], script.matches[other_index]
+    match = script.matches[index]
+    other = script.matches[other_index]
     if match.declaration.provider is not other.declaration.provider:
         return False
     if script.invocations[index].wrapper != script.invocations[other_index].wrapper:
         return False
     if match.other_options != other.other_options:
         return False
-    differences = {
-        name for name in match.values.keys() & other.values.keys() if match.values[name] != other.values[name]
-    }
+
+    compared_fields = match.values.keys() & other.values.keys()
     if match.declaration.action.serves_traffic:
-        differences -= REVISION_FIELDS | (set(_iter_listed_fields(match)) & set(_iter_listed_fields(other)))
-    return not differences
+        # A rollback uses the incident's target revision, and its connection can list several workloads.
+        list_fields = set(_iter_listed_fields(match)) & set(_iter_listed_fields(other))
+        compared_fields -= REVISION_FIELDS | list_fields
+    return all(match.values[name] == other.values[name] for name in compared_fields)
 
 
 def _iter_listed_fields(match: Match) -> Iterator[str]:
-    """Yield the fields of which one command, and so one connection, can name several, such as workloads."""
+    """Yield the command's fields that can have several values, such as workloads, and those derived from them."""
     command = match.declaration.command
-    repeated = [name for argument in command.pipeline[0] if argument.is_repeated for name in argument.fields]
-    yield from repeated
-    yield from (name for name, pattern in command.values.items() if any(f"{{{part}}}" in pattern for part in repeated))
+    repeated_fields: list[str] = []
+    for argument in command.pipeline[0]:
+        if argument.is_repeated:
+            repeated_fields.extend(argument.fields)
+    yield from repeated_fields
+
+    placeholders = ["{" + name + "}" for name in repeated_fields]
+    for derived_name, pattern in command.values.items():
+        if any(placeholder in pattern for placeholder in placeholders):
+            yield derived_name
 
 
 def _list_earlier(script: Script, index: int, surroundings: Surroundings) -> list[Invocation]:
@@ -88,19 +103,24 @@ def _list_earlier(script: Script, index: int, surroundings: Surroundings) -> lis
 
 
 def _is_plain_script(script: Script, index: int, surroundings: Surroundings) -> bool:
-    """Return whether a script is named after a change, and takes neither options nor environment variables.
+    """Return whether the invocation runs a script named after a change, without options or environment variables.
 
     If a nearby step runs it with options, the call without them may be a preview.
     """
     match = script.matches[index]
-    if any(ASSIGNMENT_RE.match(invocation.text) for invocation in script.invocations[: index + 1]):
+    invocations_so_far = script.invocations[: index + 1]
+    if any(ASSIGNMENT_RE.match(invocation.text) for invocation in invocations_so_far):
         return False
-    scripts = [script, *(step.script for step in (*surroundings.before, *surroundings.after))]
-    calls = (other for nearby in scripts for other in nearby.matches.values() if other.values == match.values)
-    if any(call.other_options for call in calls):
-        return False
-    name = script.invocations[index].pipeline[0][-1]
-    return bool(CHANGING_SCRIPT_RE.fullmatch(re.sub(r"[^a-z0-9]+", "-", name.lower())))
+
+    nearby_scripts = [step.script for step in (*surroundings.before, *surroundings.after)]
+    for candidate in [script, *nearby_scripts]:
+        for call in candidate.matches.values():
+            if call.values == match.values and call.other_options:
+                return False
+
+    script_name = script.invocations[index].words[-1]
+    slug = re.sub(r"[^a-z0-9]+", "-", script_name.lower())
+    return bool(CHANGING_SCRIPT_RE.fullmatch(slug))
 
 
 def _enters_scratch_directory(invocations: Sequence[Invocation]) -> bool:
@@ -109,19 +129,20 @@ def _enters_scratch_directory(invocations: Sequence[Invocation]) -> bool:
     for invocation in invocations:
         if NEW_CHECKOUT_RE.match(invocation.text):
             return True
-        words = invocation.pipeline[0] if invocation.pipeline else ()
-        if len(words) < 2:
+        if len(invocation.words) < 2:  # no argument
             continue
-        program, path = words[0], words[-1].rstrip("/")
-        if program in ("mkdir", "cp", "rsync"):
+        path = invocation.words[-1].rstrip("/")
+        if invocation.program in ("mkdir", "cp", "rsync"):
             created.add(path)
-        elif program in ("cd", "pushd") and (path in created or SCRATCH_DIRECTORY_RE.match(path)):
-            return True
+        elif invocation.program in ("cd", "pushd"):
+            is_scratch = path in created or SCRATCH_DIRECTORY_RE.match(path)
+            if is_scratch:
+                return True
     return False
 
 
 def _is_stopped_again(script: Script, index: int) -> bool:
-    """Return whether the step ends by taking down what it starts, as a drill does."""
+    """Return whether `docker compose down` follows the invocation at `index`, as it does in a drill."""
     return any(
         command.text.startswith("docker compose down")
         for invocation in script.invocations[index + 1 :]
@@ -133,8 +154,9 @@ def _changes_release(script: Script, index: int, surroundings: Surroundings) -> 
     """Return whether an image, a tag or the checkout has changed since the services were last started."""
     if _shows_release_change(script, range(index + 1)):
         return True
-    for step in surroundings.before:
-        if any(match.declaration.command.also_restarts for match in step.script.matches.values()):
+    for step in surroundings.before:  # nearest first
+        restarts_services = any(match.declaration.command.also_restarts for match in step.script.matches.values())
+        if restarts_services:
             return False
         if _shows_release_change(step.script, range(len(step.script.invocations))):
             return True
@@ -144,16 +166,24 @@ def _changes_release(script: Script, index: int, surroundings: Surroundings) -> 
 
 
 def _shows_release_change(script: Script, indexes: range) -> bool:
+    """Return whether the step's prose, or its invocations at `indexes`, change an image, a tag or the checkout."""
     texts = [script.invocations[index].text for index in indexes]
-    if _describes_image_edit(script.markdown, script) or any(map(RELEASE_VARIABLE_RE.search, texts)):
+    sets_release_variable = any(RELEASE_VARIABLE_RE.search(text) for text in texts)
+    if sets_release_variable or _describes_image_edit(script.markdown, script):
         return True
-    commands = (command for text in texts for command in parse(text) if not command.is_read_only)
-    return any(RELEASE_CHANGE_RE.match(command.text) for command in commands)
+    for text in texts:
+        if any(RELEASE_CHANGE_RE.match(command.text) for command in parse(text) if not command.is_read_only):
+            return True
+    return False
 
 
 def _describes_image_edit(text: str, script: Script) -> bool:
     """Return whether the text, apart from the script's commands, tells the reader to change an image or a tag."""
     for command in script.commands:
         text = text.replace(command, "")
-    lead_ins = (text[: edit.start()][-MAX_LEAD_IN_LENGTH:] for edit in IMAGE_EDIT_RE.finditer(text))
-    return not all(map(PROHIBITION_RE.search, lead_ins))
+    for edit in IMAGE_EDIT_RE.finditer(text):
+        preceding_text = text[: edit.start()]
+        is_prohibited = PROHIBITION_RE.search(preceding_text[-MAX_LEAD_IN_LENGTH:])  # such as "do not change"
+        if not is_prohibited:
+            return True
+    return False

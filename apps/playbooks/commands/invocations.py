@@ -41,54 +41,87 @@ class Invocation:
     is_conditional: bool = False
     wrapper: str = ""
 
+    @property
+    def words(self) -> Words:
+        """The words of the pipeline's first command."""
+        return self.pipeline[0] if self.pipeline else ()
+
+    @property
+    def program(self) -> str:
+        """The program that the pipeline's first command runs, or "" if there is none."""
+        return self.words[0] if self.words else ""
+
 
 def split_invocations(lines: Sequence[str]) -> list[Invocation]:
     """Split logical command lines at `&&`, `||` and `;`."""
     invocations: list[Invocation] = []
-    depth = 0
+    block_depth = 0  # the number of open shell blocks, such as `if` and `for`
     for index, line in enumerate(lines):
-        for invocation in _split_line(line, index) if len(line) <= MAX_LINE_LENGTH else [Invocation(line, (), index)]:
-            keyword = invocation.text.partition(" ")[0]
-            depth = max(0, depth + (keyword in BLOCK_OPENERS) - (keyword in BLOCK_CLOSERS))
-            invocations += [
-                replace(inner, is_conditional=inner.is_conditional or depth > 0) for inner in _unwrap(invocation)
-            ]
+        if len(line) > MAX_LINE_LENGTH:
+            line_invocations = [Invocation(text=line, pipeline=(), line=index)]  # left unparsed
+        else:
+            line_invocations = list(_split_line(line, index))
+        for invocation in line_invocations:
+            keyword, _, _ = invocation.text.partition(" ")
+            if keyword in BLOCK_OPENERS:
+                block_depth += 1
+            elif keyword in BLOCK_CLOSERS and block_depth > 0:
+                block_depth -= 1
+            for inner in _unwrap(invocation):
+                is_conditional = inner.is_conditional or block_depth > 0
+                invocations.append(replace(inner, is_conditional=is_conditional))
     return invocations
 
 
 def join_invocations(invocations: Sequence[Invocation]) -> str:
     """Return the command line that runs these invocations, which come from the same line."""
-    script = " && ".join(invocation.text for invocation in invocations)
-    wrappers = {invocation.wrapper for invocation in invocations}
-    if len(wrappers) > 1:
+    wrappers = {invocation.wrapper for invocation in invocations}  # such as `ssh web1`, or "" for none
+    if len(wrappers) > 1:  # wrap each invocation separately
         return " && ".join(join_invocations([invocation]) for invocation in invocations)
-    return f"{invocations[0].wrapper} {shlex.quote(script)}" if invocations[0].wrapper else script
+    wrapper = invocations[0].wrapper
+    script = " && ".join(invocation.text for invocation in invocations)
+    return f"{wrapper} {shlex.quote(script)}" if wrapper else script
 
 
 def _split_line(line: str, index: int) -> Iterator[Invocation]:
-    pipeline: list[list[str]] = [[]]
-    start, end, previous_operator = 0, 0, ""
-    for token in TOKEN_RE.finditer(f"{line}\n"):
-        operator = token["operator"]
+    """Yield an invocation for each pipeline in the command line whose index is `index`."""
+    pipeline: list[list[str]] = [[]]  # the words of each command in the current pipeline
+    start = end = 0  # the current pipeline's span in `line`
+    previous_operator = ""
+    for token in TOKEN_RE.finditer(f"{line}\n"):  # the newline ends the last pipeline
         if token["comment"]:
             continue
-        if operator in (None, "|", "<"):
-            start, end = start if any(pipeline) else token.start(), token.end()
+        operator = token["operator"]
+        has_words = any(pipeline)
+        ends_pipeline = operator not in (None, "|", "<")
+        if ends_pipeline:
+            if has_words:
+                commands = tuple(_strip_prefixes(words) for words in pipeline)
+                is_conditional = previous_operator == "||" or operator == "||"
+                yield Invocation(line[start:end], commands, index, is_conditional)
+            pipeline = [[]]
+            previous_operator = operator
+            continue
+
+        if not has_words:
+            start = token.start()
+        end = token.end()
         if token["word"]:
             pipeline[-1].append(QUOTED_RE.sub(_unquote, token["word"]))
         elif operator == "|":
             pipeline.append([])
         elif operator == "<":
-            pipeline.insert(0, ["cat"])  # input from a file is a pipeline too
-        elif operator:
-            if any(pipeline):
-                is_conditional = "||" in (previous_operator, operator)
-                yield Invocation(line[start:end], tuple(map(_strip_prefixes, pipeline)), index, is_conditional)
-            pipeline, previous_operator = [[]], operator
+            pipeline.insert(0, ["cat"])  # input from a file is treated as `cat FILE | command`
 
 
 def _unquote(match: re.Match[str]) -> str:
-    return match[0][1:] if match.lastindex is None else match[2] or (match[1] or "").replace('\\"', '"')
+    """Return the literal text of a matched quoted string or backslash escape."""
+    double_quoted, single_quoted = match.group(1, 2)
+    if double_quoted is not None:
+        return double_quoted.replace('\\"', '"')
+    if single_quoted is not None:
+        return single_quoted
+    return match.group().removeprefix("\\")
 
 
 def _strip_prefixes(words: list[str]) -> Words:
@@ -97,23 +130,33 @@ def _strip_prefixes(words: list[str]) -> Words:
     while index < len(words):
         word = words[index]
         is_wrapper_option = index > 0 and word.startswith("-")
-        if " ".join(words[index : index + 2]) in WRAPPERS or (is_wrapper_option and word in ("-u", "--user")):
+        is_two_word_wrapper = " ".join(words[index : index + 2]) in WRAPPERS
+        is_option_with_value = is_wrapper_option and word in ("-u", "--user")
+        is_prefix = word in WRAPPERS or word in KEYWORDS or ASSIGNMENT_RE.match(word)
+        if is_two_word_wrapper or is_option_with_value:
             index += 2
-        elif word in WRAPPERS or word in KEYWORDS or ASSIGNMENT_RE.match(word) or is_wrapper_option:
+        elif is_prefix or is_wrapper_option:
             index += 1
         else:
-            return (word.rpartition("/")[2].partition("@")[0].removesuffix(".exe"), *words[index + 1 :])
+            _directory, _, filename = word.rpartition("/")
+            program, _, _version = filename.partition("@")
+            return (program.removesuffix(".exe"), *words[index + 1 :])
     return ()
 
 
 def _unwrap(invocation: Invocation) -> list[Invocation]:
     """Return the commands in the quoted script of `ssh HOST "…"` or `sh -c "…"`, or else the invocation itself."""
-    words = invocation.pipeline[0] if len(invocation.pipeline) == 1 else ()
-    if len(words) < 3 or words[0] not in SCRIPT_RUNNERS or " " not in words[-1]:
+    if len(invocation.pipeline) != 1 or invocation.program not in SCRIPT_RUNNERS:
         return [invocation]
-    *_, script = TOKEN_RE.finditer(invocation.text)
-    wrapper = invocation.text[: script.start()].strip()
-    return [
+    *wrapper_words, script = invocation.words
+    has_host_or_option = len(wrapper_words) > 1
+    if not has_host_or_option or " " not in script:
+        return [invocation]
+
+    script_token = list(TOKEN_RE.finditer(invocation.text))[-1]
+    wrapper = invocation.text[: script_token.start()].strip()
+    inner_invocations = [
         replace(inner, wrapper=wrapper, is_conditional=inner.is_conditional or invocation.is_conditional)
-        for inner in _split_line(words[-1], invocation.line)
-    ] or [invocation]
+        for inner in _split_line(script, invocation.line)
+    ]
+    return inner_invocations or [invocation]

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from functools import cache
+from itertools import chain
 
 from apps.deployments.connection_roles import READ_ONLY_ROLES
 from apps.playbooks.commands.invocations import Invocation, Words
@@ -59,30 +60,39 @@ class Match:
 
 
 def list_declarations(providers: Iterable[Provider]) -> list[Declaration]:
-    """Return the providers' command lines, each for the connection role that an offer uses."""
+    """Return the command lines of all actions. One that names no role gets the action's first writable role."""
     declarations = []
     for provider in providers:
         for action in provider.actions:
             roles = [role for role in provider.roles if role not in READ_ONLY_ROLES and provider.offers(role, action)]
-            declarations += [
-                Declaration(provider, command.role or roles[0], action, command) for command in action.commands if roles
-            ]
+            if not roles:
+                continue
+            for command in action.commands:
+                declarations.append(Declaration(provider, command.role or roles[0], action, command))
     return declarations
+
+
+def _list_program_names(command: CommandLine) -> list[str]:
+    """Return the alternative names of the program that a command line starts with."""
+    program_argument = command.pipeline[0][0]
+    return program_argument.pattern.split("|")
 
 
 @cache
 def _index_declarations() -> Mapping[str, list[Declaration]]:
+    """Return the installed providers' command lines by program name, preferred ones first."""
+    declarations = list_declarations(list_providers())
+    declarations.sort(key=lambda declaration: declaration.command.preferred, reverse=True)
     by_program = defaultdict(list)
-    for declaration in sorted(list_declarations(list_providers()), key=lambda other: not other.command.preferred):
-        for program in declaration.command.pipeline[0][0].pattern.split("|"):
+    for declaration in declarations:
+        for program in _list_program_names(declaration.command):
             by_program[program].append(declaration)
     return dict(by_program)
 
 
 def iter_matches(invocation: Invocation) -> Iterator[Match]:
     """Yield a match for each installed declaration that fits, preferred ones first."""
-    program = invocation.pipeline[0][0] if invocation.pipeline and invocation.pipeline[0] else ""
-    for declaration in _index_declarations().get(program, ()):
+    for declaration in _index_declarations().get(invocation.program, ()):
         command = declaration.command
         parsed = _match_pipeline(command.pipeline, command.switches.split(), invocation.pipeline)
         if parsed is not None and is_allowed(command, {**parsed.captures, **parsed.other_options}):
@@ -91,35 +101,43 @@ def iter_matches(invocation: Invocation) -> Iterator[Match]:
 
 def list_provider_names(declaration: Declaration) -> list[str]:
     """Return the names of all providers that declare the same command for the action, as code hosts do for Git."""
-    candidates = _index_declarations()[declaration.command.pipeline[0][0].pattern.partition("|")[0]]
-    key = (declaration.use, declaration.command.template)
-    return list(
-        dict.fromkeys(other.provider.name for other in candidates if (other.use, other.command.template) == key)
-    )
+    program = _list_program_names(declaration.command)[0]
+    names = [
+        other.provider.name
+        for other in _index_declarations()[program]
+        if other.use == declaration.use and other.command.template == declaration.command.template
+    ]
+    return list(dict.fromkeys(names))
 
 
 def list_programs(provider: Provider) -> set[str]:
     """Return the programs that the provider's command lines run."""
     commands = (command for action in provider.actions for command in action.commands)
-    return {program for command in commands for program in command.pipeline[0][0].pattern.split("|")}
+    return {program for command in commands for program in _list_program_names(command)}
 
 
 def is_covered(invocation: Invocation, command: CommandLine) -> bool:
     """Return whether the action that replaces `command` makes the invocation unnecessary."""
-    words = [word.partition("=")[0] for words in invocation.pipeline for word in words]
-    # A refspec with a colon deletes a branch, or updates another one, such as a branch that deploys.
-    is_other_push = "push" in words and any(word == "-f" or word.startswith("+") or ":" in word for word in words)
-    if is_other_push or invocation.is_conditional or not UNCOVERED_OPTIONS.isdisjoint(words):
+    words = [word.partition("=")[0] for word in chain.from_iterable(invocation.pipeline)]  # without option values
+    if "push" in words:
+        is_forced = any(word == "-f" or word.startswith("+") for word in words)
+        # A refspec with a colon deletes a branch, or updates another one, such as a branch that deploys.
+        targets_other_branch = any(":" in word for word in words)
+        if is_forced or targets_other_branch:
+            return False
+    if invocation.is_conditional or any(word in UNCOVERED_OPTIONS for word in words):
         return False
     return any(_match_pipeline(parse_template(template), (), invocation.pipeline) for template in command.covers)
 
 
 def is_allowed(command: CommandLine, values: Mapping[str, Sequence[str]]) -> bool:
-    """Return whether the given values satisfy the command's `only` and `unless`, and do not ask for a dry run."""
+    """Return whether the values match every glob in `command.only`, none in `command.unless`, and are no dry run."""
+    for name, globs in command.only.items():
+        if not _match_globs(values.get(name, ()), globs):
+            return False
     exclusions = {**DRY_RUN_OPTIONS, **command.unless}
-    return all(_match_globs(values.get(name, ()), globs) for name, globs in command.only.items()) and not any(
-        values.get(name) and _match_globs(values[name], globs) for name, globs in exclusions.items()
-    )
+    is_excluded = any(_match_globs(values[name], globs) for name, globs in exclusions.items() if values.get(name))
+    return not is_excluded
 
 
 def _match_globs(values: Sequence[str], globs: str) -> bool:
@@ -128,33 +146,49 @@ def _match_globs(values: Sequence[str], globs: str) -> bool:
 
 def match_pattern(pattern: str, word: str) -> dict[str, str] | None:
     """Return the fields of a pattern such as `{deployment}=100` in a word, or None if the word does not fit."""
-    prefix, *parts = FIELD_RE.split(pattern)
-    if not parts:
-        return {} if word.lower() in pattern.lower().split("|") else None
-    if not (word.startswith(prefix) and word.endswith(parts[-1])):
+    parts = FIELD_RE.split(pattern)  # literal text alternates with field names
+    literals = parts[::2]
+    names = parts[1::2]
+    if not names:
+        alternatives = pattern.lower().split("|")
+        return {} if word.lower() in alternatives else None
+
+    prefix, *separators, suffix = literals
+    if not (word.startswith(prefix) and word.endswith(suffix)):
         return None
-    remainder = word[len(prefix) : len(word) - len(parts[-1])]
+    remainder = word[len(prefix) : len(word) - len(suffix)]
+    *leading_names, last_name = names
     values = {}
-    for name, separator in zip(parts[:-2:2], parts[1:-2:2], strict=True):
+    for name, separator in zip(leading_names, separators, strict=True):
         values[name], has_separator, remainder = remainder.partition(separator)
         if not has_separator:
             return None
-    values[parts[-2]] = remainder
-    return values if all(value or name.endswith(".value") for name, value in values.items()) else None
+    values[last_name] = remainder
+
+    # Only the value of a key-value pair may be empty.
+    required_names = [name for name in names if not name.endswith(".value")]
+    return values if all(values[name] for name in required_names) else None
 
 
 def _derive_values(command: CommandLine, captures: Captures) -> Captures:
-    """Add the values that the declaration builds from fields: one for each value of a repeated field."""
+    """Return the captured values, plus those that the command's patterns derive from them.
+
+    A pattern that uses a repeated field yields one value per repetition.
+    """
     values = dict(captures)
     for name, pattern in command.values.items():
-        sources = [captures.get(source.partition(":")[0], []) for source in FIELD_RE.findall(pattern)]
-        if name not in values and all(sources):
-            count = max(map(len, sources), default=1)
+        # A placeholder is `{field}` or `{field:conversion}`.
+        source_names = [placeholder.partition(":")[0] for placeholder in FIELD_RE.findall(pattern)]
+        has_all_sources = all(captures.get(source) for source in source_names)
+        if name not in values and has_all_sources:
+            count = max((len(captures[source]) for source in source_names), default=1)
             values[name] = [_fill_pattern(pattern, captures, index) for index in range(count)]
     return values
 
 
 def _fill_pattern(pattern: str, captures: Captures, index: int) -> str:
+    """Replace each `{field}` or `{field:slug}` with the field's value at `index`, or its last value if it has fewer."""
+
     def fill(field_match: re.Match[str]) -> str:
         name, _, conversion = field_match[1].partition(":")
         value = captures[name][min(index, len(captures[name]) - 1)]
@@ -166,64 +200,100 @@ def _fill_pattern(pattern: str, captures: Captures, index: int) -> str:
 def _match_pipeline(
     template: Sequence[Sequence[Argument]], switches: Sequence[str], pipeline: Sequence[Words]
 ) -> ParsedArguments | None:
-    filters = pipeline[len(template) :]
-    if len(pipeline) < len(template) or not all(words and words[0] in OUTPUT_FILTERS for words in filters):
+    """Return the arguments of a pipeline that fits the template, or None. Filters such as `| jq` may follow."""
+    if len(pipeline) < len(template):
+        return None
+    extra_commands = pipeline[len(template) :]
+    only_filters_follow = all(words and words[0] in OUTPUT_FILTERS for words in extra_commands)
+    if not only_filters_follow:
         return None
     parsed = ParsedArguments()
-    commands = zip(template, pipeline, strict=False)
-    return parsed if all(_match_words(arguments, switches, words, parsed) for arguments, words in commands) else None
+    for arguments, words in zip(template, pipeline, strict=False):
+        is_match = _match_words(arguments, switches, words, parsed)
+        if not is_match:
+            return None
+    return parsed
 
 
 def _match_words(arguments: Sequence[Argument], switches: Sequence[str], words: Words, parsed: ParsedArguments) -> bool:
-    """Match one command of a pipeline, adding its values to `parsed`.
+    """Return whether one command's words fit the template's `arguments`, and add their values to `parsed`.
 
-    An undeclared option takes the next word as its value, unless that is an option or a subcommand.
+    `switches` are options without a value that are ignored.
     """
     options = [argument for argument in arguments if argument.names]
     positionals = [argument for argument in arguments if not argument.names]
-    subcommands = {
-        word for argument in positionals if not argument.fields for word in argument.pattern.lower().split("|")
-    }
-    missing = {option for option in options if not option.is_optional}
+    missing_options = {option for option in options if not option.is_optional}
     operands: list[str] = []
-    pending = list(reversed(words))
+    pending = deque(words)
     while pending:
-        word = pending.pop()
-        name, has_value, value = word.partition("=")
-        candidates = [option for option in options if name in option.names]
+        word = pending.popleft()
         if not word.startswith("-"):
             operands.append(word)
-        elif word == "-h" and not pending:
+            continue
+        if word == "-h" and not pending:  # without a value, it asks for help
             return False
-        elif candidates:
-            value = value if has_value or not (candidates[0].pattern and pending) else pending.pop()
-            if not _match_option(candidates, value, parsed):
+
+        name, equals_sign, value = word.partition("=")
+        may_take_next_word = not equals_sign and bool(pending)
+        declared_options = [option for option in options if name in option.names]
+        if declared_options:
+            expects_value = bool(declared_options[0].pattern)
+            if may_take_next_word and expects_value:
+                value = pending.popleft()
+            is_match = _match_option(declared_options, value, parsed)
+            if not is_match:
                 return False
-            missing -= set(candidates)
+            missing_options -= set(declared_options)
         elif name not in switches:
-            is_followed_by_value = bool(pending) and not (
-                pending[-1].startswith("-") or pending[-1].lower() in subcommands
-            )
-            is_consumed = is_followed_by_value and not has_value and name not in DRY_RUN_OPTIONS
-            parsed.other_options[name].append(pending.pop() if is_consumed else value)
-    return not missing and _match_operands(positionals, operands, parsed)
+            if may_take_next_word and _is_option_value(name, pending[0], positionals):
+                value = pending.popleft()
+            parsed.other_options[name].append(value)
+
+    if missing_options:
+        return False
+    return _match_operands(positionals, operands, parsed)
+
+
+def _is_option_value(option_name: str, next_word: str, positionals: Sequence[Argument]) -> bool:
+    """Return whether the word after an undeclared option is its value, rather than another option or a subcommand."""
+    if option_name in DRY_RUN_OPTIONS or next_word.startswith("-"):
+        return False
+    subcommand_patterns = [argument.pattern.lower() for argument in positionals if not argument.fields]
+    is_subcommand = any(next_word.lower() in pattern.split("|") for pattern in subcommand_patterns)
+    return not is_subcommand
 
 
 def _match_option(candidates: Sequence[Argument], value: str, parsed: ParsedArguments) -> bool:
-    if not candidates[0].pattern:
+    """Return whether an option's value fits one of its declarations, and add the captured fields to `parsed`."""
+    if not candidates[0].pattern:  # the option takes no value
         return True
-    entries = value.split(",")  # `a:1,b:2` is two entries, but `a:1,2` is one
-    is_list = candidates[-1].is_repeated and all(match_pattern(candidates[-1].pattern, entry) for entry in entries)
-    return all(
-        any(_capture(option, entry, parsed) for option in candidates) for entry in (entries if is_list else [value])
-    )
+    last_candidate = candidates[-1]
+    entries = value.split(",")
+    # Commas separate entries only if every entry fits: `a:1,b:2` is two entries, but `a:1,2` is one.
+    is_list = last_candidate.is_repeated and all(match_pattern(last_candidate.pattern, entry) for entry in entries)
+    if not is_list:
+        entries = [value]
+    for entry in entries:
+        is_captured = any(_capture(option, entry, parsed) for option in candidates)
+        if not is_captured:
+            return False
+    return True
 
 
 def _match_operands(positionals: Sequence[Argument], operands: Sequence[str], parsed: ParsedArguments) -> bool:
+    """Return whether the operands fit the positional arguments in order, and add the captured fields to `parsed`."""
     index = 0
     for position, argument in enumerate(positionals):
-        start, end = index, len(operands) - sum(not later.is_optional for later in positionals[position + 1 :])
-        while index < end and (argument.is_repeated or index == start) and _capture(argument, operands[index], parsed):
+        start = index
+        # Leave one operand for each required argument that follows.
+        later_required = [later for later in positionals[position + 1 :] if not later.is_optional]
+        end = len(operands) - len(later_required)
+        if not argument.is_repeated:
+            end = min(end, start + 1)
+        while index < end:
+            is_captured = _capture(argument, operands[index], parsed)
+            if not is_captured:
+                break
             index += 1
         if index == start and not argument.is_optional:
             return False
@@ -231,7 +301,10 @@ def _match_operands(positionals: Sequence[Argument], operands: Sequence[str], pa
 
 
 def _capture(argument: Argument, word: str, parsed: ParsedArguments) -> bool:
+    """Add the word's fields to `parsed` and return True, or return False if it does not fit the argument."""
     values = match_pattern(argument.pattern, word)
-    for name, value in (values or {}).items():
+    if values is None:
+        return False
+    for name, value in values.items():
         parsed.captures[name].append(value)
-    return values is not None
+    return True

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import islice
 from typing import Any
 
 from apps.playbooks.commands.alternatives import Branch
@@ -71,19 +71,19 @@ class _Selection:
 
 
 def find_offers(markdown: str, surroundings: Surroundings = NO_SURROUNDINGS) -> list[Offer]:
-    """Return an offer for each action that does what commands in the text do, rollbacks first."""
+    """Return an offer for each provider action that can replace commands in the instructions, rollbacks first."""
     if len(markdown) > MAX_REPLACED_LENGTH:
         return []
     script = Script(markdown)
     if not script.matches:
         return _find_url_checks(script)
-    by_use: dict[str, dict[int, Match]] = {}
+    matches_by_action: dict[str, dict[int, Match]] = defaultdict(dict)
     for index, match in script.matches.items():
         if is_equivalent(script, index, surroundings):
-            by_use.setdefault(match.declaration.use, {})[index] = match
-    offers = [build_offer(script, matches, surroundings) for matches in by_use.values()]
+            matches_by_action[match.declaration.use][index] = match
+    offers = [build_offer(script, matches, surroundings) for matches in matches_by_action.values()]
     complete_offers = [offer for offer in offers if not _leaves_possible_alternative(script, offer)]
-    return sorted(complete_offers, key=lambda offer: not offer.rolls_back)
+    return sorted(complete_offers, key=lambda offer: offer.rolls_back, reverse=True)
 
 
 def has_rollback_command(markdown: str) -> bool:
@@ -92,63 +92,87 @@ def has_rollback_command(markdown: str) -> bool:
 
 
 def build_offer(script: Script, matches: Mapping[int, Match], surroundings: Surroundings) -> Offer:
-    """Build the offer for the matches of one action. It also replaces their alternatives, which must not run too."""
+    """Build the offer to replace the commands that match one action. `matches` is keyed by invocation index."""
     selection = _select_steps(script, matches)
-    replaced = [matches[index] for index in selection.step_counts]
-    first = replaced[0]
-    declaration = first.declaration
+    replaced_matches = [matches[index] for index in selection.step_counts]
+    first_match = replaced_matches[0]
+    declaration = first_match.declaration
+
+    # Alternatives must not run as well, and covered commands become unnecessary. No steps take their place.
     alternatives = _list_marked_alternatives(script, selection.step_counts)
     covered = iter_covered(script, declaration, selection.step_counts)
-    step_counts = dict.fromkeys([*covered, *alternatives], 0) | selection.step_counts
-    changes = sorted(script.changing.intersection(step_counts).union(selection.step_counts))
+    dropped_indexes = [*covered, *alternatives]
+    step_counts = dict.fromkeys(dropped_indexes, 0) | selection.step_counts
+    dropped_changes = script.changing.intersection(dropped_indexes)
+    changes = sorted(dropped_changes.union(selection.step_counts))
     covered_steps = _limit_length(script, iter_covered_steps(script, declaration.command, changes, surroundings))
-    notes = list(_iter_notes(replaced))
+
+    notes = list(_iter_notes(replaced_matches))
     if alternatives:
-        notes.append(f"The alternative that begins with “{script.invocations[alternatives[0]].text[:60]}” is removed.")
-    notes += (f"It also replaces the commands that it covers in “{other.step.name}”." for other in covered_steps)
+        first_alternative = script.invocations[alternatives[0]]
+        notes.append(f"The alternative that begins with “{first_alternative.text[:60]}” is removed.")
+    for other in covered_steps:
+        notes.append(f"It also replaces the commands that it covers in “{other.step.name}”.")
+
+    title = selection.steps[0]["name"]
+    further_count = count_automated_commands(step_counts) - 1
+    if further_count:
+        title += f" and {further_count} more"
     is_destructive = declaration.action.risk is Risk.DESTRUCTIVE
-    has_values = first.other_options or get_known_value(first, TARGET_PARAMETER) or selection.inputs
-    further_count = sum(map(bool, step_counts.values())) - 1
+    has_values = first_match.other_options or get_known_value(first_match, TARGET_PARAMETER) or selection.inputs
+    needs_review = has_values or is_destructive
     return Offer(
         key=declaration.use,
-        title=selection.steps[0]["name"] + (f" and {further_count} more" if further_count else ""),
+        title=title,
         steps=tuple(selection.steps),
         provider=declaration.provider.slug,
         provider_name=declaration.provider.name,
         commands=tuple(script.invocations[index].text for index in changes),
         inputs=selection.inputs,
         destructive=is_destructive,
-        rolls_back=_is_rollback(first),
-        exact=declaration.command.exact and not has_values and not is_destructive and _is_sole_command(script),
+        rolls_back=_is_rollback(first_match),
+        exact=declaration.command.exact and not needs_review and _is_sole_command(script),
         note=" ".join(notes),
         step_counts=step_counts,
         covered_steps=covered_steps,
     )
 
 
+def count_automated_commands(step_counts: Mapping[int, int]) -> int:
+    """Return the number of commands that at least one step replaces."""
+    return sum(1 for count in step_counts.values() if count)
+
+
 def _is_rollback(match: Match) -> bool:
+    """Return whether the action is a rollback, or changes the release with a name or parameter that suggests one."""
     action = match.declaration.action
     if action.serves_traffic or match.declaration.command.rolls_back:
         return True
-    [step, *_] = build_steps(match, {})
-    return action.changes_release and bool(ROLLBACK_VALUE_RE.search(f"{step['name']} {step.get('with')}"))
+    step = build_steps(match, {})[0]
+    name_and_parameters = f"{step['name']} {step.get('with')}"
+    return action.changes_release and bool(ROLLBACK_VALUE_RE.search(name_and_parameters))
 
 
 def _find_url_checks(script: Script) -> list[Offer]:
-    invocations = script.invocations
-    candidates = ((index, check) for index, call in enumerate(invocations) if (check := build_url_check(call)))
-    checks = dict(islice(candidates, MAX_OFFER_STEPS))
+    """Return one offer that turns the script's URL requests into check steps, or an empty list if it has none."""
+    checks = {}
+    for index, invocation in enumerate(script.invocations):
+        if check := build_url_check(invocation):
+            checks[index] = check
+        if len(checks) == MAX_OFFER_STEPS:
+            break
     if not checks:
         return []
-    steps = tuple(
-        {"name": f"Check {check.get('url') or check['path']}"[:MAX_NAME_LENGTH], "check": check}
-        for check in checks.values()
-    )
+
+    steps: list[Fields] = []
+    for url_check in checks.values():
+        address = url_check.get("url") or url_check["path"]
+        steps.append({"name": f"Check {address}"[:MAX_NAME_LENGTH], "check": url_check})
     offer = Offer(
         key=CHECK_KEY,
         title=str(steps[0]["name"]) if len(steps) == 1 else f"Check {len(steps)} URLs",
-        steps=steps,
-        commands=tuple(invocations[index].text for index in checks),
+        steps=tuple(steps),
+        commands=tuple(script.invocations[index].text for index in checks),
         exact=_is_sole_command(script),
         note="The portal checks that the URL responds successfully. It does not check the content.",
         step_counts=dict.fromkeys(checks, 1),
@@ -165,19 +189,20 @@ def _select_steps(script: Script, matches: Mapping[int, Match]) -> _Selection:
     """
     selection = _Selection()
     first_branches: dict[int, Branch] = {}
-    previous: int | None = None  # the last change, if it was replaced
+    previous: int | None = None  # the index of the preceding change, if that was replaced
     for index in sorted(script.changing.union(matches)):
         if index not in matches:
             previous = None
             continue
-        inputs: dict[str, Fields] = {}
+        inputs: dict[str, Fields] = {}  # filled by `build_steps`
         steps = build_steps(matches[index], inputs)
         branch = script.branches[index]
-        is_first_branch = first_branches.setdefault(branch.group, branch) == branch
-        is_new = all(_differs(step, steps[0]) for step in selection.steps)
+        first_branch = first_branches.setdefault(branch.group, branch)
+        is_distinct = all(_differs(step, steps[0]) for step in selection.steps)
+        has_room = len(selection.steps) < MAX_OFFER_STEPS
         if previous is not None and _is_variant(script, index, previous):
-            selection.step_counts[index] = 0
-        elif is_first_branch and is_new and len(selection.steps) < MAX_OFFER_STEPS:
+            selection.step_counts[index] = 0  # the preceding command's steps replace this one too
+        elif branch == first_branch and is_distinct and has_room:
             selection.steps += steps
             selection.inputs = inputs | selection.inputs
             selection.step_counts[index] = len(steps)
@@ -190,17 +215,24 @@ def _differs(step: Fields, other: Fields) -> bool:
 
 
 def _is_variant(script: Script, index: int, other_index: int) -> bool:
-    step, other = (build_steps(script.matches[number], {})[0] for number in (index, other_index))
+    step = build_steps(script.matches[index], {})[0]
+    other = build_steps(script.matches[other_index], {})[0]
     return step.get("with") == other.get("with") and have_same_subject(script, index, other_index)
 
 
 def _list_marked_alternatives(script: Script, step_counts: Mapping[int, int]) -> list[int]:
-    kept_branches = {script.branches[index].group: script.branches[index] for index in reversed(list(step_counts))}
-    return [
-        index
-        for index, branch in enumerate(script.branches)
-        if kept_branches.get(branch.group, branch) != branch and index in script.changing and index not in step_counts
-    ]
+    """Return the indexes of changing commands that comments mark as alternatives to those in `step_counts`."""
+    selected_by_group: dict[int, Branch] = {}  # branches in the same group are alternatives to each other
+    for index in step_counts:
+        branch = script.branches[index]
+        selected_by_group.setdefault(branch.group, branch)
+
+    alternatives = []
+    for index in sorted(script.changing.difference(step_counts)):
+        branch = script.branches[index]
+        if branch.group in selected_by_group and branch != selected_by_group[branch.group]:
+            alternatives.append(index)
+    return alternatives
 
 
 def _leaves_possible_alternative(script: Script, offer: Offer) -> bool:
@@ -210,13 +242,16 @@ def _leaves_possible_alternative(script: Script, offer: Offer) -> bool:
     """
     if not offer.destructive and not offer.rolls_back:
         return False
-    if offer.destructive and sum(map(bool, offer.step_counts.values())) > 1:
+    if offer.destructive and count_automated_commands(offer.step_counts) > 1:
         return True
-    remaining = script.changing.difference(offer.step_counts)
+
+    remaining = script.changing.difference(offer.step_counts)  # indexes of the changes that stay manual
     for index in remaining.intersection(script.matches):
         declaration = script.matches[index].declaration
         is_destructive = declaration.action.risk is Risk.DESTRUCTIVE
-        if declaration.use == offer.key or (is_destructive and offer.key.startswith(f"{declaration.role}.")):
+        is_same_action = declaration.use == offer.key
+        is_same_role = offer.key.startswith(f"{declaration.role}.")
+        if is_same_action or (is_destructive and is_same_role):
             return True
     return offer.destructive and any(_rolls_back_data(script.invocations[index]) for index in remaining)
 
@@ -227,7 +262,7 @@ def _rolls_back_data(invocation: Invocation) -> bool:
 
 
 def _limit_length(script: Script, candidates: Iterator[CoveredStep]) -> tuple[CoveredStep, ...]:
-    """Return as many covered steps as the action can keep the text of."""
+    """Return the leading candidates whose text, together with the script's, fits within `MAX_REPLACED_LENGTH`."""
     length = len(script.markdown)
     covered_steps = []
     for covered in candidates:
@@ -239,31 +274,46 @@ def _limit_length(script: Script, candidates: Iterator[CoveredStep]) -> tuple[Co
 
 
 def _is_sole_command(script: Script) -> bool:
-    before, command, after = script.markdown.strip().partition(script.invocations[0].text)
-    is_alone = len(script.invocations) == 1 and bool(command) and not re.match(r"\w+=", command)
-    return is_alone and bool(COMMAND_WRAPPING_RE.fullmatch(before) and COMMAND_WRAPPING_RE.fullmatch(after))
+    """Return whether the instructions are a single command with nothing but markup or “Run:” around it."""
+    if len(script.invocations) != 1:
+        return False
+    prefix, command, suffix = script.markdown.strip().partition(script.invocations[0].text)
+    sets_variable = re.match(r"\w+=", command)
+    if not command or sets_variable:
+        return False
+    return bool(COMMAND_WRAPPING_RE.fullmatch(prefix) and COMMAND_WRAPPING_RE.fullmatch(suffix))
 
 
 def _iter_notes(matches: Sequence[Match]) -> Iterator[str]:
     """Yield sentences about the connection that the action needs, and about how it differs from the commands."""
-    first, declaration = matches[0], matches[0].declaration
-    providers = list_provider_names(declaration)
-    settings = [
-        f"{setting.label.lower()} {value}"
-        for setting in declaration.provider.settings
-        if (value := get_known_value(first, setting.name))
-    ]
+    first_match = matches[0]
+    declaration = first_match.declaration
+    providers = " or ".join(list_provider_names(declaration))
+    settings = []
+    for setting in declaration.provider.settings:
+        if value := get_known_value(first_match, setting.name):
+            settings.append(f"{setting.label.lower()} {value}")
     details = f" ({', '.join(settings)})" if settings else ""
     yield f"Acts on the environment's {declaration.role} connection."
-    yield f"The command is for {' or '.join(providers)}{details}."
-    titles = list(dict.fromkeys(map(format_title, matches)))
-    if declaration.action.serves_traffic and len(titles) > 1:
-        yield (
-            f"This step also says: {'; '.join(titles[1:MAX_LISTED])}. "
-            "The action rolls back only what the connection covers."
-        )
+    yield f"The command is for {providers}{details}."
+
+    titles = _deduplicate(format_title(match) for match in matches)
     if declaration.action.serves_traffic:
+        if len(titles) > 1:
+            other_titles = "; ".join(titles[1:MAX_LISTED])
+            yield f"This step also says: {other_titles}. The action rolls back only what the connection covers."
         yield "The rollback target is chosen for each incident."
-    if options := list(dict.fromkeys(option for match in matches for option in match.other_options)):
-        yield f"Options not carried over: {', '.join(options[:MAX_LISTED])}{', …' * (len(options) > MAX_LISTED)}."
-    yield from dict.fromkeys(match.declaration.command.note for match in matches if match.declaration.command.note)
+
+    options = _deduplicate(option for match in matches for option in match.other_options)
+    if options:
+        listed_options = ", ".join(options[:MAX_LISTED])
+        if len(options) > MAX_LISTED:
+            listed_options += ", …"
+        yield f"Options not carried over: {listed_options}."
+
+    commands = [match.declaration.command for match in matches]
+    yield from _deduplicate(command.note for command in commands if command.note)
+
+
+def _deduplicate(texts: Iterable[str]) -> list[str]:
+    return list(dict.fromkeys(texts))

@@ -54,16 +54,18 @@ class _Cut:
 def cut_out(
     markdown: str, commands: Sequence[str], invocations: Sequence[Invocation], step_counts: Mapping[int, int]
 ) -> list[str]:
-    """Return the text before each invocation that steps replace, and the text after the last one.
+    """Remove invocations from the Markdown, and split the remaining text wherever automated steps take their place.
 
     `commands` are the text's logical command lines. `step_counts` has the number of steps that replace each removed
     invocation, by its index in `invocations`. A text is empty if it leaves nothing to do.
     """
     lines = markdown.split("\n")
     spans = locate_commands(lines, commands)
-    cut_lines = {spans[invocations[index].line].start for index in step_counts}
+    removed_invocations = [invocations[index] for index in step_counts]
+    cut_lines = {spans[invocation.line].start for invocation in removed_invocations}
+    clause_lines = list(_split_paragraphs(lines, cut_lines))
     writer = _RemainderWriter()
-    for entry in _rewrite(list(_split_paragraphs(lines, cut_lines)), commands, invocations, step_counts):
+    for entry in _rewrite(clause_lines, commands, invocations, step_counts):
         writer.add(entry)
     return writer.finish()
 
@@ -75,16 +77,26 @@ def strip_caption(paragraph: str) -> str:
 
 
 def locate_commands(lines: Sequence[str], commands: Sequence[str]) -> list[range]:
-    """Return the source lines of each logical command line."""
+    """Return the range of source lines that each command occupies. `commands` must be in source order."""
+    # Search without whitespace and markup, because a command can be wrapped over several lines.
     compact_lines = [LAYOUT_RE.sub("", line) for line in _iter_command_text(lines)]
-    compact, ends = "".join(compact_lines), list(accumulate(map(len, compact_lines)))
-    spans, cursor = [], 0
+    compact_text = "".join(compact_lines)
+    line_ends = list(accumulate(len(line) for line in compact_lines))
+
+    def get_line_number(offset: int) -> int:
+        return min(bisect_right(line_ends, offset), len(lines) - 1)
+
+    spans = []
+    cursor = 0
     for command in commands:
         needle = LAYOUT_RE.sub("", command)
-        start = compact.find(needle, cursor)
-        start, cursor = (cursor, cursor) if start < 0 else (start, start + len(needle))
-        first, last = (min(bisect_right(ends, offset), len(lines) - 1) for offset in (start, max(start, cursor - 1)))
-        spans.append(range(first, last + 1))
+        start = compact_text.find(needle, cursor)
+        if start == -1:
+            start = cursor  # assume that it directly follows the previous command
+        else:
+            cursor = start + len(needle)
+        last_offset = max(start, cursor - 1)
+        spans.append(range(get_line_number(start), get_line_number(last_offset) + 1))
     return spans
 
 
@@ -100,18 +112,29 @@ class _RemainderWriter:
     is_cut: bool = False  # a command was removed from the current code block
 
     def add(self, entry: str | _Cut) -> None:
+        """Process the next Markdown line, or the marker of a removed command."""
+        in_code_block = bool(self.fence)
         if isinstance(entry, _Cut):
             self._cut(entry)
-        elif opening := FENCE_RE.fullmatch(entry):
-            if self.fence:
+        elif fence_match := FENCE_RE.fullmatch(entry):
+            if in_code_block:
                 self._close_block(entry)
             else:
-                self._open_block(opening)
-        elif not self.fence:
+                self._open_block(fence_match)
+        elif in_code_block:
+            self._add_code(entry)
+        else:
             self.lines.append(entry)
-        elif entry.strip() or len(self.code) > 1:
-            self.setup += [entry.strip()] if _is_setup(entry.strip()) else []
-            self.code.append(entry)
+
+    def _add_code(self, line: str) -> None:
+        """Add a line to the current code block, skipping blank lines directly after its opening fence."""
+        command = line.strip()
+        has_only_fence = len(self.code) == 1
+        if not command and has_only_fence:
+            return
+        if _is_setup(command):
+            self.setup.append(command)
+        self.code.append(line)
 
     def finish(self) -> list[str]:
         if self.fence:
@@ -120,61 +143,85 @@ class _RemainderWriter:
         return self.texts
 
     def _open_block(self, opening: re.Match[str]) -> None:
-        self.fence = " " * len(opening[1]) + opening[2] + opening[3]
-        self.code, self.setup, self.is_cut = [opening[0]], [], False
+        prefix, marker, language = opening.group(1, 2, 3)
+        self.fence = " " * len(prefix) + marker + language
+        self.code = [opening.group()]
+        self.setup = []
+        self.is_cut = False
 
     def _close_block(self, closing: str = "") -> None:
         self._write_code(closing)
         self.fence = ""
 
     def _cut(self, cut: _Cut) -> None:
-        if self.fence:
+        """Drop the text that introduced a removed command. If steps replace the command, start a new text."""
+        in_code_block = bool(self.fence)
+        starts_paragraph = not self.lines or not self.lines[-1].strip()
+        if in_code_block:
             self.is_cut = True
             self._remove_comment(keeps_caveat=cut.has_steps)
         elif cut.caveat:
             self.lines.append(cut.caveat)
-        elif not self.lines or not self.lines[-1].strip():
+        elif starts_paragraph:
             self._remove_lead_in()
         if not cut.has_steps:
             return
-        if self.fence:
+
+        if in_code_block:
             self._write_code()
+            # Reopen the block in the next text, repeating its `cd` commands and variable assignments.
             self.code = [self.fence, *self.setup[-MAX_SETUP_LINES:]]
         self._end_text()
 
     def _remove_comment(self, *, keeps_caveat: bool) -> None:
+        """Delete the comment lines at the end of the code. With `keeps_caveat`, keep a condition or a warning."""
         start = len(self.code)
         while self.code[start - 1].lstrip().startswith("#"):
             start -= 1
-        if not (keeps_caveat and _has_caveat(", ".join(self.code[start:]))):
-            del self.code[start:]
+        comment = ", ".join(self.code[start:])
+        if keeps_caveat and _has_caveat(comment):
+            return
+        del self.code[start:]
 
     def _write_code(self, closing: str = "") -> None:
-        if not self.is_cut and any(self.lines):
+        """Append the current code block to the text, unless removing commands has left it with nothing to do."""
+        follows_text = any(self.lines)
+        if not self.is_cut and follows_text:  # copy it unchanged
             self.lines += [*self.code, closing]
             return
-        code = _remove_described_alternatives(self.code[1:]) if self.is_cut else self.code[1:]
-        if self.is_cut and _is_idle(code):
-            self._remove_lead_in()
-            return
-        opening = self.fence.lstrip()  # the block is no longer nested in a list
+
+        code = self.code[1:]  # without the opening fence
+        if self.is_cut:
+            code = _remove_described_alternatives(code)
+            if _is_idle(code):
+                self._remove_lead_in()
+                return
+
+        # Dedent the block, because it is no longer nested in a list.
+        opening = self.fence.lstrip()
         indentation = self.fence.removesuffix(opening)
         body = "\n".join(line.removeprefix(indentation) for line in code).strip("\n")
-        self.lines += [opening, body, re.sub(r"[\w-]+$", "", opening)]
+        fence_without_language = re.sub(r"[\w-]+$", "", opening)
+        self.lines += [opening, body, fence_without_language]
 
     def _remove_lead_in(self) -> None:
+        """Remove the trailing clause, such as “Then run:”, that introduced a removed command, and end the paragraph."""
         while self.lines and not self.lines[-1].strip():
             self.lines.pop()
-        if self.lines and self.lines[-1].rstrip("*_ ").endswith((":", "：")) and not find_commands(self.lines[-1]):
-            self.lines[-1] = strip_caption(self.lines[-1])
+        last_line = self.lines[-1] if self.lines else ""
+        ends_with_colon = last_line.rstrip("*_ ").endswith((":", "："))
+        if ends_with_colon and not find_commands(last_line):
+            self.lines[-1] = strip_caption(last_line)
         self.lines.append("")
 
     def _end_text(self) -> None:
+        """Store the collected lines as one text. It is stored empty if only a bold label remains."""
         text = "\n".join(self.lines)
-        if self.texts:
+        if self.texts:  # after a replaced command, an alternative such as “Or use the dashboard” no longer applies
             text = PROSE_ALTERNATIVE_RE.sub("", text)
         text = re.sub(r"\n{3,}", "\n\n", text).strip()
-        is_only_label = LABEL_RE.fullmatch(text) and not CAVEAT_RE.search(text) and not text.endswith((".**", "!**"))
+        is_instruction = CAVEAT_RE.search(text) or text.endswith((".**", "!**"))
+        is_only_label = LABEL_RE.fullmatch(text) and not is_instruction
         self.texts.append("" if is_only_label else text)
         self.lines = []
 
@@ -198,53 +245,68 @@ def _remove_described_alternatives(code: Sequence[str]) -> list[str]:
         paragraph = list(group)
         opening = paragraph[0].strip()
         is_alternative = OR_COMMENT_RE.match(opening) or OPTION_COMMENT_RE.match(opening)
-        if not (is_alternative and all(line.lstrip().startswith("#") for line in paragraph)):
-            remaining += paragraph
+        has_only_comments = all(line.lstrip().startswith("#") for line in paragraph)
+        if is_alternative and has_only_comments:
+            continue
+        remaining += paragraph
     return remaining
 
 
 def _is_idle(code: Sequence[str]) -> bool:
-    """Return whether lines of code only prepare the shell. A comment without a command is an instruction."""
-    for line, next_line in pairwise([*map(str.strip, code), ""]):
+    """Return whether the code only changes directory or sets variables, and so leaves nothing to do."""
+    lines = [line.strip() for line in code]
+    for line, next_line in pairwise([*lines, ""]):
+        # A comment is an instruction in itself if it has a warning, or if no line follows it.
         is_caption = line.startswith("#") and bool(next_line) and not CAVEAT_RE.search(line)
-        if line and not is_caption and not all(map(_is_setup, line.split(" && "))):
+        if not line or is_caption:
+            continue
+        if not all(_is_setup(command) for command in line.split(" && ")):
             return False
     return True
 
 
 def _mark_code(lines: Sequence[str]) -> list[bool]:
     """Return whether each line belongs to a fenced code block."""
-    marks, is_open = [], False
+    marks = []
+    is_open = False
     for line in lines:
         is_fence = bool(FENCE_RE.fullmatch(line))
         marks.append(is_open or is_fence)
-        is_open ^= is_fence
+        if is_fence:
+            is_open = not is_open
     return marks
 
 
 def _iter_command_text(lines: Sequence[str]) -> Iterator[str]:
-    """Yield each line, or an empty string for a comment or a sentence that at most mentions a command."""
+    """Yield each line that is part of a command, and an empty string in place of every other line."""
     is_continued = False
     for line, is_code in zip(lines, _mark_code(lines), strict=True):
-        has_command = not line.lstrip().startswith("#") if is_code else is_continued or find_commands(line)
+        if is_code:
+            has_command = not line.lstrip().startswith("#")
+        else:
+            has_command = is_continued or bool(find_commands(line))
         yield line if has_command else ""
         is_continued = line.endswith("\\")
 
 
 def _split_paragraphs(lines: Sequence[str], cut_lines: Collection[int]) -> Iterator[str]:
-    """Yield the lines, with one line for each clause of the paragraphs that hold or introduce a removed command."""
-    is_code = _mark_code(lines)
-    stands_alone = [
-        is_code[number] or not line.strip() or ("`" not in line and bool(find_commands(line)))
-        for number, line in enumerate(lines)
-    ]
-    starts = [
-        number
-        for number, line in enumerate(lines)
-        if not number or stands_alone[number] or stands_alone[number - 1] or BLOCK_START_RE.match(line)
-    ]
-    for start, end in pairwise([*starts, len(lines)]):
-        paragraph = " ".join([lines[start].rstrip(), *map(str.strip, lines[start + 1 : end])])
+    """Yield the lines, re-wrapped so that a command can be removed together with the clause that introduces it.
+
+    A paragraph that includes one of `cut_lines` gets one line per clause. One that ends in a colon becomes one line.
+    """
+    stands_alone = []
+    paragraph_starts = []
+    is_paragraph_open = False
+    for number, (line, is_code) in enumerate(zip(lines, _mark_code(lines), strict=True)):
+        is_standalone = is_code or not line.strip() or _is_bare_command(line)
+        stands_alone.append(is_standalone)
+        if is_standalone or not is_paragraph_open or BLOCK_START_RE.match(line):
+            paragraph_starts.append(number)
+        is_paragraph_open = not is_standalone
+
+    for start, end in pairwise([*paragraph_starts, len(lines)]):
+        continuation_lines = [line.strip() for line in lines[start + 1 : end]]
+        paragraph = " ".join([lines[start].rstrip(), *continuation_lines])
         if stands_alone[start]:
             yield lines[start]
         elif any(number in cut_lines for number in range(start, end)):
@@ -255,43 +317,64 @@ def _split_paragraphs(lines: Sequence[str], cut_lines: Collection[int]) -> Itera
             yield from lines[start:end]
 
 
+def _is_bare_command(line: str) -> bool:
+    return "`" not in line and bool(find_commands(line))
+
+
 def _split_clauses(paragraph: str) -> list[str]:
-    masked = INLINE_CODE_RE.sub(lambda code: f"`{'x' * len(code[1])}`", paragraph)
-    clauses, start = [], 0
+    """Split a paragraph into clauses, but never inside inline code. Returns at least one, which may be empty."""
+    # The mask has the same length as the code, so its offsets also apply to the paragraph.
+    masked = INLINE_CODE_RE.sub(lambda code: "`" + "x" * len(code[1]) + "`", paragraph)
+    clauses = []
+    start = 0
     for separator in CLAUSE_BREAK_RE.finditer(masked):
         clauses.append(paragraph[start : separator.start()])
         start = separator.end()
-    return [clause for clause in (*clauses, paragraph[start:]) if clause] or [""]
+    clauses.append(paragraph[start:])
+    non_empty_clauses = [clause for clause in clauses if clause]
+    return non_empty_clauses or [""]
 
 
 def _rewrite(
     lines: Sequence[str], commands: Sequence[str], invocations: Sequence[Invocation], step_counts: Mapping[int, int]
 ) -> Iterator[str | _Cut]:
-    """Yield the lines, with a cut for each removed invocation and new lines for the other commands next to it."""
-    spans, is_code = locate_commands(lines, commands), _mark_code(lines)
-    by_first_line: dict[int, list[int]] = defaultdict(list)
+    """Yield the lines, with a `_Cut` marker in place of each invocation whose index is in `step_counts`."""
+    spans = locate_commands(lines, commands)
+    is_code = _mark_code(lines)
+    by_first_line: dict[int, dict[int, Invocation]] = defaultdict(dict)
     for index, invocation in enumerate(invocations):
-        by_first_line[spans[invocation.line].start].append(index)
-    next_line = 0
+        first_line = spans[invocation.line].start
+        by_first_line[first_line][index] = invocation
+
+    resume_at = 0  # skips the continuation lines of a rewritten command
     for number, line in enumerate(lines):
-        indexes = by_first_line.get(number, [])
-        if not any(index in step_counts for index in indexes):
-            yield from [line] if number >= next_line else []
+        line_invocations = by_first_line.get(number, {})
+        if any(index in step_counts for index in line_invocations):
+            *_, last_invocation = line_invocations.values()
+            resume_at = spans[last_invocation.line].stop
+            yield from _rewrite_line(line, line_invocations, step_counts, is_code=is_code[number])
+        elif number >= resume_at:
+            yield line
+
+
+def _rewrite_line(
+    line: str, invocations: Mapping[int, Invocation], step_counts: Mapping[int, int], *, is_code: bool
+) -> Iterator[str | _Cut]:
+    """Yield a `_Cut` for each of the line's invocations in `step_counts`, and new lines for the others."""
+    caveat = "" if is_code else _format_caveat(line)
+    setup: list[Invocation] = []  # `cd` commands and assignments, which each later part of the line repeats
+    for is_removed, indexes in groupby(invocations, key=lambda index: index in step_counts):
+        if is_removed:
+            for index in indexes:
+                yield _Cut(has_steps=True, caveat=caveat) if step_counts[index] else _Cut(has_steps=False)
             continue
-        next_line = spans[invocations[indexes[-1]].line].stop
-        caveat = "" if is_code[number] else _format_caveat(line)
-        setup: list[Invocation] = []
-        for is_removed, group in groupby(indexes, step_counts.__contains__):
-            if is_removed:
-                yield from (_Cut(True, caveat) if step_counts[index] else _Cut(False) for index in group)
-                continue
-            members = [invocations[index] for index in group]
-            command = join_invocations([*setup, *members])
-            if is_code[number]:
-                yield command
-            elif not all(_is_setup(member.text) for member in members):
-                yield f"Run `{command}`."
-            setup += [member for member in members if _is_setup(member.text)]
+        remaining = [invocations[index] for index in indexes]
+        command = join_invocations([*setup, *remaining])
+        if is_code:
+            yield command
+        elif not all(_is_setup(invocation.text) for invocation in remaining):
+            yield f"Run `{command}`."
+        setup += [invocation for invocation in remaining if _is_setup(invocation.text)]
 
 
 def _format_caveat(clause: str) -> str:

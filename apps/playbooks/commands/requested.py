@@ -21,10 +21,12 @@ ANNOUNCEMENT = "{playbook.name}: {incident.title}. {rollback.url}"
 
 
 def _declare(use: str, title: str, fields: Fields, *next_steps: Fields, **input_titles: str) -> Offer:
+    """Return an offer whose first step runs the action `use`. Each keyword argument declares a required input."""
+    first_step = {"name": title, "use": use, **fields}
     return Offer(
         key=use,
         title=title,
-        steps=({"name": title, "use": use} | fields, *next_steps),
+        steps=(first_step, *next_steps),
         inputs={name: {"title": input_title, "required": True} for name, input_title in input_titles.items()},
         rolls_back=use in ("hosting.rollback", "code.revert_pull_request"),
     )
@@ -82,12 +84,22 @@ def build_requested_offer(key: str, name: str, script: Script, surroundings: Sur
     if offer is None or len(script.markdown) > MAX_REPLACED_LENGTH:
         return None
     matches = {index: match for index, match in script.matches.items() if match.declaration.use == key}
-    if matches and not any(script.invocations[index].is_conditional for index in matches):
+    is_conditional = any(script.invocations[index].is_conditional for index in matches)
+    if matches and not is_conditional:
         return build_offer(script, matches, surroundings)
-    text = f"{name}\n{script.markdown}"
-    [step, *_] = offer.steps
-    if key == "chat.post" and (channel := CHANNEL_RE.search(text)):
-        return replace(offer, steps=(step | {"with": {"text": ANNOUNCEMENT, "channel": channel[0]}},))
-    if key == "flags.flags_off" and (flag := FLAG_RE.search(text)):
-        return replace(offer, steps=(step | {"with": {"flags": [flag[1]]}},))
-    return offer
+    parameters = _find_parameters(key, f"{name}\n{script.markdown}")
+    if not parameters:
+        return offer
+    step = {**offer.steps[0], "with": parameters}
+    return replace(offer, steps=(step,))
+
+
+def _find_parameters(key: str, text: str) -> Fields:
+    """Return the parameters for the action `key` if the text names its chat channel or feature flag."""
+    if key == "chat.post":
+        channel = CHANNEL_RE.search(text)
+        return {"text": ANNOUNCEMENT, "channel": channel.group()} if channel else {}
+    if key == "flags.flags_off":
+        flag = FLAG_RE.search(text)
+        return {"flags": [flag.group(1)]} if flag else {}
+    return {}

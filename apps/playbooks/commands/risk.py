@@ -114,54 +114,62 @@ class Assessment:
 
     def to_step_fields(self, step_name: str) -> dict[str, object]:
         """Return the playbook fields that declare this risk on a manual step."""
-        fields = {
-            "risk": self.destructive and "destructive",
-            "restores": self.restores,
-            "losses": self.loses_data and [escape_braces(f"What “{step_name}” deletes or overwrites.")],
-        }
-        return {name: value for name, value in fields.items() if value}
+        fields: dict[str, object] = {}
+        if self.destructive:
+            fields["risk"] = "destructive"
+        if self.restores:
+            fields["restores"] = True
+        if self.loses_data:
+            fields["losses"] = [escape_braces(f"What “{step_name}” deletes or overwrites.")]
+        return fields
 
 
 SAFE, DESTRUCTIVE, LOSES_DATA, RESTORES = range(4)
 
 
 def assess(markdown: str, *, assumes_worst: bool = True) -> Assessment:
-    """Assess the Markdown instructions of a step. Without `assumes_worst`, only known commands count."""
-    commands = [command for line in find_commands(markdown) for command in parse(line)]
-    commands = [command for command in commands if not command.is_read_only and not DRY_RUN_RE.match(command.text)]
-    known = max(map(_get_known_level, commands), default=SAFE)
-    possible = max(map(_get_possible_level, commands), default=SAFE)
+    """Assess the risk of a step's instructions. With `assumes_worst`, possible risks count as well as certain ones."""
+    all_commands = [command for line in find_commands(markdown) for command in parse(line)]
+    commands = [command for command in all_commands if not command.is_read_only and not DRY_RUN_RE.match(command.text)]
+
+    # The levels are ordered: SAFE < DESTRUCTIVE < LOSES_DATA < RESTORES.
+    known_level = max(map(_get_known_level, commands), default=SAFE)
+    possible_level = max(map(_get_possible_level, commands), default=SAFE)
     if RESTORE_INSTRUCTION_RE.search(markdown):
-        possible = RESTORES
-    level = max(known, possible) if assumes_worst else known
+        possible_level = RESTORES
+    level = max(known_level, possible_level) if assumes_worst else known_level
     goes_back = any(ROLLBACK_RE.match(command.text) or DOWN_MIGRATION_RE.match(command.text) for command in commands)
     return Assessment(
         destructive=level >= DESTRUCTIVE,
         loses_data=level >= LOSES_DATA,
         restores=level == RESTORES,
         rolls_back=goes_back or level == RESTORES,
-        unsure=possible > known,
+        unsure=possible_level > known_level,
     )
 
 
 def _get_known_level(command: Command) -> int:
+    """Return the risk level that the command is certain to have."""
     if RESTORE_RE.match(command.text) or _names_data_restore(command):
         return RESTORES
     if command.is_sql or CLIENT_RE.match(command.text):
         is_literal = command.input.startswith(("echo ", "printf ", "yes"))
+        # The content of a file is unknown, so feeding one to a database client counts as a restore.
+        has_unknown_input = bool(command.input) and not is_literal
         script = f"{command.text} {command.input}"
-        # The content of a file is unknown, so feeding one to a client counts as a restore.
-        if (command.input and not is_literal) or RESTORE_STATEMENT_RE.search(script):
+        if has_unknown_input or RESTORE_STATEMENT_RE.search(script):
             return RESTORES
         deletions = DELETE_STATEMENT_RE.finditer(script)
-        return max((DESTRUCTIVE if match["keeps_data"] else LOSES_DATA for match in deletions), default=SAFE)
+        levels = [DESTRUCTIVE if deletion["keeps_data"] else LOSES_DATA for deletion in deletions]
+        return max(levels, default=SAFE)
     if DATA_LOSS_RE.match(command.text) or DOWN_MIGRATION_RE.match(command.text):
         return LOSES_DATA
     return DESTRUCTIVE if DESTRUCTIVE_RE.match(command.text) else SAFE
 
 
 def _get_possible_level(command: Command) -> int:
-    if command.text.startswith(("pg_restore", "mongorestore")):  # judged by their options, despite their names
+    """Return the worst risk level that the command's name or arguments suggest."""
+    if command.text.startswith(("pg_restore", "mongorestore")):  # `_get_known_level` judges these by their options
         return SAFE
     reads_dump = command.input.startswith("<") and command.input.endswith((".sql", ".dump"))
     if reads_dump or POSSIBLE_RESTORE_RE.match(command.text) or _find_restore_subcommands(command):
@@ -171,19 +179,31 @@ def _get_possible_level(command: Command) -> int:
 
 
 def _find_restore_subcommands(command: Command) -> list[str]:
-    """Return the words up to the one after a `restore` subcommand, or an empty list if there is none."""
-    words = [word for word in command.text.lower().split(" ") if not word.startswith("-")][: MAX_SUBCOMMANDS + 1]
-    if command.is_sql or not words or OTHER_PROGRAM_RE.fullmatch(words[0]):
+    """Return the command's words through a `restore` subcommand and the word after it, or [] if it is no restore."""
+    words = [word for word in command.text.lower().split(" ") if not word.startswith("-")]
+    if command.is_sql or not words:
         return []
-    position = next((index for index, word in enumerate(words) if index and RESTORE_SUBCOMMAND_RE.fullmatch(word)), 0)
-    subcommands = words[: position + 2] if position else []
-    return subcommands if OTHER_SUBCOMMANDS.isdisjoint(re.split("[ :]", " ".join(subcommands))) else []
+    program = words[0]
+    subcommands = words[1 : MAX_SUBCOMMANDS + 1]
+    if OTHER_PROGRAM_RE.fullmatch(program):
+        return []
+
+    for index, word in enumerate(subcommands):
+        if RESTORE_SUBCOMMAND_RE.fullmatch(word):
+            phrase = [program, *subcommands[: index + 2]]
+            terms = re.split("[ :]", " ".join(phrase))
+            has_other_verb = any(term in OTHER_SUBCOMMANDS for term in terms)  # such as `restore status`
+            return [] if has_other_verb else phrase
+    return []
 
 
 def _names_data_restore(command: Command) -> bool:
-    """Return True for a command such as `TOOL postgres backup restore`. A task's name is only a hint."""
-    subcommands = _find_restore_subcommands(command)
-    if not subcommands or TASK_RUNNER_RE.fullmatch(subcommands[0]):
+    """Return True if the subcommands name both a restore and data, as in `TOOL postgres backup restore`."""
+    words = _find_restore_subcommands(command)
+    if not words:
         return False
-    is_verb = any(word.rpartition(":")[2] == "restore" for word in subcommands)
-    return is_verb and bool(DATA_SUBCOMMAND_RE.search(" ".join(subcommands)))
+    program = words[0]
+    if TASK_RUNNER_RE.fullmatch(program):  # the name of a task does not prove what it does
+        return False
+    has_restore_verb = any(word == "restore" or word.endswith(":restore") for word in words)
+    return has_restore_verb and bool(DATA_SUBCOMMAND_RE.search(" ".join(words)))

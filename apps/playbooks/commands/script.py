@@ -32,17 +32,18 @@ class Script:
 
     @cached_property
     def matches(self) -> dict[int, Match]:
-        """The declared command line that each invocation fits. The action may still do something else."""
+        """The first provider command line that each invocation fits, by index. A fit does not prove equivalence."""
         candidates = (next(iter_matches(invocation), None) for invocation in self.invocations)
         return {index: match for index, match in enumerate(candidates) if match}
 
     @cached_property
     def branches(self) -> list[Branch]:
-        """The branch of each invocation."""
+        """For each invocation, the alternative (such as `# Option 2`) that its first source line belongs to."""
         lines = self.markdown.split("\n")
-        branches = list_branches(lines)
+        branch_by_line = list_branches(lines)
         spans = locate_commands(lines, self.commands)
-        return [branches[spans[invocation.line].start] for invocation in self.invocations]
+        first_lines = [spans[invocation.line].start for invocation in self.invocations]
+        return [branch_by_line[number] for number in first_lines]
 
     @cached_property
     def changing(self) -> set[int]:
@@ -68,9 +69,10 @@ class Surroundings:
 
     @classmethod
     def around(cls, steps: Sequence[NearbyStep], index: int) -> Surroundings:
-        """Return the surroundings of `steps[index]`."""
-        before = steps[max(0, index - MAX_NEARBY_STEPS) : index]
-        return cls(before[::-1], steps[index + 1 : index + 1 + MAX_NEARBY_STEPS])
+        """Return the steps before and after `steps[index]`, each nearest first."""
+        earlier_steps = steps[max(0, index - MAX_NEARBY_STEPS) : index]
+        later_steps = steps[index + 1 : index + 1 + MAX_NEARBY_STEPS]
+        return cls(before=earlier_steps[::-1], after=later_steps)
 
 
 NO_SURROUNDINGS = Surroundings()
