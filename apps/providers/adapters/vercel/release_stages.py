@@ -37,19 +37,19 @@ from rollback_portal.sdk.shared.action_handler import ActionHandler
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     """Resolve the canary deployment, so that approval applies to exactly that one. Raises ProviderError."""
     release = rolling_release.fetch_active(access)
-    canary_id, percent = rolling_release.get_canary_id(release), rolling_release.get_canary_percent(release)
+    canary_id = rolling_release.get_canary_id(release)
     if not canary_id:
         if call.action == STOP_ROLLING_RELEASE.name:
-            return ResolvedParameters(
-                notes=(("ok", "No rolling release is in progress, so there is nothing to stop."),)
-            )
+            text = "No rolling release is in progress, so there is nothing to stop."
+            return ResolvedParameters(notes=(("ok", text),))
         raise ProviderError("No rolling release is in progress.")
-    if call.parameters.get("deployment") not in (None, "", canary_id):
+    if _targets_other_deployment(call, canary_id):
         raise ProviderError(f"The active rolling release is for {canary_id}, not {call.parameters['deployment']}.")
+
+    percent = rolling_release.get_canary_percent(release)
     if call.action != CONTINUE_ROLLING_RELEASE.name:
-        return ResolvedParameters(
-            {"deployment": canary_id}, (("ok", f"{canary_id} currently receives {percent:g}% of traffic."),)
-        )
+        text = f"{canary_id} currently receives {percent:g}% of traffic."
+        return ResolvedParameters({"deployment": canary_id}, notes=(("ok", text),))
     next_percent = dig(release, "nextStage", "targetPercentage")
     if not isinstance(next_percent, int | float):
         raise ProviderError(f"{canary_id} is in the final stage. Use “{FINISH_ROLLING_RELEASE.name}”.")
@@ -57,16 +57,24 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     return ResolvedParameters({"deployment": canary_id, "percent": next_percent}, notes)
 
 
+def _targets_other_deployment(call: ActionCall, canary_id: str) -> bool:
+    """Return True if the call names a deployment and it is not the canary."""
+    return call.parameters.get("deployment") not in (None, "", canary_id)
+
+
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Observe the progress of the release. Raises ProviderError."""
+    """Observe the release's progress. The identity key "brings" holds the canary's ID. Raises ProviderError."""
     target_id = call.parameters.get("deployment") or ""
     release = rolling_release.fetch_active(access)
     canary_id = rolling_release.get_canary_id(release)
-    if release and target_id in ("", canary_id):
+    is_target_release = not target_id or target_id == canary_id
+    if release and is_target_release:
         percent = rolling_release.get_canary_percent(release)
         text = f"A rolling release is sending {percent:g}% of traffic to {canary_id or 'the new deployment'}."
         state = ObservedState.DESIRED if _is_stage_reached(call, percent) else ObservedState.OTHER
         return Observation(state, text, {"brings": canary_id}, {"percent": percent}, datetime.now(UTC))
+
+    # The release is over: it completed if its deployment is live, and was stopped otherwise.
     live_id = production_state.fetch_production(access).live.reference
     text = f"No rolling release to {target_id or 'another deployment'} is in progress. Production is serving {live_id}."
     if call.action == STOP_ROLLING_RELEASE.name:
@@ -85,13 +93,14 @@ def _is_stage_reached(call: ActionCall, percent: float) -> bool:
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Send a single request, and only for the approved deployment."""
+    """Stop, complete or advance the rolling release with one request, if it is for the approved deployment."""
     release = rolling_release.fetch_active(access)
     canary_id = rolling_release.get_canary_id(release)
-    previous_id = client.get_deployment_id(dig(release, "currentDeployment"))
-    if not canary_id or call.parameters.get("deployment") not in (None, "", canary_id):
+    if not canary_id or _targets_other_deployment(call, canary_id):
         return rejected_outcome("The approved rolling release is no longer in progress. Nothing was sent.")
+
     if call.action == STOP_ROLLING_RELEASE.name:
+        previous_id = client.get_deployment_id(dig(release, "currentDeployment"))
         if not previous_id:
             return rejected_outcome(
                 "Vercel did not report which deployment was live before the release. Nothing was sent."
@@ -99,6 +108,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         return production_switch.apply(access, ActionCall(ROLLBACK.name, {"deployment": previous_id}), attempt)
     if call.action == FINISH_ROLLING_RELEASE.name:
         return rolling_release.complete(access, attempt, canary_id)
+
     next_index = dig(release, "nextStage", "index")
     if not isinstance(next_index, int):
         return rejected_outcome(

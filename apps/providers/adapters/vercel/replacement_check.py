@@ -23,25 +23,25 @@ REPLACED = Check(
 
 def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     """Compare the live deployment with the given one. Raises ProviderError."""
-    old_id, production = call.parameters["deployment"], production_state.fetch_production(access)
+    old_id = call.parameters["deployment"]
+    production = production_state.fetch_production(access)
     if not production.live.reference:
         raise ProviderError("Vercel did not report a single live deployment.")
     if production.live.reference == old_id:
         pinned_note = " Releases are blocked after a rollback. Promote the new build." if production.pinned else ""
         text = f"{old_id} is still live.{pinned_note}"
         return CheckResult(False, text, (("failed", text),))
+
     live_deployment = _fetch_deployment(access, production.live.reference)
     old_deployment = _fetch_deployment(access, old_id)
-    commit = (
-        f"{str(dig(live_deployment, 'meta', 'githubCommitSha') or '')[:7]} "
-        f"“{sanitise_text(dig(live_deployment, 'meta', 'githubCommitMessage'))}”"
-    )
+    commit_sha = str(dig(live_deployment, "meta", "githubCommitSha") or "")
+    commit_message = sanitise_text(dig(live_deployment, "meta", "githubCommitMessage"))
+    commit = f"{commit_sha[:7]} “{commit_message}”"
     is_newer = live_deployment["createdAt"] > old_deployment["createdAt"]
-    text = (
-        f"{production.live.reference} is live and is {'newer' if is_newer else 'older'} than {old_id} (commit "
-        f"{commit})."
-    )
-    return CheckResult(is_newer, text, (("done" if is_newer else "failed", text),))
+    comparison = "newer" if is_newer else "older"
+    text = f"{production.live.reference} is live and is {comparison} than {old_id} (commit {commit})."
+    mark = "done" if is_newer else "failed"
+    return CheckResult(is_newer, text, ((mark, text),))
 
 
 def _fetch_deployment(access: ConnectionConfig, deployment_id: str) -> dict[str, Any]:

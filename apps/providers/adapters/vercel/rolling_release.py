@@ -27,7 +27,8 @@ def fetch_active(access: ConnectionConfig) -> object:
     response = client.API.read(access, path, {"state": "ACTIVE", **client.get_team_query(access)})
     if not response.ok:
         error = client.API.build_read_error(access, response, "The rolling release status")
-        if isinstance(error, AccessDeniedError) and response.status != 401:  # an invalid token proves nothing
+        # A 401 means an invalid token, which does not show whether the endpoint is available.
+        if isinstance(error, AccessDeniedError) and response.status != 401:
             return None
         raise error
     release = dig(response.json(), "rollingRelease")
@@ -41,10 +42,9 @@ def get_canary_id(release: object) -> str:
 
 def get_canary_percent(release: object) -> float:
     """Return the canary's percentage of traffic, or 0 if it is not reported."""
-    current_percent = dig(release, "currentCanaryPercentage")  # preferred, as a stage can ramp up gradually
-    percent = (
-        current_percent if isinstance(current_percent, int | float) else dig(release, "activeStage", "targetPercentage")
-    )
+    percent = dig(release, "currentCanaryPercentage")  # preferred, as a stage can ramp up gradually
+    if not isinstance(percent, int | float):
+        percent = dig(release, "activeStage", "targetPercentage")
     return float(percent) if isinstance(percent, int | float) else 0.0
 
 

@@ -29,13 +29,19 @@ def fetch_rules(access: ConnectionConfig) -> RoutingRules:
     versions = dig(response.json(), "versions") if response.ok else None
     if not isinstance(versions, list):
         raise API.build_read_error(access, response, "The routing rules")
-    live_id = next((str(dig(version, "id")) for version in versions if dig(version, "isLive")), "")
-    draft_id = next((str(dig(version, "id")) for version in versions if dig(version, "isStaging")), "")
-    return RoutingRules(
-        _fetch_version_rules(access, live_id) if live_id else (),
-        _fetch_version_rules(access, draft_id) if draft_id else None,
-        draft_id,
-    )
+    live_id = _find_version_id(versions, "isLive")
+    draft_id = _find_version_id(versions, "isStaging")
+    live_rules = _fetch_version_rules(access, live_id) if live_id else ()
+    draft_rules = _fetch_version_rules(access, draft_id) if draft_id else None
+    return RoutingRules(live_rules, draft_rules, draft_id)
+
+
+def _find_version_id(versions: list[object], flag: str) -> str:
+    """Return the ID of the first version that has `flag` set, or an empty string."""
+    for version in versions:
+        if dig(version, flag):
+            return str(dig(version, "id"))
+    return ""
 
 
 def _fetch_version_rules(access: ConnectionConfig, version_id: str) -> Sequence[Rule]:

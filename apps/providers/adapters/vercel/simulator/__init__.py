@@ -71,7 +71,8 @@ ERROR_CODES = {
 
 def error_response(error: ErrorDetails) -> Response:
     """Build an error response in Vercel's format. A 429 always includes Retry-After."""
-    code = ERROR_CODES.get(error.status, "internal_server_error" if error.status >= 500 else "bad_request")
+    default_code = "internal_server_error" if error.status >= 500 else "bad_request"
+    code = ERROR_CODES.get(error.status, default_code)
     if error.status == 429:
         headers = {
             "retry_after": error.retry_after or "1",

@@ -44,9 +44,13 @@ def check_request(world: World, request: Request) -> Response | None:
     requested_team = request.query_param("teamId") or request.query_param("slug")
     if requested_team not in ("", team["id"], team["slug"]):
         return build_error_response(403, "forbidden", "Not authorized: the token has no access to this team.")
-    if request.method not in ("GET", "HEAD") and state["simulation"]["rights"] == "read":
+
+    if request.method in ("GET", "HEAD"):
+        return None
+    access_level = state["simulation"]["rights"]
+    if access_level == "read":
         return build_error_response(403, "forbidden", "You don't have permission to create the resource.")
-    if request.method not in ("GET", "HEAD") and "/env" in request.path and state["simulation"]["rights"] == "deploy":
+    if access_level == "deploy" and "/env" in request.path:
         return build_error_response(403, "forbidden", "You don't have permission to change the Environment Variable.")
     return None
 
@@ -54,7 +58,8 @@ def check_request(world: World, request: Request) -> Response | None:
 def get_authenticated_team(world: World, request: Request) -> Team:
     """Return the team that owns the request's token, which `check_request` has already validated."""
     state = world.state("vercel")
-    return state["teams"][state["tokens"][request.bearer_token()]]
+    team_id = state["tokens"][request.bearer_token()]
+    return state["teams"][team_id]
 
 
 def require_project(world: World, request: Request, id_or_name: str) -> Project:

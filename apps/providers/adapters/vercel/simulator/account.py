@@ -58,7 +58,8 @@ def get_team(world: World, request: Request, name: str) -> Response:
 @ROUTES.add("GET", "/user/tokens/{name}")
 def get_token(world: World, request: Request, name: str) -> Response:
     """Return the metadata of the `current` token, including its expiry in Unix milliseconds."""
-    team, valid_days = get_authenticated_team(world, request), world.settings("vercel")["token_days"]
+    team = get_authenticated_team(world, request)
+    valid_days = world.settings("vercel")["token_days"]  # 0 never expires; None hides the metadata
     if name != "current" or valid_days is None:
         return build_error_response(403, "forbidden", "Not authorized")
     payload = {

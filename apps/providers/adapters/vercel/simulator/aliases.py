@@ -28,9 +28,12 @@ def list_aliases(world: World, request: Request) -> Response:
     """List the team's aliases, or those that a rollback to `rollbackDeploymentId` would move."""
     aliases = []
     rollback_target = request.query_param("rollbackDeploymentId")
+    domain_filter = request.query_param("domain")
     for project in _list_team_projects(world, request):
         for name, entry in _list_alias_entries(project, production_only=bool(rollback_target)):
-            if entry["deployment"] != rollback_target and request.query_param("domain") in ("", name):
+            if domain_filter and name != domain_filter:
+                continue
+            if entry["deployment"] != rollback_target:
                 aliases.append(serializers.serialize_alias(world.state("vercel"), project, name, entry))
     return json_response(200, {"aliases": aliases, "pagination": {"count": len(aliases), "next": None, "prev": None}})
 
@@ -66,6 +69,8 @@ def assign_alias(world: World, request: Request, name: str) -> Response:
     project = require_project(world, request, deployment["project"])
     if _is_used_by_other_project(world, project, alias):
         raise VercelApiError(403, "alias_in_use", f"The alias {alias} is used by another project.")
+
+    # "aliases" holds the project's production aliases, and "others" holds the rest.
     if alias not in project["aliases"]:
         project["others"].setdefault(alias, _build_alias_entry(alias))
     entry = project["aliases"].get(alias) or project["others"][alias]
@@ -73,12 +78,14 @@ def assign_alias(world: World, request: Request, name: str) -> Response:
         body = {
             "error": {"code": "not_modified", "message": "The alias is already set."},
             "uid": entry["uid"],
+            "alias": alias,
         }
-        return json_response(409, {**body, "alias": alias})
+        return json_response(409, body)
+
     previous_id = entry["deployment"]
-    entry.update(
-        {"deployment": deployment["id"], "before": previous_id or deployment["id"], "moved_at": world.now_ms()}
-    )
+    entry["deployment"] = deployment["id"]
+    entry["before"] = previous_id or deployment["id"]
+    entry["moved_at"] = world.now_ms()
     deployment["substate"] = "PROMOTED"
     deployment["promoted_at"] = deployment["promoted_at"] or world.now_ms()
     request.record_effect("alias", alias=alias, to=deployment["id"], was=previous_id)
@@ -98,6 +105,7 @@ def delete_alias(world: World, request: Request, name: str) -> Response:
 
 
 def _list_team_projects(world: World, request: Request) -> list[Project]:
+    """Apply any due alias moves, then return the team's projects that match the optional `projectId` filter."""
     team = get_authenticated_team(world, request)
     project_id = request.query_param("projectId")
     team_projects = [
@@ -109,7 +117,10 @@ def _list_team_projects(world: World, request: Request) -> list[Project]:
 
 
 def _list_alias_entries(project: Project, *, production_only: bool = False) -> list[tuple[str, Alias]]:
-    return [*project["aliases"].items(), *([] if production_only else project["others"].items())]
+    entries = list(project["aliases"].items())
+    if not production_only:
+        entries.extend(project["others"].items())
+    return entries
 
 
 def _require_alias(world: World, request: Request, name: str) -> ProjectAlias:

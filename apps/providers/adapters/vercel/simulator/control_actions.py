@@ -15,18 +15,25 @@ def push_release(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Create a production deployment. It goes live unless the project is pinned, where it stays STAGED."""
     state = world.state("vercel")
     project = state["projects"][params["project"]]
-    number = sum(1 for existing in state["deployments"].values() if existing["project"] == project["id"]) + 1
+    project_deployments = [
+        existing for existing in state["deployments"].values() if existing["project"] == project["id"]
+    ]
+    number = len(project_deployments) + 1
+    project_label = project["name"].title().replace("-", "")
+    default_commit = hashlib.sha256(f"{project['id']}{number}".encode()).hexdigest()[:7]
     release = Release(
         version=params["version"],
-        deployment=params.get("deployment") or f"dpl_{project['name'].title().replace('-', '')}{number:02d}",
-        commit=params.get("commit") or hashlib.sha256(f"{project['id']}{number}".encode()).hexdigest()[:7],
+        deployment=params.get("deployment") or f"dpl_{project_label}{number:02d}",
+        commit=params.get("commit") or default_commit,
         author=params.get("author") or "Tom Okafor",
         age=0,
         message=params.get("message") or f"Release {params['version']}",
         broken=bool(params.get("broken")),
         state="STAGED",
     )
-    ready_at = world.now_ms() + int(float(params.get("build_seconds", 0)) * 1000)
+
+    build_seconds = float(params.get("build_seconds", 0))
+    ready_at = world.now_ms() + int(build_seconds * 1000)
     deployment = build_deployment(project, release, ready_at, ready_state="BUILDING")
     deployment["ready_at"] = ready_at
     deployment["substate"] = None
@@ -48,7 +55,8 @@ def fail_build(world: World, params: dict[str, object]) -> dict[str, object]:
     deployment = world.state("vercel")["deployments"][params["deployment"]]
     if deployment["state"] == "READY":
         raise LookupError(f"Deployment {deployment['id']} is already built.")
-    deployment["state"], deployment["ready_at"] = "ERROR", None
+    deployment["state"] = "ERROR"
+    deployment["ready_at"] = None
     return {"state": "ERROR"}
 
 
@@ -113,9 +121,9 @@ def start_rolling_release(world: World, params: dict[str, object]) -> dict[str, 
 def add_routing_rule(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Add a routing rule and publish it, unless `draft` is set."""
     project = world.state("vercel")["projects"][params["project"]]
-    draft_version = routes.stage_rules(
-        world, project, [*routes.get_working_rules(project), routes.build_rule(world, project, params["rule"])]
-    )
+    new_rule = routes.build_rule(world, project, params["rule"])
+    rules = [*routes.get_working_rules(project), new_rule]
+    draft_version = routes.stage_rules(world, project, rules)
     if not params.get("draft"):
         routes.publish_version(world, project, draft_version)
     return {"version": draft_version["id"]}

@@ -23,13 +23,13 @@ def list_deployments(world: World, request: Request) -> Response:
     """List the team's deployments, newest first, filtered and paginated by the query."""
     state = world.state("vercel")
     team = get_authenticated_team(world, request)
-    matches = [
-        serializers.serialize_deployment_summary(state, deployment)
-        for deployment in sorted(state["deployments"].values(), key=lambda deployment: -deployment["created"])
-        if deployment["team"] == team["id"]
-        and not deployment["removed"]
-        and _matches_filters(state, request, deployment)
-    ]
+    newest_first = sorted(state["deployments"].values(), key=lambda deployment: deployment["created"], reverse=True)
+    matches = []
+    for deployment in newest_first:
+        is_visible = deployment["team"] == team["id"] and not deployment["removed"]
+        if is_visible and _matches_filters(state, request, deployment):
+            matches.append(serializers.serialize_deployment_summary(state, deployment))
+
     limit = min(request.int_query_param("limit", 20), int(world.settings("vercel")["deployments_page"]))
     page = matches[:limit]
     has_more = len(matches) > limit
@@ -104,26 +104,30 @@ def create_deployment(world: World, request: Request) -> Response:
     else:
         source = require_deployment(world, request, str(body.get("deploymentId", "")))
         project = require_project(world, request, source["project"])
+
     number = len(state["deployments"])
     release = Release(
-        source["version"],
-        f"dpl_Again{number:03d}",
-        source["commit"],
-        source["author"],
-        0,
-        source["message"],
-        source["broken"],
-        "STAGED",
+        version=source["version"],
+        deployment=f"dpl_Again{number:03d}",
+        commit=source["commit"],
+        author=source["author"],
+        age=0,
+        message=source["message"],
+        broken=source["broken"],
+        state="STAGED",
     )
     deployment = build_deployment(project, release, world.now_ms(), ready_state="QUEUED")
-    build_ms = int(float(world.settings("vercel")["build_seconds"]) * 1000)
+    settings = world.settings("vercel")
+    build_ms = int(float(settings["build_seconds"]) * 1000)
     deployment.update({"target": body.get("target"), "substate": None, "ready_at": world.now_ms() + build_ms})
-    deployment["meta"] = {str(key): str(value) for key, value in (body.get("meta") or {}).items()}
+    meta = body.get("meta") or {}
+    deployment["meta"] = {str(key): str(value) for key, value in meta.items()}
     deployment["stays_staged"] = body.get("autoAssignCustomDomains") is False
-    use_original_env = world.settings("vercel")["redeploy_env"] == "original" and "env" in source
-    deployment["env"] = (
-        dict(source["env"]) if use_original_env else variables.get_current_values(project, deployment["target"])
-    )
+    if settings["redeploy_env"] == "original" and "env" in source:
+        deployment["env"] = dict(source["env"])
+    else:
+        deployment["env"] = variables.get_current_values(project, deployment["target"])
+
     state["deployments"][deployment["id"]] = deployment
     request.record_effect("create_deployment", deployment=deployment["id"], source=source.get("id", source["commit"]))
     return json_response(200, serializers.serialize_deployment(state, deployment))
@@ -131,7 +135,8 @@ def create_deployment(world: World, request: Request) -> Response:
 
 def _describe_git_source(world: World, project: Project, git_source: dict[str, object]) -> Mapping[str, Any]:
     build = git_builds.describe_branch_build(world, project, str(git_source.get("ref")))
-    if git_source.get("type") != "github" or not git_source.get("repoId") or build is None:
+    is_github_repository = git_source.get("type") == "github" and git_source.get("repoId")
+    if not is_github_repository or build is None:
         raise VercelApiError(
             400, "incorrect_git_source_info", "The provided GitHub repository or its ref can't be found."
         )
@@ -139,27 +144,38 @@ def _describe_git_source(world: World, project: Project, git_source: dict[str, o
 
 
 def _matches_filters(state: State, request: Request, deployment: Deployment) -> bool:
+    """Return True if the deployment matches every filter in the query string. An absent filter matches all."""
+    until = request.int_query_param("until", 0) or math.inf
+    since = request.int_query_param("since", 0)
+    if not since <= deployment["created"] < until:
+        return False
+
     project = state["projects"][deployment["project"]]
+    if candidate_filter := request.query_param("rollbackCandidate"):
+        must_be_candidate = candidate_filter == "true"
+        if serializers.is_rollback_candidate(project, deployment) != must_be_candidate:
+            return False
+
     project_filter = request.query_param("projectId") or request.query_param("app")
-    project_ids = [part for part in request.query_param("projectIds").split(",") if part]
-    target = request.query_param("target")
-    states = [part for part in request.query_param("state").split(",") if part]
-    candidate_filter = request.query_param("rollbackCandidate")
-    until, since = request.int_query_param("until", 0), request.int_query_param("since", 0)
-    is_candidate = serializers.is_rollback_candidate(project, deployment)
-    conditions = (
-        project_filter in ("", project["id"], project["name"]),
-        not project_ids or project["id"] in project_ids,
-        target in ("", deployment["target"] or "preview"),
-        not states or deployment["state"] in states,
-        not candidate_filter or is_candidate == (candidate_filter == "true"),
-        request.query_param("sha") in ("", deployment["commit"]),
-        all(deployment["meta"].get(key) == value for key, value in _parse_meta_filters(request)),
-        since <= deployment["created"] < (until or math.inf),
+    target = deployment["target"] or "preview"
+    return (
+        project_filter in ("", project["id"], project["name"])
+        and _matches_list_filter(request, "projectIds", project["id"])
+        and _matches_list_filter(request, "state", deployment["state"])
+        and request.query_param("target") in ("", target)
+        and request.query_param("sha") in ("", deployment["commit"])
+        and all(deployment["meta"].get(key) == value for key, value in _parse_meta_filters(request))
     )
-    return all(conditions)
+
+
+def _matches_list_filter(request: Request, name: str, value: str) -> bool:
+    """Return True if the comma-separated query parameter is empty or includes the value."""
+    allowed_values = [part for part in request.query_param(name).split(",") if part]
+    return not allowed_values or value in allowed_values
 
 
 def _parse_meta_filters(request: Request) -> list[tuple[str, str]]:
     """Return the `meta-<key>=<value>` filters in the query."""
-    return [(name[5:], values[0]) for name, values in request.query.items() if name.startswith("meta-")]
+    return [
+        (name.removeprefix("meta-"), values[0]) for name, values in request.query.items() if name.startswith("meta-")
+    ]

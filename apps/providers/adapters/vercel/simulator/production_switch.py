@@ -24,14 +24,17 @@ def rollback(world: World, request: Request, project: str, deployment: str) -> R
     project_state = require_project(world, request, project)
     target = _require_project_deployment(world, request, project_state, deployment)
     _validate_switch(world, project_state, target, "rollback")
+
     job = start_alias_job(world, request, project_state, target, "rollback")
     world.settings("vercel")["rolling_release"] = False
     deployment_ids = {"fromDeploymentId": job["fromDeploymentId"], "toDeploymentId": target["id"]}
     webhooks.record_webhook_event(world, "deployment.rollback", project_state, **deployment_ids)
+
+    team = world.state("vercel")["teams"][project_state["accountId"]]
     project_state["pinned"] = True
     project_state["rollbackDescription"] = {
-        "userId": world.state("vercel")["teams"][project_state["accountId"]]["user"],
-        "username": world.state("vercel")["teams"][project_state["accountId"]]["slug"],
+        "userId": team["user"],
+        "username": team["slug"],
         "description": description,
         "createdAt": world.now_ms(),
     }
@@ -53,7 +56,10 @@ def update_rollback_description(world: World, request: Request, project: str, de
 
 @ROUTES.add("POST", "/projects/{project}/promote/{deployment}")
 def promote(world: World, request: Request, project: str, deployment: str) -> Response:
-    """Accept a promotion with 201 and clear any pin, or queue it with 202 during a rolling release."""
+    """Accept a promotion with 201 and clear any pin, or queue it with 202 during a rolling release.
+
+    If release stages are configured, the promotion starts a rolling release instead of moving the aliases.
+    """
     project_state = require_project(world, request, project)
     target = _require_project_deployment(world, request, project_state, deployment)
     _validate_switch(world, project_state, target, "promote")
@@ -64,6 +70,7 @@ def promote(world: World, request: Request, project: str, deployment: str) -> Re
         world.settings("vercel")["rolling_release"] = {"deployment": target["id"], "percent": stages[0]}
         request.record_effect("begin_rolling_release", project=project_state["id"], to=target["id"])
         return empty_response(201)
+
     start_alias_job(world, request, project_state, target, "promote")
     deployment_summary = {"id": target["id"], "name": target["name"], "url": target["url"], "meta": target["meta"]}
     webhooks.record_webhook_event(
@@ -93,9 +100,8 @@ def get_production_deployment(world: World, request: Request, project: str) -> R
     deployment_id = traffic.get_current_deployment_id(project_state)
     if deployment_id is None:
         raise VercelApiError(404, "not_found", "The project has no production deployment.")
-    return json_response(
-        200, {"deployment": {"id": deployment_id, "url": world.state("vercel")["deployments"][deployment_id]["url"]}}
-    )
+    deployment = world.state("vercel")["deployments"][deployment_id]
+    return json_response(200, {"deployment": {"id": deployment_id, "url": deployment["url"]}})
 
 
 def _require_project_deployment(world: World, request: Request, project: Project, id_or_url: str) -> Deployment:
@@ -113,18 +119,16 @@ def _validate_switch(world: World, project: Project, target: Deployment, kind: s
         )
     if kind == "rollback" and target["substate"] != "PROMOTED":
         raise VercelApiError(422, "unprocessable_entity", f"Deployment {target['id']} has never been in production.")
-    if (
-        kind == "rollback"
-        and world.settings("vercel")["plan"] == "hobby"
-        and target["id"] != _get_previous_deployment_id(world, project)
-    ):
+    settings = world.settings("vercel")
+    is_hobby_rollback = kind == "rollback" and settings["plan"] == "hobby"
+    if is_hobby_rollback and target["id"] != _get_previous_deployment_id(world, project):
         message = "To roll back further than the previous production deployment, upgrade to Pro."
         raise VercelApiError(402, "payment_required", message, action="Upgrade", link="https://vercel.com/pricing")
-    now_ms = world.now_ms()
-    if traffic.has_running_job(project, now_ms):
+
+    if traffic.has_running_job(project, world.now_ms()):
         raise VercelApiError(409, "conflict", "Another alias request of this project is in progress.")
-    is_live = _serves_all_traffic(world, project, target)
-    if is_live and not _clears_pin(project, kind) and world.settings("vercel")["repeat"] == "conflict":
+    changes_nothing = _serves_all_traffic(world, project, target) and not _clears_pin(project, kind)
+    if changes_nothing and settings["repeat"] == "conflict":  # otherwise it becomes a skipped job
         raise VercelApiError(
             409, "conflict", f"Deployment {target['id']} is already the current production deployment."
         )
@@ -144,19 +148,16 @@ def _clears_pin(project: Project, kind: str) -> bool:
 def _get_previous_deployment_id(world: World, project: Project) -> str | None:
     """Return the most recently promoted deployment other than the current one."""
     current_id = traffic.get_current_deployment_id(project)
-    promoted_deployments = [
-        deployment
-        for deployment in world.state("vercel")["deployments"].values()
-        if deployment["project"] == project["id"]
-        and deployment["promoted_at"]
-        and deployment["id"] != current_id
-        and not deployment["removed"]
-    ]
-    return (
-        max(promoted_deployments, key=lambda deployment: deployment["promoted_at"])["id"]
-        if promoted_deployments
-        else None
-    )
+    promoted_deployments = []
+    for deployment in world.state("vercel")["deployments"].values():
+        if deployment["project"] != project["id"] or deployment["removed"]:
+            continue
+        if deployment["promoted_at"] and deployment["id"] != current_id:
+            promoted_deployments.append(deployment)
+    if not promoted_deployments:
+        return None
+    latest = max(promoted_deployments, key=lambda deployment: deployment["promoted_at"])
+    return str(latest["id"])
 
 
 def start_alias_job(world: World, request: Request, project: Project, target: Deployment, kind: str) -> AliasJob:

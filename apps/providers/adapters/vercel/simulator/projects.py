@@ -2,7 +2,7 @@
 
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.vercel_records import Team
+from apps.providers.simulation.vercel_records import Project, Team
 from apps.providers.simulation.world import World
 
 from . import serializers
@@ -16,13 +16,10 @@ SKEW_PROTECTION_FIELDS = ("skewProtectionBoundaryAt", "skewProtectionMaxAge")
 def list_projects(world: World, request: Request) -> Response:
     team = get_authenticated_team(world, request)
     state = world.state("vercel")
-    projects = [
-        serializers.serialize_project(
-            state, require_project(world, request, project["id"]), world.now_ms(), rollback_info=False
-        )
-        for project in state["projects"].values()
-        if project["accountId"] == team["id"]
-    ]
+    projects = []
+    for team_project in _list_team_projects(world, team):
+        project = require_project(world, request, team_project["id"])  # also advances its alias job
+        projects.append(serializers.serialize_project(state, project, world.now_ms(), rollback_info=False))
     return json_response(
         200, {"projects": projects, "pagination": {"count": len(projects), "next": None, "prev": None}}
     )
@@ -41,12 +38,17 @@ def get_project(world: World, request: Request, name: str) -> Response:
 @ROUTES.add("PATCH", "/projects/{name}")
 def update_project(world: World, request: Request, name: str) -> Response:
     """Update the auto-assignment of production domains and the skew protection settings."""
-    project, payload = require_project(world, request, name), request.json_object()
-    if unknown_fields := payload.keys() - {"autoAssignCustomDomains", *SKEW_PROTECTION_FIELDS}:
+    project = require_project(world, request, name)
+    payload = request.json_object()
+    allowed_fields = {"autoAssignCustomDomains", *SKEW_PROTECTION_FIELDS}
+    unknown_fields = sorted(key for key in payload if key not in allowed_fields)
+    if unknown_fields:
         raise VercelApiError(
-            400, "bad_request", f"Invalid request: should NOT have additional property `{min(unknown_fields)}`."
+            400, "bad_request", f"Invalid request: should NOT have additional property `{unknown_fields[0]}`."
         )
-    if skew_settings := {key: payload[key] for key in SKEW_PROTECTION_FIELDS if key in payload}:
+
+    skew_settings = {key: payload[key] for key in SKEW_PROTECTION_FIELDS if key in payload}
+    if skew_settings:
         world.state("vercel")["projects"][project["id"]].update(skew_settings)
         request.record_effect("skew_protection", project=project["id"], **skew_settings)
     auto_assign = payload.get("autoAssignCustomDomains")
@@ -92,15 +94,14 @@ def list_project_domains(world: World, request: Request, name: str) -> Response:
 def list_team_domains(world: World, request: Request) -> Response:
     """List the apex domains of the team's aliases."""
     team = get_authenticated_team(world, request)
-    team_projects = [
-        project for project in world.state("vercel")["projects"].values() if project["accountId"] == team["id"]
-    ]
-    apex_domains = sorted(
-        {".".join(alias.split(".")[-2:]) for project in team_projects for alias in project["aliases"]}
-    )
-    domains = [
-        _serialize_domain(team, project["createdAt"], name) for project in team_projects[:1] for name in apex_domains
-    ]
+    team_projects = _list_team_projects(world, team)
+    apex_domains = set()
+    for project in team_projects:
+        for alias in project["aliases"]:
+            labels = alias.split(".")
+            apex_domains.add(".".join(labels[-2:]))
+    # Every domain reports the creation time of the team's first project.
+    domains = [_serialize_domain(team, team_projects[0]["createdAt"], name) for name in sorted(apex_domains)]
     return json_response(200, {"domains": domains, "pagination": {"count": len(domains), "next": None, "prev": None}})
 
 
@@ -108,13 +109,10 @@ def list_team_domains(world: World, request: Request) -> Response:
 def get_domain(world: World, request: Request, name: str) -> Response:
     """Return a team domain. The Vercel CLI requests it before setting an alias."""
     team = get_authenticated_team(world, request)
-    for project in world.state("vercel")["projects"].values():
-        if project["accountId"] == team["id"] and any(
-            alias == name or alias.endswith(f".{name}") for alias in project["aliases"]
-        ):
-            return json_response(
-                200, {"domain": {"id": name, "name": name, "verified": True, "serviceType": "external"}}
-            )
+    for project in _list_team_projects(world, team):
+        if any(alias == name or alias.endswith(f".{name}") for alias in project["aliases"]):
+            domain = {"id": name, "name": name, "verified": True, "serviceType": "external"}
+            return json_response(200, {"domain": domain})
     raise VercelApiError(404, "not_found", "The domain was not found.")
 
 
@@ -123,6 +121,10 @@ def list_custom_environments(world: World, request: Request, name: str) -> Respo
     """Return an empty list: only production and preview exist."""
     require_project(world, request, name)
     return json_response(200, {"environments": []})
+
+
+def _list_team_projects(world: World, team: Team) -> list[Project]:
+    return [project for project in world.state("vercel")["projects"].values() if project["accountId"] == team["id"]]
 
 
 def _serialize_domain(team: Team, created_ms: int, name: str) -> dict[str, object]:

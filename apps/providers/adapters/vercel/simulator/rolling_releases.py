@@ -20,10 +20,8 @@ FINAL_PERCENT = 100
 def get_rolling_release(world: World, request: Request, name: str) -> Response:
     """Return the active release, unless the query asks for another state."""
     project = require_project(world, request, name)
-    return json_response(
-        200,
-        {"rollingRelease": serialize_active_release(world, project) if _is_active_state_requested(request) else None},
-    )
+    release = serialize_active_release(world, project) if _is_active_state_requested(request) else None
+    return json_response(200, {"rollingRelease": release})
 
 
 @ROUTES.add("GET", f"{BASE_PATH}/config")
@@ -31,9 +29,8 @@ def get_config(world: World, request: Request, name: str) -> Response:
     """Return the project's configured release stages."""
     require_project(world, request, name)
     stages = world.settings("vercel")["release_stages"]
-    return json_response(
-        200, {"rollingRelease": {"target": "production", "stages": _build_stages(stages)} if stages else None}
-    )
+    config = {"target": "production", "stages": _build_stages(stages)} if stages else None
+    return json_response(200, {"rollingRelease": config})
 
 
 @ROUTES.add("POST", f"{BASE_PATH}/approve-stage")
@@ -57,30 +54,41 @@ def complete_release(world: World, request: Request, name: str) -> Response:
     rollout = _require_release(world, request.json_object(), {"canaryDeploymentId"})
     completed_release = {**serialize_active_release(world, project), "state": "COMPLETE"}
     world.settings("vercel")["rolling_release"] = False
-    production_switch.start_alias_job(
-        world, request, project, require_deployment(world, request, rollout["deployment"]), "promote"
-    )
+    canary = require_deployment(world, request, rollout["deployment"])
+    production_switch.start_alias_job(world, request, project, canary, "promote")
     return json_response(200, {"rollingRelease": completed_release})
 
 
 def serialize_active_release(world: World, project: Project) -> Any:
-    """Return the active release, or None. If the setting is just `true`, it lists no deployments."""
+    """Return the active release, or None.
+
+    The `rolling_release` setting is False, the canary's deployment and percent, or True for a release without details.
+    """
     rollout = world.settings("vercel")["rolling_release"]
     if not rollout:
         return None
-    body: dict[str, object] = {"state": "ACTIVE", "substate": None, "queuedDeploymentId": None}
-    body["advancementType"] = "manual-approval"
-    body |= {"startedAt": world.now_ms(), "updatedAt": world.now_ms()}
+    body = {
+        "state": "ACTIVE",
+        "substate": None,
+        "queuedDeploymentId": None,
+        "advancementType": "manual-approval",
+        "startedAt": world.now_ms(),
+        "updatedAt": world.now_ms(),
+    }
     if not isinstance(rollout, dict):
         return body
-    stages = _build_stages(world.settings("vercel")["release_stages"] or [rollout["percent"]])
-    current_stage = next((stage for stage in stages if stage["targetPercentage"] >= rollout["percent"]), stages[-1])
-    next_stage = next((stage for stage in stages if stage["targetPercentage"] > rollout["percent"]), None)
+
+    percent = rollout["percent"]
+    percentages = world.settings("vercel")["release_stages"] or [percent]
+    stages = _build_stages(percentages)
+    final_stage = stages[-1]
+    current_stage = next((stage for stage in stages if stage["targetPercentage"] >= percent), final_stage)
+    next_stage = next((stage for stage in stages if stage["targetPercentage"] > percent), None)
     deployments = world.state("vercel")["deployments"]
     return {
         **body,
         "stages": stages,
-        "activeStage": {**current_stage, "targetPercentage": rollout["percent"]},
+        "activeStage": {**current_stage, "targetPercentage": percent},
         "nextStage": next_stage,
         "currentDeployment": _summarize_deployment(deployments, traffic.get_current_deployment_id(project)),
         "canaryDeployment": _summarize_deployment(deployments, rollout["deployment"]),
@@ -128,7 +136,8 @@ def _require_release(world: World, body: dict[str, object], allowed_fields: set[
 
 
 def _is_active_state_requested(request: Request) -> bool:
-    if (state := request.query_param("state", "ACTIVE")) not in ("ACTIVE", "COMPLETE", "ABORTED"):
+    state = request.query_param("state", "ACTIVE")
+    if state not in ("ACTIVE", "COMPLETE", "ABORTED"):
         raise VercelApiError(
             400, "bad_request", "Invalid request: `state` should be equal to one of the allowed values."
         )

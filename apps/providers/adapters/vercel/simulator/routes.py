@@ -18,16 +18,12 @@ JsonObject = dict[str, Any]
 def list_rules(world: World, request: Request, project: str) -> Response:
     """List the rules of the requested version, falling back to the draft and then the live version."""
     project_state = require_project(world, request, project)
-    version = (
-        _require_version(project_state, request.query_param("versionId"))
-        if request.query_param("versionId")
-        else _get_working_version(project_state)
-    )
+    version_id = request.query_param("versionId")
+    version = _require_version(project_state, version_id) if version_id else _get_working_version(project_state)
     rules = version["rules"] if version else []
     limit = {"maxRoutes": MAX_RULES, "currentRoutes": len(rules)}
-    return json_response(
-        200, {"routes": rules, "version": _serialize_version(version) if version else None, "limit": limit}
-    )
+    serialized_version = _serialize_version(version) if version else None
+    return json_response(200, {"routes": rules, "version": serialized_version, "limit": limit})
 
 
 @ROUTES.add("GET", "/projects/{project}/routes/versions")
@@ -42,11 +38,14 @@ def list_versions(world: World, request: Request, project: str) -> Response:
 @ROUTES.add("POST", "/projects/{project}/routes/versions")
 def update_version(world: World, request: Request, project: str) -> Response:
     """Publish the draft, discard it, or restore an earlier version."""
-    project_state, body = require_project(world, request, project), request.json_object()
-    version, action = _require_version(project_state, str(body.get("id", ""))), body.get("action")
+    project_state = require_project(world, request, project)
+    body = request.json_object()
+    version = _require_version(project_state, str(body.get("id", "")))
+    action = body.get("action")
     if action not in ("promote", "restore", "discard"):
         raise VercelApiError(400, "bad_request", "Invalid request: `action` should be promote, restore or discard.")
-    if (action == "restore") is version["isStaging"]:
+    requires_draft = action in ("promote", "discard")  # only a published version can be restored
+    if version["isStaging"] != requires_draft:
         raise VercelApiError(
             400, "bad_request", f"The version cannot be {action}d: it is {_describe_version_state(version)}."
         )
@@ -61,10 +60,15 @@ def update_version(world: World, request: Request, project: str) -> Response:
 @ROUTES.add("POST", "/projects/{project}/routes")
 def add_rule(world: World, request: Request, project: str) -> Response:
     """Add a rule at the start or end of the draft."""
-    project_state, body = require_project(world, request, project), request.json_object()
+    project_state = require_project(world, request, project)
+    body = request.json_object()
     rule = build_rule(world, project_state, body.get("route") or {})
-    at_start = (body.get("position") or {}).get("placement") == "start"
-    rules = [rule, *get_working_rules(project_state)] if at_start else [*get_working_rules(project_state), rule]
+    position = body.get("position") or {}
+    rules = get_working_rules(project_state)
+    if position.get("placement") == "start":
+        rules.insert(0, rule)
+    else:
+        rules.append(rule)
     version = stage_rules(world, project_state, rules)
     request.record_effect("stage_route", project=project_state["id"], rule=rule["name"])
     return json_response(200, {"route": rule, "version": _serialize_version(version)})
@@ -72,15 +76,14 @@ def add_rule(world: World, request: Request, project: str) -> Response:
 
 @ROUTES.add("PATCH", "/projects/{project}/routes/{name}")
 def replace_rule(world: World, request: Request, project: str, name: str) -> Response:
-    """Replace a rule in the draft."""
-    project_state, body = require_project(world, request, project), request.json_object()
+    """Replace the draft's rule whose ID is `name`."""
+    project_state = require_project(world, request, project)
+    body = request.json_object()
     _require_rules(project_state, [name])
-    rule = {**build_rule(world, project_state, body.get("route") or {}), "id": name}
-    version = stage_rules(
-        world,
-        project_state,
-        [rule if existing_rule["id"] == name else existing_rule for existing_rule in get_working_rules(project_state)],
-    )
+    rule = build_rule(world, project_state, body.get("route") or {})
+    rule["id"] = name
+    rules = [rule if existing["id"] == name else existing for existing in get_working_rules(project_state)]
+    version = stage_rules(world, project_state, rules)
     request.record_effect("stage_route", project=project_state["id"], rule=rule["name"])
     return json_response(200, {"route": rule, "version": _serialize_version(version)})
 
@@ -91,11 +94,8 @@ def delete_rules(world: World, request: Request, project: str) -> Response:
     project_state = require_project(world, request, project)
     rule_ids = [str(rule_id) for rule_id in request.json_object().get("routeIds") or []]
     _require_rules(project_state, rule_ids)
-    version = stage_rules(
-        world,
-        project_state,
-        [existing_rule for existing_rule in get_working_rules(project_state) if existing_rule["id"] not in rule_ids],
-    )
+    remaining_rules = [rule for rule in get_working_rules(project_state) if rule["id"] not in rule_ids]
+    version = stage_rules(world, project_state, remaining_rules)
     request.record_effect("stage_route", project=project_state["id"], removed=rule_ids)
     return json_response(200, {"deletedCount": len(rule_ids), "version": _serialize_version(version)})
 
@@ -115,8 +115,9 @@ def build_rule(world: World, project: Project, payload: JsonObject) -> JsonObjec
     route_type = "rewrite"
     if status:
         route_type = "redirect" if 300 <= status < 400 else "set_status"
+    rule_count = sum(len(version["rules"]) for version in project["routes"])
     return {
-        "id": f"route_{world.now_ms()}{sum(len(version['rules']) for version in project['routes'])}",
+        "id": f"route_{world.now_ms()}{rule_count}",
         "name": payload["name"],
         "description": payload.get("description", ""),
         "enabled": payload.get("enabled", True),
@@ -131,9 +132,10 @@ def build_rule(world: World, project: Project, payload: JsonObject) -> JsonObjec
 
 def stage_rules(world: World, project: Project, rules: list[JsonObject]) -> JsonObject:
     """Store the rules in the draft, creating it if needed, and return the draft."""
-    draft: JsonObject | None = next((version for version in project["routes"] if version["isStaging"]), None)
+    draft = _find_version(project, "isStaging")
     if draft is None:
-        draft = {"id": f"rv_{project['id']}{len(project['routes']) + 1}", "isStaging": True, "isLive": False}
+        number = len(project["routes"]) + 1
+        draft = {"id": f"rv_{project['id']}{number}", "isStaging": True, "isLive": False}
         project["routes"].append(draft)
     draft.update(rules=rules, lastModified=world.now_ms())
     return draft
@@ -148,8 +150,11 @@ def publish_version(world: World, project: Project, version: JsonObject) -> None
 
 
 def _get_working_version(project: Project) -> JsonObject | None:
-    flags = ("isStaging", "isLive")
-    return next((version for flag in flags for version in project["routes"] if version[flag]), None)
+    return _find_version(project, "isStaging") or _find_version(project, "isLive")
+
+
+def _find_version(project: Project, flag: str) -> JsonObject | None:
+    return next((version for version in project["routes"] if version[flag]), None)
 
 
 def _require_version(project: Project, version_id: str) -> JsonObject:

@@ -7,6 +7,7 @@ from apps.providers.simulation.world import ConnectionDetails, State, default_se
 from . import seed_variables
 
 BUILD_MS = 95_000  # push to ready, typical of a small Next.js project
+PROJECT_AGE_SECONDS = 400 * 86_400
 
 
 def build_initial_state(epoch: float) -> State:
@@ -52,7 +53,7 @@ def get_access_token(organisation: Organisation) -> str:
 def build_deployment(project: Project, release: Release, live_ms: int, *, ready_state: str = "READY") -> Deployment:
     """Build an internal deployment record. The serializers convert it to the API format."""
     is_production = release.state != "PREVIEW"
-    substate = {"PROMOTED": "PROMOTED", "STAGED": "STAGED"}.get(release.state)
+    substate = release.state if release.state in ("PROMOTED", "STAGED") else None
     label = release.deployment.removeprefix("dpl_").lower()
     return {
         "id": release.deployment,
@@ -88,32 +89,36 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
     state["tokens"][get_access_token(organisation)] = organisation.team
     project = _build_project(organisation, epoch)
     state["projects"][organisation.project] = project
-    live_release = None
+
+    live_deployment_id = None
+    promoted_ms = 0
     for release in organisation.releases:
         live_ms = int((epoch - release.age) * 1000)
         deployment = build_deployment(project, release, live_ms)
         deployment["env"] = seed_variables.build_deployment_variables(project, release)
         state["deployments"][release.deployment] = deployment
         if release.state == "PROMOTED":
-            live_release = (release.deployment, live_ms)
+            live_deployment_id = release.deployment
+            promoted_ms = live_ms
+
     for number, domain in enumerate(organisation.domains, start=1):
         project["aliases"][domain] = {
             "uid": f"als_{organisation.id_fragment.lower()}{number}",
-            "deployment": live_release[0] if live_release else None,
+            "deployment": live_deployment_id,
             "before": None,
-            "moved_at": live_release[1] if live_release else 0,
+            "moved_at": promoted_ms,
         }
 
 
 def _build_project(organisation: Organisation, epoch: float) -> Project:
-    created_ms = int((epoch - 400 * 86400) * 1000)
+    created_ms = int((epoch - PROJECT_AGE_SECONDS) * 1000)
     return {
         "id": organisation.project,
         "name": organisation.project_name,
         "accountId": organisation.team,
         "createdAt": created_ms,
         "aliases": {},
-        "others": {},
+        "others": {},  # non-production aliases
         "job": None,
         "pinned": False,
         "rollbackDescription": None,
@@ -138,9 +143,10 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
         "target",
         "promoted_at",
         "url",
+        "broken",
     )
     deployments = [
-        {**{name: deployment[name] for name in fields}, "broken": deployment["broken"]}
+        {name: deployment[name] for name in fields}
         for deployment in state["deployments"].values()
         if deployment["project"] == organisation.project
     ]

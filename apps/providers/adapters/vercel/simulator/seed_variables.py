@@ -9,7 +9,9 @@ MINUTE_MS = 60_000
 
 def build_project_variables(organisation: Organisation, created_ms: int, epoch: float) -> list[dict[str, object]]:
     """Return plain variables, an encrypted one changed by the latest release, and a sensitive one."""
-    changed_ms = int(epoch * 1000) - 20 * MINUTE_MS if organisation is MOTION_MAVERICKS else created_ms
+    changed_ms = created_ms
+    if organisation is MOTION_MAVERICKS:  # its latest release rotated the signing key
+        changed_ms = int(epoch * 1000) - 20 * MINUTE_MS
     rows = (
         ("SHARE_SIGNING_KEY_ID", "2", "encrypted", ["production"], changed_ms),
         ("PUBLIC_API_URL", f"https://{organisation.domains[-1]}/v2", "plain", ["production", "preview"], created_ms),
@@ -35,10 +37,7 @@ def build_deployment_variables(project: Project, release: Release) -> dict[str, 
     """Return a release's variables: the current ones, but with the old signing key before its rotation."""
     target = "production" if release.state != "PREVIEW" else "preview"
     env = {variable["key"]: variable["value"] for variable in project["env"] if target in variable["target"]}
-    if (
-        project["id"] == MOTION_MAVERICKS.project
-        and release.deployment != KEY_ROTATION_DEPLOYMENT
-        and target == "production"
-    ):
+    predates_rotation = project["id"] == MOTION_MAVERICKS.project and release.deployment != KEY_ROTATION_DEPLOYMENT
+    if predates_rotation and target == "production":
         env["SHARE_SIGNING_KEY_ID"] = "1"
     return env
