@@ -27,16 +27,14 @@ def export_markdown(incident: Incident, revision: PostmortemRevision) -> str:
 def render_document(incident: Incident, revision: PostmortemRevision) -> str:
     """Render a revision with its timeline, and the incident's current metrics and action items."""
     parts = [f"# {incident.reference} post-mortem: {_collapse_whitespace(incident.title)}"]
-    parts += [
-        f"## {title}\n\n{_demote_headings(text)}"
-        for name, title in SECTION_TITLES.items()
-        if (text := getattr(revision, name))
-    ]
+    for name, title in SECTION_TITLES.items():
+        if text := getattr(revision, name):
+            parts.append(f"## {title}\n\n{_demote_headings(text)}")
     if events := timeline_selection.get_selected(incident, revision.event_seqs):
         parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events)))
-    parts.append(
-        "## Metrics\n\n" + "\n".join([*METRICS_TABLE_HEADER, *map(_format_metric_row, get_incident_metrics(incident))])
-    )
+    metric_rows = [_format_metric_row(metric) for metric in get_incident_metrics(incident)]
+    metrics_table = "\n".join([*METRICS_TABLE_HEADER, *metric_rows])
+    parts.append(f"## Metrics\n\n{metrics_table}")
     if tasks := format_tasks(list_tasks(incident)):
         parts.append("## Action items\n\n" + "\n".join(tasks))
     return "\n\n".join(parts) + "\n"
@@ -44,7 +42,8 @@ def render_document(incident: Incident, revision: PostmortemRevision) -> str:
 
 def _iter_timeline_lines(incident: Incident, events: list[Event]) -> Iterator[str]:
     """Yield a line per event, including the date whenever it changes."""
-    zone, previous_date = get_organisation_time_zone(incident.organisation), None
+    zone = get_organisation_time_zone(incident.organisation)
+    previous_date = None
     for event in events:
         local_time = timezone.localtime(event.occurred_at, zone)
         day = f"{local_time:%d %B} " if local_time.date() != previous_date else ""

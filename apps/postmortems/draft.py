@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import tzinfo
+
 from django.utils import timezone
 
 from apps.accounts.time_zones import get_organisation_time_zone
@@ -26,34 +28,40 @@ def build_initial_content(incident: Incident) -> dict[str, object]:
         "causes": _draft_causes(incident),
         "went_well": _format_bullets([_format_metric(metric) for metric in metrics if metric.state != MISSED]),
         "went_badly": _format_bullets([_format_metric(metric) for metric in metrics if metric.state == MISSED]),
+        # "chosen" is the field name for the events in the timeline.
         "chosen": timeline_selection.select_key_events(timeline_selection.list_candidates(incident)),
     }
 
 
 def _draft_summary(incident: Incident) -> str:
+    """Describe when and where the incident happened, followed by a line for each rollback."""
     zone = get_organisation_time_zone(incident.organisation)
     started_at = timezone.localtime(incident.started_at, zone)
-    resolved_at = timezone.localtime(incident.resolved_at, zone) if incident.resolved_at else None
-    end_format = "%H:%M %Z" if resolved_at and resolved_at.date() == started_at.date() else "%d %B, %H:%M %Z"
-    duration_text = (
-        f" to {resolved_at:{end_format}}, lasting {format_duration((resolved_at - started_at).total_seconds())}"
-        if resolved_at
-        else ""
-    )
+    period = f"from {started_at:%d %B %Y, %H:%M %Z}"
+    if incident.resolved_at:
+        resolved_at = timezone.localtime(incident.resolved_at, zone)
+        end_format = "%H:%M %Z" if resolved_at.date() == started_at.date() else "%d %B, %H:%M %Z"
+        duration = format_duration((resolved_at - started_at).total_seconds())
+        period += f" to {resolved_at:{end_format}}, lasting {duration}"
     location = describe_environments(incident)
-    lines = [
-        f"{incident.title} ({incident.severity}; {location}), from {started_at:%d %B %Y, %H:%M %Z}{duration_text}."
-    ]
+    headline = f"{incident.title} ({incident.severity}; {location}), {period}."
+    return "\n".join([headline, *_describe_rollbacks(incident, zone)])
+
+
+def _describe_rollbacks(incident: Incident, zone: tzinfo) -> list[str]:
+    """Describe each successful standalone run, then each coordinated rollback that started and has finished."""
+    lines = []
     successful_runs = incident.rollbacks.filter(state=RollbackState.SUCCEEDED, finished_at__isnull=False, group=None)
     for run in successful_runs.select_related("approval_request").order_by("finished_at"):
         finished_at = timezone.localtime(run.finished_at, zone)
         lines.append(f"{run.approval_request.title}: completed at {finished_at:%H:%M %Z} ({run.reference}).")
+
     finished_groups = incident.rollback_groups.filter(finished_at__isnull=False, current_stage__gt=0)
     for group in finished_groups.select_related("joint_approval").order_by("finished_at"):
         outcome = "completed" if group.state == RollbackState.SUCCEEDED else group.get_state_display().lower()
         finished_at = timezone.localtime(group.finished_at, zone)
         lines.append(f"{group.title}: {outcome} at {finished_at:%H:%M %Z} ({group.reference}). {group.reason}".strip())
-    return "\n".join(lines)
+    return lines
 
 
 def _draft_impact(incident: Incident) -> str:
@@ -61,7 +69,8 @@ def _draft_impact(incident: Incident) -> str:
     lines = [f"About {affected_percent:g}% of users were affected."] if affected_percent is not None else []
     if incident.externally_visible:  # False means not stated, rather than not visible
         lines.append("The incident was visible to customers.")
-    return "\n".join([*lines, *(f"Data loss: {loss}" for loss in list_data_losses(incident))])
+    lines += [f"Data loss: {loss}" for loss in list_data_losses(incident)]
+    return "\n".join(lines)
 
 
 def list_reported_causes(incident: Incident) -> list[str]:
@@ -71,21 +80,24 @@ def list_reported_causes(incident: Incident) -> list[str]:
 
 
 def _draft_causes(incident: Incident) -> str:
-    lines, suspect = list_reported_causes(incident), incident.suspect
-    if suspect:
+    """List the suspected release, the reported root causes and the code changes that were rolled back."""
+    paragraphs = list_reported_causes(incident)
+    if suspect := incident.suspect:
         changes = describe_changes(suspect)
-        release_label = f"{suspect.version}{f' by {suspect.author}' if suspect.author else ''}"
-        lines.insert(
-            0, f"Release {release_label}: {suspect.summary or 'no summary'}{f' ({changes})' if changes else ''}."
-        )
-    return "\n\n".join([*lines, *_list_code_changes(incident)])
+        author_suffix = f" by {suspect.author}" if suspect.author else ""
+        changes_suffix = f" ({changes})" if changes else ""
+        summary = suspect.summary or "no summary"
+        paragraphs.insert(0, f"Release {suspect.version}{author_suffix}: {summary}{changes_suffix}.")
+    paragraphs += _list_code_changes(incident)
+    return "\n\n".join(paragraphs)
 
 
 def _list_code_changes(incident: Incident) -> list[str]:
     """Summarise the commits that the incident's successful rollbacks removed, where they are known."""
     runs = incident.rollbacks.filter(state=RollbackState.SUCCEEDED, kind="rollback").order_by("finished_at")
     all_changes = (get_code_changes(run) for run in runs.select_related("previous", "target", "plan"))
-    return list(dict.fromkeys(changes.summary_with_url for changes in all_changes if changes and changes.result))
+    summaries = [changes.summary_with_url for changes in all_changes if changes and changes.result]
+    return list(dict.fromkeys(summaries))
 
 
 def _format_metric(metric: MetricResult) -> str:

@@ -49,24 +49,31 @@ def get_filename(incident: Incident) -> str:
 
 
 def _iter_files(incident: Incident) -> Iterator[BundleFile]:
+    """Yield the files of the evidence bundle, which `README_TEMPLATE` describes."""
     organisation = incident.organisation
     readme = README_TEMPLATE.format(reference=incident.reference, organisation=organisation.name, title=incident.title)
     events = Event.objects.filter(organisation=organisation).for_incident(incident.pk).filter(seq__isnull=False)
     updates = incident.updates.select_related("author", "incident").order_by("created_at")
     yield BundleFile("README.txt", [readme.encode()])
-    yield BundleFile("incident.json", [to_json_bytes(IncidentSummaryResponse.from_model(incident))])
-    yield BundleFile("timeline.json", [to_json_bytes([AuditEventResponse.from_model(event) for event in events])])
-    yield BundleFile("updates.json", [to_json_bytes([update_as_json(update) for update in updates])])
-    yield BundleFile("ticks.json", [to_json_bytes(list(_iter_completions(incident)))])
+    yield _build_json_file("incident.json", IncidentSummaryResponse.from_model(incident))
+    yield _build_json_file("timeline.json", [AuditEventResponse.from_model(event) for event in events])
+    yield _build_json_file("updates.json", [update_as_json(update) for update in updates])
+    yield _build_json_file("ticks.json", list(_iter_completions(incident)))
+
     for attachment in Attachment.objects.filter(note__incident=incident).order_by("pk"):
         yield BundleFile(f"files/{attachment.pk}-{sanitise_filename(attachment.name)}", [bytes(attachment.content)])
     if postmortem := Postmortem.objects.filter(incident=incident).first():
         yield BundleFile("postmortem.md", [export_markdown(incident, postmortem.latest_revision).encode()])
     for run in incident.rollbacks.select_related("plan").order_by("number"):
         yield from iter_rollback_files(run)
-    yield BundleFile(
-        "record.jsonl", (line.encode() for line in export.iter_lines(organisation, *_get_audit_period(incident)))
-    )
+
+    start, end = _get_audit_period(incident)
+    audit_lines = export.iter_lines(organisation, start, end)
+    yield BundleFile("record.jsonl", (line.encode() for line in audit_lines))
+
+
+def _build_json_file(name: str, content: object) -> BundleFile:
+    return BundleFile(name, [to_json_bytes(content)])
 
 
 def _iter_completions(incident: Incident) -> Iterator[dict[str, object]]:
@@ -83,6 +90,7 @@ def _get_audit_period(incident: Incident) -> TimeRange:
     """Return the incident's period extended to whole days, so that the audit log's hash chain can be verified."""
     zone = get_organisation_time_zone(incident.organisation)
     end_time = incident.closed_at or incident.resolved_at or timezone.now()
-    first_day, last_day = (timezone.localtime(timestamp, zone).date() for timestamp in (incident.started_at, end_time))
+    first_day = timezone.localtime(incident.started_at, zone).date()
+    last_day = timezone.localtime(end_time, zone).date()
     day_after = last_day + timedelta(days=1)
     return TimeRange(start=datetime.combine(first_day, time(), zone), end=datetime.combine(day_after, time(), zone))

@@ -42,12 +42,13 @@ def list_tasks(incident: Incident) -> list[Task]:
     """Return the action items of an incident's postmortem in creation order. Uses two queries."""
     queryset = Item.objects.filter(checklist__incident=incident, checklist__title__in=CHECKLIST_TITLES)
     items = list(queryset.select_related("owner").order_by("position"))
-    item_ids_by_key = {get_issue_key(item): item.pk for item in items}
-    notifications = Notification.objects.filter(
-        organisation_id=incident.organisation_id, reason__in=item_ids_by_key
-    ).select_related("connection")
-    issues = {item_ids_by_key[notification.reason]: notification for notification in notifications} if items else {}
-    return [Task(item, issues.get(item.pk)) for item in items]
+    if not items:
+        return []
+    # The notification that created an item's tracker issue has the item's issue key as its `reason`.
+    issue_keys = [get_issue_key(item) for item in items]
+    notifications = Notification.objects.filter(organisation_id=incident.organisation_id, reason__in=issue_keys)
+    issues = {notification.reason: notification for notification in notifications.select_related("connection")}
+    return [Task(item, issues.get(get_issue_key(item))) for item in items]
 
 
 @transaction.atomic
@@ -86,8 +87,10 @@ def queue_issue(item: Item, incident: Incident) -> None:
             "No issue tracker is connected to this environment. Nothing was changed.", code="not_connected"
         )
     lines = [f"Action item from the {incident.reference} post-mortem: {incident.title}."]
-    lines += [f"Owner: {item.owner.name}."] if item.owner else []
-    lines += [f"Due: {item.due_at:%d %B %Y}."] if item.due_at else []
+    if item.owner:
+        lines.append(f"Owner: {item.owner.name}.")
+    if item.due_at:
+        lines.append(f"Due: {item.due_at:%d %B %Y}.")
     lines.append(f"{settings.BASE_URL}{incident.postmortem.get_absolute_url()}")
     enqueue(tracker, "\n\n".join(lines), reason=get_issue_key(item), subject=item.text[:200], incident=incident)
 
@@ -110,4 +113,5 @@ def format_tasks(tasks: Iterable[Task]) -> list[str]:
 def _format_task(item: Item) -> str:
     owner_text = f", {item.owner.name}" if item.owner else ""
     due_text = f", due {item.due_at:%d %B %Y}" if item.due_at else ""
-    return f"- [{' ' if item.state == 'open' else 'x'}] {item.text}{owner_text}{due_text}"
+    checkbox = "[ ]" if item.state == "open" else "[x]"
+    return f"- {checkbox} {item.text}{owner_text}{due_text}"

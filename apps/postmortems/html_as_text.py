@@ -26,32 +26,39 @@ def _has_html(tokens: Iterable[Token]) -> bool:
 
 def _escape_lines(lines: Iterable[str]) -> Iterable[str]:
     """Yield the lines with tags escaped, except inside fenced code blocks."""
-    fence = ""
+    open_fence = None
     for line in lines:
         prefix = line.strip()[:3]
-        if prefix in FENCES and fence in ("", prefix):
-            fence = "" if fence else prefix
+        if open_fence is None and prefix in FENCES:
+            open_fence = prefix
             yield TAG_START_RE.sub("&lt;", line)
+        elif prefix == open_fence:
+            open_fence = None
+            yield TAG_START_RE.sub("&lt;", line)
+        elif open_fence:
+            yield line
         else:
-            yield line if fence else _escape_outside_code_spans(line)
+            yield _escape_outside_code_spans(line)
 
 
 def _escape_outside_code_spans(line: str) -> str:
     """Escape the tags in a line, except inside code spans (delimited by backtick runs of equal length)."""
-    backtick_runs = [(match.start(), match.end()) for match in BACKTICKS_RE.finditer(line)]
-    closing_runs: dict[int, int | None] = {}
-    next_by_length: dict[int, int] = {}
-    # Scan backwards to find, for each backtick run, the next run of the same length.
-    for index in range(len(backtick_runs) - 1, -1, -1):
-        start, end = backtick_runs[index]
-        closing_runs[index] = next_by_length.get(end - start)
-        next_by_length[end - start] = index
-    parts: list[str] = []
-    position = index = 0
-    while index < len(backtick_runs):
-        if (closing_index := closing_runs[index]) is not None:
-            start, end = backtick_runs[index][0], backtick_runs[closing_index][1]
-            parts += [TAG_START_RE.sub("&lt;", line[position:start]), line[start:end]]
-            position, index = end, closing_index
-        index += 1
-    return "".join([*parts, TAG_START_RE.sub("&lt;", line[position:])])
+    # Pair each backtick run with the next run of the same length, as start and end offsets of a possible span.
+    span_ends: dict[int, int] = {}
+    previous_starts: dict[str, int] = {}
+    for match in BACKTICKS_RE.finditer(line):
+        backticks = match.group()
+        if backticks in previous_starts:
+            span_ends[previous_starts[backticks]] = match.end()
+        previous_starts[backticks] = match.start()
+
+    parts = []
+    position = 0
+    for start, end in sorted(span_ends.items()):
+        if start < position:
+            continue  # these backticks belong to the previous span
+        parts.append(TAG_START_RE.sub("&lt;", line[position:start]))
+        parts.append(line[start:end])
+        position = end
+    parts.append(TAG_START_RE.sub("&lt;", line[position:]))
+    return "".join(parts)

@@ -31,7 +31,8 @@ def start(incident: Incident, *, by: Person) -> Postmortem:
     Locks the incident. Raises `ApplicationError` if the incident is unresolved.
     """
     may_lead(by, incident).raise_if_denied()
-    raise_if_merged(Incident.objects.select_for_update(no_key=True).get(pk=incident.pk), by)
+    locked_incident = Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
+    raise_if_merged(locked_incident, by)
     if existing := Postmortem.objects.filter(incident=incident).first():
         return existing
     if incident.resolved_at is None:
@@ -63,13 +64,17 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
     """
     postmortem = _lock(postmortem)
     may_lead(by, postmortem.incident).raise_if_denied()
-    cleaned, latest = _clean_changes(postmortem, changes), postmortem.latest_revision
+    cleaned = _clean_changes(postmortem, changes)
+    latest = postmortem.latest_revision
     base = postmortem.revisions.filter(number=based_on).first()
     if base is None:
         raise InvalidInputError("Post-mortem revision not found.", field="based_on")
-    base_content, latest_content = get_content(base), get_content(latest)
+
+    base_content = get_content(base)
+    latest_content = get_content(latest)
     edits = {name: value for name, value in cleaned.items() if value != base_content[name]}
-    conflicts = [name for name in edits if latest_content[name] not in (base_content[name], edits[name])]
+    changed_fields = [name for name in edits if edits[name] != latest_content[name]]
+    conflicts = [name for name in changed_fields if latest_content[name] != base_content[name]]
     if conflicts:
         raise ApplicationError(
             (
@@ -80,13 +85,15 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
             number=latest.number,
             theirs={name: latest_content[name] for name in conflicts},
         )
-    changed_fields = [name for name in edits if edits[name] != latest_content[name]]
     if not changed_fields:
         return latest
+
     revision = _create_revision(postmortem, latest.number + 1, by, {**latest_content, **edits})
     if postmortem.state != PostmortemState.DRAFT:
         transition(postmortem, PostmortemState.DRAFT)
-    postmortem.reviewer, postmortem.reviewed_at, postmortem.published_at = None, None, None
+    postmortem.reviewer = None
+    postmortem.reviewed_at = None
+    postmortem.published_at = None
     postmortem.save(update_fields=["state", "reviewer", "reviewed_at", "published_at"])
     changed_titles = ", ".join(_get_section_title(name).lower() for name in changed_fields)
     record_event(
@@ -110,7 +117,8 @@ def review(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
         raise ForbiddenError("You wrote the latest revision, so another user must review it.")
     _require_latest(latest, number)
     transition(postmortem, PostmortemState.REVIEWED)
-    postmortem.reviewer, postmortem.reviewed_at = by, timezone.now()
+    postmortem.reviewer = by
+    postmortem.reviewed_at = timezone.now()
     postmortem.save(update_fields=["state", "reviewer", "reviewed_at"])
     record_event(events.REVIEWED, postmortem, by=by, incident=postmortem.incident_id, number=number)
     return postmortem
@@ -155,8 +163,8 @@ def _clean_changes(postmortem: Postmortem, changes: Mapping[str, Any]) -> dict[s
 
 
 def _clean_event_numbers(postmortem: Postmortem, numbers: Sequence[int]) -> list[int]:
-    # Sequence numbers must fit a PostgreSQL bigint.
-    if len(numbers) > timeline_selection.MAX_EVENTS or any(not 0 < number < 2**63 for number in numbers):
+    are_in_range = all(0 < number < 2**63 for number in numbers)  # a positive PostgreSQL bigint
+    if len(numbers) > timeline_selection.MAX_EVENTS or not are_in_range:
         raise InvalidInputError(
             f"Select at most {timeline_selection.MAX_EVENTS} events, using valid sequence numbers.",
             field=TIMELINE_FIELD,

@@ -37,8 +37,10 @@ def render_public_document(
     texts = {name: getattr(revision, name) for name in SECTION_TITLES if name in selected}
     if TIMELINE_SECTION in selected:
         texts[TIMELINE_SECTION] = "\n".join(_build_public_timeline(incident))
-    parts = [f"# {incident.title}", *(f"## {SECTIONS[name]}\n\n{text}" for name, text in texts.items() if text)]
-    return escape_html(_redact(incident, "\n\n".join(parts))) + "\n"
+    parts = [f"# {incident.title}"]
+    parts += [f"## {SECTIONS[name]}\n\n{text}" for name, text in texts.items() if text]
+    redacted = _redact(incident, "\n\n".join(parts))
+    return escape_html(redacted) + "\n"
 
 
 def _build_public_timeline(incident: Incident) -> list[str]:
@@ -59,18 +61,22 @@ def _redact(incident: Incident, text: str) -> str:
     people = list(Person.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
     clients = list(Client.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
     actor_names = Event.objects.for_incident(incident.pk).exclude(actor=None).values_list("actor_name", flat=True)
-    name_parts = [part for name in set(actor_names) for part in name.split() if len(part) >= MIN_NAME_PART_LENGTH]
+    # The incident's participants are also redacted by first or last name alone.
+    name_parts = []
+    for name in set(actor_names):
+        name_parts += [part for part in name.split() if len(part) >= MIN_NAME_PART_LENGTH]
+
     text = URL_OR_EMAIL_RE.sub(REDACTED, text)  # first, because replacing a name inside a URL would split the URL
-    for names, replacement in (
-        (clients, CLIENT_REPLACEMENT),
-        (people, PERSON_REPLACEMENT),
-        (name_parts, PERSON_REPLACEMENT),
-    ):
-        text = _replace_names(text, names, replacement)
+    text = _replace_names(text, clients, CLIENT_REPLACEMENT)
+    text = _replace_names(text, people, PERSON_REPLACEMENT)
+    text = _replace_names(text, name_parts, PERSON_REPLACEMENT)
     text = BRACKETED_REFERENCE_RE.sub("", text)
     return REFERENCE_RE.sub(REDACTED, text)
 
 
 def _replace_names(text: str, names: Sequence[str], replacement: str) -> str:
     longest_first = sorted({name for name in names if name.strip()}, key=len, reverse=True)
-    return re.sub(rf"\b(?:{'|'.join(map(re.escape, longest_first))})\b", replacement, text) if longest_first else text
+    if not longest_first:
+        return text
+    alternatives = "|".join(map(re.escape, longest_first))
+    return re.sub(rf"\b(?:{alternatives})\b", replacement, text)

@@ -36,6 +36,7 @@ OMITTED_MEMBER_EVENT_KINDS = (
 
 def list_candidates(incident: Incident) -> list[Event]:
     """Return the selectable events by time, excluding fine-grained events, corrections and postmortem events."""
+    # The runs of a coordinated rollback repeat some of the group's events, so those are listed only for the group.
     members = Rollback.objects.filter(build_incident_filter(incident.pk), group__isnull=False)
     member_ids = members.values(subject_id=Cast("pk", CharField()))
     events = (
@@ -59,7 +60,7 @@ def get_selected(incident: Incident, sequence_numbers: Iterable[int]) -> list[Ev
 
 
 def _get_incident_events(incident: Incident) -> EventQuerySet:
-    """Return its events, and those of the duplicates in its environment, which have the same readers."""
+    """Return the incident's events, and those of merged duplicates in the same environment (they share its readers)."""
     same_environment = Incident.objects.filter(environment=incident.environment_id).values("pk")
     events = Event.objects.filter(build_incident_filter(incident.pk), organisation_id=incident.organisation_id)
     return events.filter(incident__in=same_environment).order_by("seq")

@@ -77,7 +77,9 @@ def _poll_issue(task: TrackedTask) -> bool:
     except (ProviderError, credentials.DecryptionError, credentials.EncryptionKeysError) as error:
         logger.info("Could not fetch the tracker issue for an action item: %s", error)
         return False
-    return issue_status is not None and issue_status.closed and _close_task(item, notification, issue_status)
+    if issue_status is None or not issue_status.closed:
+        return False
+    return _close_task(item, notification, issue_status)
 
 
 def _close_task(item: Item, notification: Notification, issue_status: IssueStatus) -> bool:

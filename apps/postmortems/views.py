@@ -88,14 +88,9 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
     may_lead(request.person, incident).raise_if_denied()
     postmortem = _get_postmortem(incident)
     events = timeline_selection.list_candidates(incident)
-    form = RevisionForm(
-        request.POST or None, revision=postmortem.latest_revision, numbers=[event.seq or 0 for event in events]
-    )
-    missing_causes = [
-        cause
-        for cause in list_reported_causes(incident)
-        if cause.partition("\n")[0] not in postmortem.latest_revision.causes
-    ]
+    event_numbers = [event.seq or 0 for event in events]
+    form = RevisionForm(request.POST or None, revision=postmortem.latest_revision, numbers=event_numbers)
+    missing_causes = _list_missing_causes(incident, postmortem)
     context: dict[str, object] = {
         "incident": incident,
         "events": events,
@@ -109,14 +104,25 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
             lifecycle.revise(postmortem, by=request.person, based_on=cleaned_data["based_on"], changes=changes)
         except ApplicationError as error:
             form.add_error(None, error.message)
-            context["conflicting_sections"] = [
-                (SECTION_TITLES.get(name), text) for name, text in error.extra.get("theirs", {}).items()
-            ]
-            form.data = {**changes, "based_on": error.extra.get("number", cleaned_data["based_on"])}
+            other_texts = error.extra.get("theirs", {})
+            context["conflicting_sections"] = [(SECTION_TITLES.get(name), text) for name, text in other_texts.items()]
+            # Base the form on the latest revision, so that the merged text can be saved.
+            latest_number = error.extra.get("number", cleaned_data["based_on"])
+            form.data = {**changes, "based_on": latest_number}
         else:
             messages.success(request, "Post-mortem saved.")
             return redirect("postmortems:postmortem", pk)
     return render(request, "postmortems/edit.html", {**context, "form": form}, status=422 if form.errors else 200)
+
+
+def _list_missing_causes(incident: Incident, postmortem: Postmortem) -> list[str]:
+    """Return the reported root causes whose first line is not yet in the post-mortem."""
+    missing_causes = []
+    for cause in list_reported_causes(incident):
+        first_line, _, _ = cause.partition("\n")
+        if first_line not in postmortem.latest_revision.causes:
+            missing_causes.append(cause)
+    return missing_causes
 
 
 @require_GET
@@ -210,7 +216,8 @@ def create_task(request: Request, pk: UUID) -> HttpResponse:
 
 def _build_detail_context(request: Request, incident: Incident, postmortem: Postmortem) -> dict[str, object]:
     """Return the detail page's context: the rendered revision, the history, the tasks and the forms."""
-    revision, latest = _get_requested_revision(request, postmortem), postmortem.latest_revision
+    revision = _get_requested_revision(request, postmortem)
+    latest = postmortem.latest_revision
     return {
         "postmortem": postmortem,
         "revision": revision,

@@ -22,11 +22,9 @@ NO_WEBHOOK_SECRET_MESSAGE = (
 
 def check_connection(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Never raises."""
-    findings = (
-        []
-        if access.credentials.get("webhook_secret")
-        else [Finding("warning", NO_WEBHOOK_SECRET_MESSAGE, "webhook-secret")]
-    )
+    findings = []
+    if not access.credentials.get("webhook_secret"):
+        findings.append(Finding("warning", NO_WEBHOOK_SECRET_MESSAGE, "webhook-secret"))
     if not access.base_url:
         message = "No URL is set, so connectivity was not checked. Alertmanager can still send alerts."
         return [*findings, Finding("warning", message, "address")]
@@ -41,7 +39,8 @@ def _check_status(access: ConnectionConfig) -> Finding:
     if not response.ok:
         raise API.build_read_error(access, response, "Alertmanager's status")
     body = response.json()
-    version, cluster_status = dig(body, "versionInfo", "version"), dig(body, "cluster", "status")
+    version = dig(body, "versionInfo", "version")
+    cluster_status = dig(body, "cluster", "status")
     if not version:
         raise ProviderError("This URL is not an Alertmanager server: the response has no version.")
     if cluster_status not in ("ready", "disabled", None):

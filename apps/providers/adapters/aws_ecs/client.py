@@ -62,16 +62,18 @@ def list_history(access: ConnectionConfig) -> list[tuple[Json, Json]]:
     deployments = sorted(page["serviceDeployments"], key=lambda deployment: deployment["createdAt"])
     if not deployments:
         return []
-    if not page.get("nextToken"):
-        deployments = [*_list_predecessors(access, deployments[0], subject), *deployments]
+    includes_oldest = not page.get("nextToken")
+    if includes_oldest:
+        deployments = _list_predecessors(access, deployments[0], subject) + deployments
+
     arns = list(dict.fromkeys(deployment["targetServiceRevisionArn"] for deployment in deployments))
     response = ECS.call(access, "DescribeServiceRevisions", {"serviceRevisionArns": arns}, subject)
     revisions = {revision["serviceRevisionArn"]: revision for revision in response["serviceRevisions"]}
-    return [
-        (deployment, revision)
-        for deployment in deployments
-        if (revision := revisions.get(deployment["targetServiceRevisionArn"]))
-    ]
+    history = []
+    for deployment in deployments:
+        if revision := revisions.get(deployment["targetServiceRevisionArn"]):
+            history.append((deployment, revision))
+    return history
 
 
 def describe_task_definition(access: ConnectionConfig, name: str) -> Json | None:

@@ -49,18 +49,10 @@ def health_check(world: World, request: Request) -> Response:
 @ROUTES.add("GET", "/api/v2/alerts")
 def list_alerts(world: World, request: Request) -> Response:
     """Return all firing alerts."""
-    firing_alerts = [
-        site_alert
-        for organisation in ORGANISATIONS
-        if (site_alert := build_error_rate_alert(world, organisation.slug))["status"] == "firing"
-    ]
-    return json_response(
-        200,
-        [
-            {**site_alert, "status": {"state": "active", "silencedBy": [], "inhibitedBy": []}}
-            for site_alert in firing_alerts
-        ],
-    )
+    alerts = [build_error_rate_alert(world, organisation.slug) for organisation in ORGANISATIONS]
+    active_status = {"state": "active", "silencedBy": [], "inhibitedBy": []}
+    firing_alerts = [{**alert, "status": active_status} for alert in alerts if alert["status"] == "firing"]
+    return json_response(200, firing_alerts)
 
 
 def build_notification(world: World, params: dict[str, Any]) -> dict[str, object]:
