@@ -49,6 +49,7 @@ EXPIRES_MINUTES = 7 * 24 * 60
 APPROVER_REMOVAL_COOLDOWN = timedelta(days=7)
 RECENT_CHANGE_WINDOW = timedelta(days=14)
 MAX_LISTED = 4
+MAX_TEXT_LENGTH = 300  # of a request's title and reason
 
 
 class OtherApprovers(NamedTuple):
@@ -65,12 +66,16 @@ def request_second_approval(change: SensitiveChange, by: Person) -> PendingChang
     Idempotent: an identical open request is reused.
     """
     approvers = _find_other_approvers(by, change.affected_permissions)
-    if approvers is None or (change.ignores_link_duplicates and not _has_separately_invited_approver(by)):
+    if approvers and change.ignores_link_duplicates and not _has_separately_invited_approver(by):
+        approvers = None  # each of them may be an account that the requester set up through a copied invite link
+    if approvers is None:
         _enforce_removal_cooldown(by)
         return None
+
     independent_people = _filter_independent(approvers.people, by, change)
     content = {"deed": change.action, "arguments": dict(change.arguments)}
-    identical = _get_open_requests(change.subject).filter(content_hash=lifecycle.hash_content(content), requester=by)
+    content_hash = lifecycle.hash_content(content)
+    identical = _get_open_requests(change.subject).filter(content_hash=content_hash, requester=by)
     approval_request = identical.first()
     if approval_request is None:
         approval_request = _create_request(change, content, approvers, by)
@@ -80,25 +85,32 @@ def request_second_approval(change: SensitiveChange, by: Person) -> PendingChang
 def _create_request(
     change: SensitiveChange, content: Mapping[str, object], approvers: OtherApprovers, by: Person
 ) -> ApprovalRequest:
+    """Open the approval request for a change. It needs at least one vote from a role with the approvers' permission."""
     lock_rules_shared(by.organisation_id)
-    permission, grant = approvers.permission, approvers.grant
+    permission = approvers.permission
+    grant = approvers.grant
     roles = [grant.role.slug] if grant else _list_role_slugs_with(by.organisation_id, permission)
-    fallback_policy = SubjectPolicy(POLICY_NAME, {"any_of": roles, "needed": 1}, None, EXPIRES_MINUTES, floor=True)
+    fallback_policy = SubjectPolicy(
+        POLICY_NAME, {"any_of": roles, "needed": 1}, due_minutes=None, expires_minutes=EXPIRES_MINUTES, floor=True
+    )
     policy_decision = evaluate_policy(
         by.organisation_id, kind=REQUEST_KIND, otherwise=fallback_policy, required_permission=permission
     )
+    policy_kwargs = policy_decision.as_request_kwargs()
+    policy_kwargs["required_permission"] = permission
+
     approval_request = lifecycle.request_approval(
         organisation=by.organisation,
         kind=REQUEST_KIND,
-        title=change.title[:300],
+        title=change.title[:MAX_TEXT_LENGTH],
         subject=change.subject,
         requester=by,
         content=content,
-        rule_reason=change.detail[:300],
+        rule_reason=change.detail[:MAX_TEXT_LENGTH],
         causes=change.involved_people,
         service=grant.service if grant else None,
         environment=grant.environment if grant else None,
-        **{**policy_decision.as_request_kwargs(), "required_permission": permission},
+        **policy_kwargs,
     )
     store_change(approval_request, change.action, change.arguments)
     return approval_request
@@ -184,33 +196,36 @@ def describe_recent_changes(organisation_id: UUID) -> list[str]:
         .prefetch_related("votes__person")
         .order_by("-decided_at")[:MAX_LISTED]
     )
-    return [
-        (
-            f"{approval_request.title}: {approval_request.requester.name}, "
-            f"approved by {_format_approver_names(approval_request)}"
-        )
-        for approval_request in latest_requests
-    ]
+    return [_describe_granted_change(approval_request) for approval_request in latest_requests]
 
 
-def _format_approver_names(approval_request: ApprovalRequest) -> str:
-    return join_names([vote.person.name for vote in approval_request.votes.all()], "and")
+def _describe_granted_change(approval_request: ApprovalRequest) -> str:
+    approver_names = join_names([vote.person.name for vote in approval_request.votes.all()], "and")
+    return f"{approval_request.title}: {approval_request.requester.name}, approved by {approver_names}"
 
 
 def _find_other_approvers(by: Person, affected_permissions: Iterable[str]) -> OtherApprovers | None:
     """Return the other holders of the strongest applicable permission, or else those of a scoped grant."""
-    strongest = next(
-        (permission for permission in PERMISSIONS_STRONGEST_FIRST if permission in affected_permissions), APPROVE
-    )
-    for permission in PERMISSIONS_STRONGEST_FIRST[PERMISSIONS_STRONGEST_FIRST.index(strongest) :]:
+    for permission in _list_applicable_permissions(affected_permissions):
         role_slugs = _list_role_slugs_with(by.organisation_id, permission)
-        if people := list(get_approvers(by.organisation_id, role_slugs).exclude(pk=by.pk)):
+        people = list(get_approvers(by.organisation_id, role_slugs).exclude(pk=by.pk))
+        if people:
             return OtherApprovers(people, permission)
+
     grants = Grant.objects.filter(organisation_id=by.organisation_id, permission_codes__contains=[APPROVE])
     for grant in grants.select_related("role", "service", "environment").order_by("pk"):
-        if people := list(get_approvers(by.organisation_id, [grant.role.slug]).exclude(pk=by.pk)):
+        people = list(get_approvers(by.organisation_id, [grant.role.slug]).exclude(pk=by.pk))
+        if people:
             return OtherApprovers(people, APPROVE, grant)
     return None
+
+
+def _list_applicable_permissions(affected_permissions: Iterable[str]) -> Sequence[str]:
+    """Return the strongest affected approval permission, followed by the weaker ones to fall back on."""
+    for index, permission in enumerate(PERMISSIONS_STRONGEST_FIRST):
+        if permission in affected_permissions:
+            return PERMISSIONS_STRONGEST_FIRST[index:]
+    return [APPROVE]
 
 
 def _has_separately_invited_approver(by: Person) -> bool:
@@ -250,6 +265,7 @@ def _list_voters(approval_request: ApprovalRequest) -> list[Person]:
 
 
 def _get_open_requests(*subjects: Model) -> QuerySet[ApprovalRequest]:
+    # A subject without `organisation_id` is the organisation itself.
     organisation_ids = {getattr(subject, "organisation_id", None) or subject.pk for subject in subjects}
     open_requests = ApprovalRequest.objects.filter(
         organisation_id__in=organisation_ids, kind=REQUEST_KIND, state=ApprovalState.OPEN
@@ -281,15 +297,14 @@ def _enforce_removal_cooldown(by: Person) -> None:
     approver_role_names = {role.name for role in approver_roles}
     inactive_assignments = RoleAssignment.objects.filter(role__in=approver_roles, person__active=False)
     deactivated_ids = {str(assignment.person_id) for assignment in inactive_assignments}
+
     for event in recent_events.exclude(actor_id=None).order_by("-pk"):
-        approver_deactivated = event.kind == PERSON_DEACTIVATED.name and event.subject_id in deactivated_ids
         details = RoleDetails.parse(event.details)
-        approver_role_revoked = (
-            event.kind == ROLE_REVOKED.name
-            and details.role_name in approver_role_names
-            and event.subject_id != str(by.pk)
-        )
-        if approver_deactivated or approver_role_revoked or APPROVE in details.removed_permissions:
+        approver_deactivated = event.kind == PERSON_DEACTIVATED.name and event.subject_id in deactivated_ids
+        revoked_from_other_person = event.kind == ROLE_REVOKED.name and event.subject_id != str(by.pk)
+        approver_role_revoked = revoked_from_other_person and details.role_name in approver_role_names
+        permission_removed = APPROVE in details.removed_permissions
+        if approver_deactivated or approver_role_revoked or permission_removed:
             cooldown_end = (event.occurred_at + APPROVER_REMOVAL_COOLDOWN).strftime("%d %B")
             raise ApplicationError(
                 f"Another approver was recently removed: {event.text} Nothing was changed. Restore an "

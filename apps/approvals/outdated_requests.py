@@ -36,10 +36,8 @@ def lock_rules_exclusive(organisation: Organisation) -> set[UUID]:
 
     Locks the open requests first, in the same order as voters do, and returns their IDs.
     """
-    locked_ids = {
-        approval_request.pk
-        for approval_request in _get_open_rule_requests(organisation).select_for_update(of=("self",))
-    }
+    locked_requests = _get_open_rule_requests(organisation).select_for_update(of=("self",))
+    locked_ids = {approval_request.pk for approval_request in locked_requests}
     _take_advisory_lock("pg_advisory_xact_lock", organisation.pk)
     return locked_ids
 
@@ -65,7 +63,8 @@ def void_outdated_requests(
     outdated_requests = [
         approval_request for approval_request in _get_open_rule_requests(organisation) if _is_outdated(approval_request)
     ]
-    _lock_requests_nowait({approval_request.pk for approval_request in outdated_requests} - locked_ids)
+    outdated_ids = {approval_request.pk for approval_request in outdated_requests}
+    _lock_requests_nowait(outdated_ids - locked_ids)
     for approval_request in outdated_requests:
         approval_requests.void(approval_request, by=by, reason=f"the rule “{rule_name}” changed; submit it again")
     return len(outdated_requests)
@@ -74,9 +73,12 @@ def void_outdated_requests(
 def void_unverified_requests(person: Person) -> None:
     """Void the open requests of an account that its owner has just reclaimed.
 
-    The user who copied its invite link may have made them, and could approve them once the accounts are not paired.
+    The user who copied its invite link may have made those requests. After the reclaim, the two accounts no longer
+    count as suspected duplicates, so that user could approve them.
     """
-    if person.invite_link_copied_by is None or person.invite_link_copied_by in person.distinct_from:
+    copier_id = person.invite_link_copied_by
+    is_confirmed_distinct = copier_id in person.distinct_from
+    if copier_id is None or is_confirmed_distinct:
         return
     reason = f"it was made before {person.name} verified their email address; submit it again"
     for approval_request in ApprovalRequest.objects.filter(requester=person, state=ApprovalState.OPEN).order_by("pk"):
@@ -89,6 +91,7 @@ def get_effective_terms(stored_decision: Mapping[str, object]) -> dict[str, obje
 
 
 def _get_open_rule_requests(organisation: Organisation) -> QuerySet[ApprovalRequest]:
+    """Return the open requests that can be re-evaluated, because they store their policy inputs in `decided_by`."""
     return ApprovalRequest.objects.filter(
         organisation=organisation, state=ApprovalState.OPEN, rule__has_key="decided_by"
     ).order_by("pk")
@@ -106,11 +109,12 @@ def _lock_requests_nowait(request_ids: set[UUID]) -> None:
 
 
 def _is_outdated(approval_request: ApprovalRequest) -> bool:
+    """Return whether the current rules give a different policy decision than the one stored on the request."""
     decision_inputs = approval_request.rule["decided_by"]
-    fallback_policy = SubjectPolicy.from_json(decision_inputs["own"]) if decision_inputs["own"] else None
-    current_decision = evaluate_situation(
-        approval_request.organisation_id, Situation.from_json(decision_inputs["situation"]), fallback_policy
-    )
+    stored_subject_policy = decision_inputs["own"]
+    subject_policy = SubjectPolicy.from_json(stored_subject_policy) if stored_subject_policy else None
+    situation = Situation.from_json(decision_inputs["situation"])
+    current_decision = evaluate_situation(approval_request.organisation_id, situation, subject_policy)
     return get_effective_terms(current_decision.as_plan()) != get_effective_terms(approval_request.rule)
 
 

@@ -37,12 +37,14 @@ def may_vote(person: Person | None, approval_request: ApprovalRequest, *, now: d
 
 
 def resolve_voter_slot(person: Person | None, approval_request: ApprovalRequest, *, now: datetime) -> VoterSlot:
-    """Like `may_vote`, but also choose the slot."""
+    """Check whether the person may vote and, if so, choose the approver slot that they would fill."""
     denial_reason = _get_denial_reason(person, approval_request, now)
     if denial_reason or person is None:
         return VoterSlot(deny(denial_reason))
     voter = load_voter(person)
-    if assignment := choose_slot(voter, approval_request, list_eligible_slots(voter, approval_request, now)):
+    eligible_slots = list_eligible_slots(voter, approval_request, now)
+    assignment = choose_slot(voter, approval_request, eligible_slots)
+    if assignment:
         return VoterSlot(ALLOWED, assignment)
     return VoterSlot(deny(_explain_no_slot(voter, approval_request)))
 
@@ -71,26 +73,25 @@ def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
         return denial_reason
     open_slots = list_open_slots(approval_request)
     names = get_role_names(approval_request.organisation_id)
+    action = PERMISSION_LABELS[approval_request.required_permission]
+
     substitute_slots = [slot for slot in open_slots if voter.is_substitute_for(slot) and slot.substitutes_from]
-    if substitute_slots and not voter.get_permitted_roles(approval_request):
-        return (
-            f"You are a backup approver for {_format_slot_roles(substitute_slots, names)}, but you do not "
-            f"have permission to {PERMISSION_LABELS[approval_request.required_permission]} here."
-        )
     if substitute_slots:
+        backup_roles = _format_slot_roles(substitute_slots, names)
+        if not voter.get_permitted_roles(approval_request):
+            return f"You are a backup approver for {backup_roles}, but you do not have permission to {action} here."
         earliest_time = min(slot.substitutes_from for slot in substitute_slots if slot.substitutes_from)
         time_text = f"{timezone.localtime(earliest_time):%H:%M:%S %Z}"
-        return (
-            f"You can act as backup approver for {_format_slot_roles(substitute_slots, names)} from "
-            f"{time_text} if no one has responded by then."
-        )
+        return f"You can act as backup approver for {backup_roles} from {time_text} if no one has responded by then."
+
     needed_slugs = {role for slot in open_slots for role in slot.roles}
-    if held_slugs := sorted(needed_slugs & voter.role_slugs):
+    held_slugs = sorted(needed_slugs & voter.role_slugs)
+    if held_slugs:
         held_names = join_role_names(held_slugs, names, "and")
-        action = PERMISSION_LABELS[approval_request.required_permission]
         return f"As {held_names}, you do not have permission to {action} here."
-    if any(not slot.roles for slot in open_slots):
-        return f"You do not have permission to {PERMISSION_LABELS[approval_request.required_permission]} here."
+    accepts_any_role = any(not slot.roles for slot in open_slots)
+    if accepts_any_role:
+        return f"You do not have permission to {action} here."
     return f"You do not have a required role. This request needs approval from {_format_slot_roles(open_slots, names)}."
 
 
@@ -103,9 +104,8 @@ def find_slot(
     least.
     """
     voter = load_voter(person)
-    return choose_slot(
-        voter, approval_request, list_eligible_slots(voter, approval_request, now or database_now(), role)
-    )
+    eligible_slots = list_eligible_slots(voter, approval_request, now or database_now(), role)
+    return choose_slot(voter, approval_request, eligible_slots)
 
 
 def list_eligible_slots(
@@ -114,11 +114,10 @@ def list_eligible_slots(
     """Return the open slots that the voter could fill: their own roles first, then those where they substitute."""
     if get_last_slot_denial_reason(voter.person, approval_request):
         return []
-    assignments = [
-        assignment
-        for slot in list_open_slots(approval_request)
-        if (assignment := voter.match_slot(approval_request, slot, now, role))
-    ]
+    assignments = []
+    for slot in list_open_slots(approval_request):
+        if assignment := voter.match_slot(approval_request, slot, now, role):
+            assignments.append(assignment)
     return sorted(assignments, key=lambda assignment: assignment.is_substitute)
 
 

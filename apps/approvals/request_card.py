@@ -36,19 +36,25 @@ def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
     votes_by_slot = {vote.slot_id: vote for vote in approval_request.vote_source.votes.all()}
     slots = list(approval_request.vote_source.slots.all())
     names_by_role = get_role_names(approval_request.organisation_id)
-    awaits_votes = approval_request.state == ApprovalState.OPEN and slots
-    all_needed_label = "both required" if len(slots) == 2 else "all required"
+    approvals = [vote for vote in votes_by_slot.values() if vote.decision == "approve"]
+    awaits_votes = approval_request.state == ApprovalState.OPEN and bool(slots)
+    state_badge = STATE_BADGES.get(approval_request.state, approval_request.state)
+    rule_explanation = approval_request.rule.get("because", "")
+    all_needed_label = ""
+    if len(slots) > 1:
+        all_needed_label = "both required" if len(slots) == 2 else "all required"
+
     return {
         "approval_request": approval_request,
         "names": names_by_role,
         "rows": _build_slot_rows(approval_request, slots, votes_by_slot, names_by_role),
-        "approval_count": sum(vote.decision == "approve" for vote in votes_by_slot.values()),
+        "approval_count": len(approvals),
         "needed": len(slots),
-        "all_needed": all_needed_label if len(slots) > 1 else "",
+        "all_needed": all_needed_label,
         "requester": approval_request.requester,
-        "mark": STATE_BADGES.get(approval_request.state, approval_request.state),
+        "mark": state_badge,
         "has_substitutes": any(slot.substitutes for slot in slots),
-        "rule": approval_request.rule.get("because", ""),
+        "rule": rule_explanation,
         "involved": involvement.format_involvement(approval_request),
         "escalation_levels": list_escalation_levels(approval_request, names_by_role),
         "acknowledgements": list_acknowledgements(approval_request, names_by_role),
@@ -81,8 +87,10 @@ def _build_slot_rows(
             continue
         row = _build_unvoted_row(approval_request, slot.roles, names_by_role, holders)
         if slot in pending_slots:  # for the reminder button
-            row |= {"slot_position": slot.position, "reminded": reminder_times.get(slot.position)}
-        rows.append(row | _build_substitute_fields(slot, substitutes_by_slot, names_by_role))
+            row["slot_position"] = slot.position
+            row["reminded"] = reminder_times.get(slot.position)
+        row.update(_build_substitute_fields(slot, substitutes_by_slot, names_by_role))
+        rows.append(row)
     return rows
 
 
@@ -104,16 +112,22 @@ def _build_unvoted_row(
     names_by_role: Mapping[str, str],
     holders: Mapping[str, list[str]],
 ) -> dict[str, object]:
+    """Return the card row for a slot without a vote.
+
+    The template shows `name` as the heading, `role` as its caption, `word` as the status and `line` as a hint.
+    """
     role_label = join_role_names(roles, names_by_role, "or") or "Any approver"
     if len(roles) > MAX_LISTED_ROLES:
         role_label = f"any of {len(roles)} roles"
     if approval_request.state != ApprovalState.OPEN:
         status_label = "Bypassed" if approval_request.break_glass_id else "No response"
         return {"state": "cannot", "name": role_label, "role": "no decision submitted", "word": status_label}
+
     approver_names = sorted({name for role in roles for name in holders.get(role, [])})
     if roles and not approver_names:
         vacancy_label = "This role has no other members" if approval_request.involved else "This role has no members"
         return {"state": "waiting", "name": vacancy_label, "role": role_label, "line": "assign the role to a user"}
+
     names_label = ", ".join(approver_names[:MAX_LISTED_APPROVERS])
     if len(approver_names) > MAX_LISTED_APPROVERS:
         names_label += f" and {len(approver_names) - MAX_LISTED_APPROVERS} more"

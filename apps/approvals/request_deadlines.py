@@ -16,11 +16,8 @@ def list_escalation_levels(
 
     For a closed request, only the levels that were reached are included.
     """
-    levels = [
-        level
-        for level in approval_request.escalation_levels.all()
-        if level.reached_at or approval_request.state == ApprovalState.OPEN
-    ]
+    is_open = approval_request.state == ApprovalState.OPEN
+    levels = [level for level in approval_request.escalation_levels.all() if is_open or level.reached_at]
     next_level = next((level for level in levels if level.reached_at is None), None)
     return [
         {

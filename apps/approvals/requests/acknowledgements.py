@@ -23,6 +23,7 @@ from apps.core.task_isolation import process_each
 from apps.timeline.audit_log import SYSTEM, record_event
 
 BATCH_SIZE = 100
+MAX_REASON_LENGTH = 300
 
 
 def require_from_roles(
@@ -43,10 +44,8 @@ def require_from_holders(
     approval_request: ApprovalRequest, holders: Iterable[RoleAssignment], *, within_minutes: float, reason: str
 ) -> list[PendingAcknowledgement]:
     """Create one pending acknowledgement per person, and record a single event that lists them."""
-    holders_by_person = {
-        holder.person_id: holder
-        for holder in sorted(holders, key=lambda candidate: (candidate.person.name, candidate.role.name))
-    }
+    sorted_holders = sorted(holders, key=lambda holder: (holder.person.name, holder.role.name))
+    holders_by_person = {holder.person_id: holder for holder in sorted_holders}  # keeps one role per person
     due_at = database_now() + timedelta(minutes=within_minutes)
     acknowledgements = PendingAcknowledgement.objects.bulk_create(
         PendingAcknowledgement(
@@ -55,7 +54,7 @@ def require_from_holders(
             incident_id=approval_request.incident_id,
             person=holder.person,
             role=holder.role.slug,
-            reason=reason[:300],
+            reason=reason[:MAX_REASON_LENGTH],
             due_at=due_at,
         )
         for holder in holders_by_person.values()
@@ -77,21 +76,26 @@ def require_from_holders(
 
 @transaction.atomic
 def acknowledge(acknowledgement: PendingAcknowledgement, *, by: Person) -> PendingAcknowledgement:
-    """Mark the actor's own acknowledgement as given, with their others for the same joint approval. Idempotent."""
+    """Acknowledge an action. If it is part of a joint approval, acknowledge its other actions too. Idempotent."""
     if acknowledgement.person_id != by.pk:
         raise ForbiddenError("You cannot acknowledge on behalf of another user.")
-    own = PendingAcknowledgement.objects.filter(organisation_id=acknowledgement.organisation_id, person=by)
-    own = own.select_related("approval_request")
+    own_acknowledgements = PendingAcknowledgement.objects.filter(
+        organisation_id=acknowledgement.organisation_id, person=by
+    ).select_related("approval_request")
     joint_id = acknowledgement.approval_request.joint_id
-    covered = own.filter(approval_request__joint=joint_id) if joint_id else own.filter(pk=acknowledgement.pk)
-    for pending in covered.filter(acknowledged_at=None).select_for_update(of=["self"]).order_by("pk"):
+    if joint_id:
+        to_acknowledge = own_acknowledgements.filter(approval_request__joint=joint_id)
+    else:
+        to_acknowledge = own_acknowledgements.filter(pk=acknowledgement.pk)
+
+    for pending in to_acknowledge.filter(acknowledged_at=None).select_for_update(of=["self"]).order_by("pk"):
         pending.acknowledged_at = database_now()
         pending.save(update_fields=["acknowledged_at"])
         approval_request = pending.approval_request
         record_event(
             events.ACKNOWLEDGED, approval_request, by=by, incident=pending.incident_id, title=approval_request.title
         )
-    return own.get(pk=acknowledgement.pk)
+    return own_acknowledgements.get(pk=acknowledgement.pk)
 
 
 def get_pending_for_person(person: Person) -> QuerySet[PendingAcknowledgement]:
@@ -104,11 +108,10 @@ def get_pending_for_person(person: Person) -> QuerySet[PendingAcknowledgement]:
 
 def get_acknowledgement_or_404(request: HttpRequest, person: Person, pk: UUID | str) -> PendingAcknowledgement:
     """Return an acknowledgement by ID. The person's own pending ones are exempt from visibility checks."""
-    own_acknowledgement = next(
-        (acknowledgement for acknowledgement in get_pending_for_person(person) if str(acknowledgement.pk) == str(pk)),
-        None,
-    )
-    return own_acknowledgement or get_or_404(PendingAcknowledgement, request, pk=pk)
+    for acknowledgement in get_pending_for_person(person):
+        if str(acknowledgement.pk) == str(pk):
+            return acknowledgement
+    return get_or_404(PendingAcknowledgement, request, pk=pk)
 
 
 def get_pending_for_incident(incident_id: UUID) -> QuerySet[PendingAcknowledgement]:
@@ -121,9 +124,8 @@ def get_pending_for_incident(incident_id: UUID) -> QuerySet[PendingAcknowledgeme
 
 def list_person_names(acknowledgements: Iterable[PendingAcknowledgement]) -> list[str]:
     """Return the names of the people concerned, each person once."""
-    return list(
-        {acknowledgement.person_id: acknowledgement.person.name for acknowledgement in acknowledgements}.values()
-    )
+    names_by_person = {acknowledgement.person_id: acknowledgement.person.name for acknowledgement in acknowledgements}
+    return list(names_by_person.values())
 
 
 def get_newly_overdue() -> QuerySet[PendingAcknowledgement]:
@@ -141,6 +143,7 @@ def record_overdue() -> int:
 
 @transaction.atomic
 def _mark_overdue(pk: UUID) -> int:
+    """Record once that an acknowledgement is overdue. Return 1, or 0 if it is locked or already handled."""
     queryset = PendingAcknowledgement.objects.select_for_update(skip_locked=True, of=["self"]).select_related(
         "person", "approval_request"
     )

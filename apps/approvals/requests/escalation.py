@@ -46,8 +46,10 @@ def escalate_due() -> int:
     due_levels = EscalationLevel.objects.filter(
         approval_request__state=ApprovalState.OPEN, approval_request__expires_at__gt=now, at__lte=now, reached_at=None
     )
-    request_ids = dict.fromkeys(due_levels.order_by("at").values_list("approval_request_id", flat=True))
-    return sum(process_each(request_ids, partial(_escalate_request, now=now), limit=BATCH_SIZE))
+    request_ids = due_levels.order_by("at").values_list("approval_request_id", flat=True)
+    unique_request_ids = dict.fromkeys(request_ids)
+    level_counts = process_each(unique_request_ids, partial(_escalate_request, now=now), limit=BATCH_SIZE)
+    return sum(level_counts)
 
 
 @transaction.atomic
@@ -81,7 +83,8 @@ def _record_escalation(approval_request: ApprovalRequest, level: EscalationLevel
     for role, contacts in contacts_by_role.items():
         label = names_by_role.get(role, role)
         if contacts.from_rotation:
-            label += f" ({join_names([person.name for person in contacts.people], 'and')})"
+            on_call_names = join_names([person.name for person in contacts.people], "and")
+            label += f" ({on_call_names})"
         role_labels.append(label)
         person_ids.update(str(person.pk) for person in contacts.people)
     record_request_event(

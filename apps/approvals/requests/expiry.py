@@ -54,6 +54,7 @@ def _mark_overdue_requests(now: datetime) -> int:
 
 @transaction.atomic
 def _expire_request(request_id: UUID) -> int:
+    """Expire an open request and run its handler. Return 1, or 0 if it is locked or already closed."""
     approval_request = (
         ApprovalRequest.objects.select_for_update(skip_locked=True)
         .filter(pk=request_id, state=ApprovalState.OPEN)
@@ -81,14 +82,15 @@ def _mark_overdue(request_id: UUID) -> int:
     approval_request.overdue_recorded_at = database_now()
     approval_request.save(update_fields=["overdue_recorded_at"])
     missing_roles = permissions.format_needed_roles(approval_request)
-    available = substitutes.describe_available(approval_request)
+    backup_approvers = substitutes.describe_available(approval_request)
+    backup_sentence = f". {backup_approvers.description}" if backup_approvers.description else ""
     record_request_event(
         events.OVERDUE,
         approval_request,
         by=SYSTEM,
         missing=missing_roles,
-        standing_in=f". {available.description}" if available.description else "",
-        substitutes=available.person_ids,
+        standing_in=backup_sentence,
+        substitutes=backup_approvers.person_ids,
         url=approval_request.url,
     )
     return 1

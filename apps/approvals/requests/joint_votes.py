@@ -56,7 +56,8 @@ class VoteScope:
     @property
     def confirm(self) -> str:
         """The service names that the person must type, or ""."""
-        return ", ".join(sorted({approval_request.confirm for approval_request in self.requests} - {""}))
+        names = {approval_request.confirm for approval_request in self.requests if approval_request.confirm}
+        return ", ".join(sorted(names))
 
 
 def lock_requests(joint_id: UUID) -> list[ApprovalRequest]:
@@ -76,25 +77,36 @@ def is_satisfied(approval_request: ApprovalRequest) -> bool:
 
 
 def get_vote_scope(person: Person, requests: Sequence[ApprovalRequest], *, now: datetime, role: str = "") -> VoteScope:
-    """Return what the person's decision on these joint requests would cover. `role` is used wherever it fits."""
+    """Return the slots that the person's decision would fill and the requests that it would confirm.
+
+    Where the person could fill several slots, the one for `role` is preferred.
+    """
     if closed_reason := _get_closed_reason(requests, now):
         return VoteScope(deny(closed_reason))
-    assignments, confirmations, denials = [], [], []
+
+    assignments = []
+    confirmations = []
+    denial_reasons = []
     for approval_request in requests:
         if is_satisfied(approval_request) or not can_see(person, approval_request):
             continue
         if self_approval.needs_no_approvers(approval_request):
-            if permission := self_approval.may_start(person, approval_request, now=now):
+            permission = self_approval.may_start(person, approval_request, now=now)
+            if permission:
                 confirmations.append(approval_request)
         else:
             permission, assignment = permissions.resolve_voter_slot(person, approval_request, now=now)
             if assignment:
                 preferred = permissions.find_slot(person, approval_request, role, now=now) if role else None
                 assignments.append((approval_request, preferred or assignment))
-        denials.append(permission.reason)
+        if not permission:
+            denial_reasons.append(permission.reason)
+
     if assignments or confirmations:
         return VoteScope(ALLOWED, assignments, confirmations)
-    return VoteScope(deny(next(iter(denials), "The remaining approvals are for environments that you cannot access.")))
+    if denial_reasons:
+        return VoteScope(deny(denial_reasons[0]))
+    return VoteScope(deny("The remaining approvals are for environments that you cannot access."))
 
 
 def require_participant(person: Person, requests: Sequence[ApprovalRequest]) -> None:
@@ -103,7 +115,8 @@ def require_participant(person: Person, requests: Sequence[ApprovalRequest]) -> 
     if _get_closed_reason(requests, now):
         return
     has_confirmed = any(candidate.confirmed_by_id == person.pk for candidate in requests)
-    if not has_confirmed and not Vote.objects.filter(approval_request__in=requests, person=person).exists():
+    has_decided = has_confirmed or Vote.objects.filter(approval_request__in=requests, person=person).exists()
+    if not has_decided:
         get_vote_scope(person, requests, now=now).permission.raise_if_denied()
 
 
@@ -126,39 +139,59 @@ def vote_jointly(approval_request: ApprovalRequest, ballot: Ballot, *, by: Perso
     now = database_now()
     scope = get_vote_scope(by, requests, now=now, role=ballot.role)
     if not scope.permission:
+        # The person has nothing left to decide, which is not an error if they are repeating an earlier decision.
         require_participant(by, requests)
-    _require_joint_hash(requests, ballot.content_hash)
-    if not scope.permission:
+        _require_joint_hash(requests, ballot.content_hash)
         return _get_earlier_decision(requests, by, ballot.decision, scope, now)
+
+    _require_joint_hash(requests, ballot.content_hash)
     if ballot.is_rejection:
         return _reject(requests, scope, ballot, by=by)
+    return _approve(requests, scope, ballot, by=by)
+
+
+def _approve(requests: Sequence[ApprovalRequest], scope: VoteScope, ballot: Ballot, *, by: Person) -> Vote | None:
+    """Store the person's votes and confirmations, and return the first vote. Grants the requests once satisfied."""
     votes.require_acceptance(scope, ballot.accepts, ballot.confirm)
     cast_votes = []
     for voted_request, assignment in scope.assignments:
         # Each vote records only the losses and risks of its own request.
         request_ballot = replace(ballot, accepts=votes.list_statements(voted_request))
-        cast_votes.append(votes.store_vote(voted_request, assignment, request_ballot, by=by))
+        vote = votes.store_vote(voted_request, assignment, request_ballot, by=by)
+        cast_votes.append(vote)
     for confirmed_request in scope.confirmations:
         _confirm(confirmed_request, by)
     if all(map(is_satisfied, requests)):
         _grant(requests, by)
-    return next(iter(cast_votes), None)
+    return cast_votes[0] if cast_votes else None
 
 
 def _require_joint_hash(requests: Sequence[ApprovalRequest], content_hash: str) -> None:
-    if any(content_hash == candidate.content_hash for candidate in requests):
+    """Raise StaleRequestError unless `content_hash` is the hash of the joint approval as a whole."""
+    any_request = requests[0]  # they all share the joint approval's title and hash
+    is_single_plan_hash = any(content_hash == candidate.content_hash for candidate in requests)
+    if is_single_plan_hash:
         raise votes.StaleRequestError(
-            f"This plan is part of “{requests[0].decision_title}”, which is approved as a whole. Nothing was approved. "
+            f"This plan is part of “{any_request.decision_title}”, which is approved as a whole. Nothing was approved. "
             "Review all of its plans, and send its hash with your decision.",
-            plan_hash=requests[0].decision_hash,
+            plan_hash=any_request.decision_hash,
         )
-    votes.require_current_content(requests[0], content_hash)
+    votes.require_current_content(any_request, content_hash)
+
+
+def _get_joint_state(requests: Sequence[ApprovalRequest]) -> str:
+    """Return the state of the first closed request, or OPEN if all are open."""
+    for approval_request in requests:
+        if approval_request.state != ApprovalState.OPEN:
+            return approval_request.state
+    return ApprovalState.OPEN
 
 
 def _get_closed_reason(requests: Sequence[ApprovalRequest], now: datetime) -> str:
     """Return why the joint approval can no longer be decided, or "". One closed request is enough."""
-    if closed := next((candidate for candidate in requests if candidate.state != ApprovalState.OPEN), None):
-        return f"This request is closed ({ApprovalState(closed.state).label})."
+    state = _get_joint_state(requests)
+    if state != ApprovalState.OPEN:
+        return f"This request is closed ({ApprovalState(state).label})."
     if now >= min(candidate.expires_at for candidate in requests):
         return "This request has expired. Submit a new request."
     return ""
@@ -170,20 +203,24 @@ def _get_earlier_decision(
     """Return the result of the person's identical earlier decision, or raise why they cannot decide."""
     for approval_request in requests:
         for earlier_vote in approval_request.votes.all():
-            if (earlier_vote.person_id, earlier_vote.decision) == (by.pk, decision):
+            if earlier_vote.person_id == by.pk and earlier_vote.decision == decision:
                 return earlier_vote
-    closed_states = (candidate.state for candidate in requests if candidate.state != ApprovalState.OPEN)
-    state = next(closed_states, ApprovalState.OPEN)
+
+    state = _get_joint_state(requests)
     has_confirmed = any(candidate.confirmed_by_id == by.pk for candidate in requests)
-    if decision == "approve" and has_confirmed and state in {ApprovalState.OPEN, ApprovalState.GRANTED}:
-        return None
+    repeats_confirmation = decision == "approve" and has_confirmed
+    if repeats_confirmation and state in {ApprovalState.OPEN, ApprovalState.GRANTED}:
+        return None  # a confirmation has no vote
+
     if _get_closed_reason(requests, now):
+        # An expired request stays OPEN until a periodic task closes it.
         code = "expired" if state in {ApprovalState.OPEN, ApprovalState.EXPIRED} else "decided"
         raise ApplicationError(scope.permission.reason, code=code, state=state)
     raise ForbiddenError(scope.permission.reason)
 
 
 def _reject(requests: Sequence[ApprovalRequest], scope: VoteScope, ballot: Ballot, *, by: Person) -> Vote:
+    """Store a rejection in each of the person's slots, reject every request and return the first vote."""
     if not scope.assignments:
         raise ForbiddenError("Only an approver can reject this request. Cancel the rollback instead.")
     rejection = replace(ballot, accepts=())
@@ -210,11 +247,9 @@ def _confirm(approval_request: ApprovalRequest, by: Person) -> None:
 def _withdraw_lapsed_confirmation(approval_request: ApprovalRequest) -> None:
     """Withdraw the confirmation of an open request if the person who gave it could no longer start it alone."""
     person = approval_request.confirmed_by
-    if (
-        person is None
-        or approval_request.state != ApprovalState.OPEN
-        or may(person, PROPOSE, approval_request.environment)
-    ):
+    if person is None or approval_request.state != ApprovalState.OPEN:
+        return
+    if may(person, PROPOSE, approval_request.environment):
         return
     approval_request.confirmed_by = None
     approval_request.save(update_fields=["confirmed_by"])

@@ -104,8 +104,10 @@ def _find_lapsed(organisation_id: UUID | None = None, request_id: UUID | None = 
 
 def _get_lapse_reason(vote: Vote, approval_request: ApprovalRequest, names_by_role: dict[str, str]) -> str:
     """Return the most likely reason why the vote lapsed."""
-    person, role = vote.person, names_by_role.get(vote.role, vote.role)
-    if not person.active or person.user is None or not person.user.is_active:
+    person = vote.person
+    role = names_by_role.get(vote.role, vote.role)
+    is_active = person.active and person.user is not None and person.user.is_active
+    if not is_active:
         return f"{person.name} was deactivated"
     if person.pk in vote.slot.substitutes:
         return f"{person.name} is no longer a backup approver for {role}"
