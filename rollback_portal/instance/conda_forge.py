@@ -44,10 +44,11 @@ async def install_lock(lock: Path, staging_dir: Path, final_prefix: Path) -> Non
     A platform missing from the lock gets the latest compatible builds. Raises rattler's InstallerError, also for a
     checksum mismatch, and for an unlocked platform GatewayError or SolverError.
     """
-    lines = [line.split() for line in lock.read_text().splitlines()]
-    records = [
-        _build_repo_record(build, sha256) for platform, build, sha256 in lines if platform == str(Subdir.current())
-    ]
+    records = []
+    for line in lock.read_text().splitlines():
+        platform, build, sha256 = line.split()
+        if platform == str(Subdir.current()):
+            records.append(_build_repo_record(build, sha256))
     if not records:
         records = await solve([CHANNEL], _read_requirements(lock), virtual_packages=VirtualPackage.detect())
     await install(records, staging_dir, show_progress=False, alternative_target_prefix=final_prefix)
@@ -66,8 +67,11 @@ async def update_lock(lock: Path) -> None:
         except SolverError as error:
             print(f"{lock.name}: skipping {platform}: {error}", file=sys.stderr)
             continue
-        builds = [(f"{record.subdir}/{record.file_name}", (record.sha256 or b"").hex()) for record in records]
-        lines += [f"{platform} {build} {sha256}\n" for build, sha256 in sorted(builds)]
+        platform_lines = []
+        for record in records:
+            sha256 = record.sha256.hex() if record.sha256 else ""
+            platform_lines.append(f"{platform} {record.subdir}/{record.file_name} {sha256}\n")
+        lines += sorted(platform_lines)
     lock.write_text("".join(lines))
 
 
@@ -79,13 +83,15 @@ def _read_requirements(lock: Path) -> list[str]:
 def _build_repo_record(build: str, sha256: str) -> RepoDataRecord:
     """Build rattler's record for a lock file entry, whose `build` is `subdir/name-version-variant.conda`."""
     subdir, file_name = build.split("/")
-    name, version, variant = file_name.removesuffix(".conda").removesuffix(".tar.bz2").rsplit("-", 2)
-    build_number = variant.rpartition("_")[2]
+    stem = file_name.removesuffix(".conda").removesuffix(".tar.bz2")
+    name, version, variant = stem.rsplit("-", 2)
+    _, _, variant_suffix = variant.rpartition("_")  # a variant usually ends with its build number, as in h1a2b3c_4
+    build_number = int(variant_suffix) if variant_suffix.isdigit() else 0
     package_record = PackageRecord(
         name,
         version,
         BuildString(variant),
-        int(build_number) if build_number.isdigit() else 0,
+        build_number,
         subdir,
         sha256=bytes.fromhex(sha256),
     )

@@ -79,7 +79,8 @@ class DataDir:
             self.root.chmod(0o711 if os.geteuid() == 0 else 0o700)
         if (self.root / MARKER_FILE).exists():
             return
-        if any(entry != self.keys for entry in self.root.iterdir()):  # keys may be copied from another machine first
+        # The keys file is allowed, because an operator may copy it from another machine before the first start.
+        if any(entry != self.keys for entry in self.root.iterdir()):
             raise LauncherError(
                 f"{self.root} is not empty and is not a Rollback Portal data directory. Nothing was started. "
                 "Specify a new or empty directory with --data-dir."
@@ -94,6 +95,7 @@ class DataDir:
             if entry.name in (MARKER_FILE, self.lock.name):
                 continue
             if entry.is_symlink():
+                # In a copy of a data directory, the link still points to the original's files, which must stay.
                 if not is_copied_link(entry):
                     shutil.rmtree(entry.resolve(), ignore_errors=True)
                 entry.unlink()
@@ -112,12 +114,14 @@ class DataDir:
         with self.lock.open("a+") as lock_file:
             deadline = time.monotonic() + LOCK_WAIT_SECONDS
             while not _try_lock(lock_file):
-                if self._read_lock_field("command") != "portal" or time.monotonic() > deadline:
+                is_short_lived_holder = self._read_lock_field("command") == "portal"
+                if not is_short_lived_holder or time.monotonic() > deadline:
                     raise self._build_in_use_error()
                 time.sleep(0.05)  # flock has no timeout
             lock_file.truncate(0)
-            with contextlib.suppress(OSError):  # on a full disk the lock holds, without a name
-                os.write(lock_file.fileno(), json.dumps({"command": command, "pid": os.getpid()}).encode())
+            holder = json.dumps({"command": command, "pid": os.getpid()})
+            with contextlib.suppress(OSError):  # on a full disk the holder is not recorded, but the lock still works
+                os.write(lock_file.fileno(), holder.encode())
             try:
                 yield
             finally:
@@ -132,7 +136,8 @@ class DataDir:
         )
 
     def describe_lock_holder(self) -> str:
-        command, pid = self._read_lock_field("command"), self._read_lock_field("pid")
+        command = self._read_lock_field("command")
+        pid = self._read_lock_field("pid")
         return f"{distribution.format_command(command)} (process {pid})" if command else "another command"
 
     def _read_lock_field(self, field_name: str) -> str:

@@ -55,7 +55,8 @@ def load_listen_address(path: Path) -> ListenAddress:
 
 def build_database_urls(socket_dir: Path, secrets: Mapping[str, str]) -> dict[str, str]:
     """Return the embedded Postgres URLs of the application role and, for migrations, the owner role."""
-    location = f"@/{postgres.DATABASE}?host={quote(str(socket_dir), safe='')}"
+    socket_host = quote(str(socket_dir), safe="")
+    location = f"@/{postgres.DATABASE}?host={socket_host}"
     return {
         "DATABASE_URL": f"postgresql://{postgres.APPLICATION_ROLE}:{secrets['DATABASE_PASSWORD']}{location}",
         OWNER_URL_VARIABLE: f"postgresql://{postgres.OWNER_ROLE}:{secrets['DATABASE_OWNER_PASSWORD']}{location}",
@@ -69,8 +70,10 @@ def build_valkey_url(socket_dir: Path) -> dict[str, str]:
 
 def build_instance_env(data_dir: DataDir, listen_address: ListenAddress, secrets: Mapping[str, str]) -> dict[str, str]:
     """Return this instance's variables. Secrets, hosts and the base URL set by the caller take precedence."""
-    fixed_hosts = {"localhost", "127.0.0.1", "[::1]", listen_address.host} - set(WILDCARD_TO_LOOPBACK)
-    hosts = fixed_hosts | _get_local_hostnames(listen_address.host)
+    hosts = {"localhost", "127.0.0.1", "[::1]"}
+    if listen_address.host not in WILDCARD_TO_LOOPBACK:
+        hosts.add(listen_address.host)
+    hosts.update(_get_local_hostnames(listen_address.host))
     defaults = {
         "SECRET_KEY": secrets["SECRET_KEY"],
         "ENCRYPTION_KEYS": secrets["ENCRYPTION_KEYS"],
@@ -96,10 +99,15 @@ def _get_local_hostnames(host: str) -> set[str]:
     names = {socket.gethostname()}
     with contextlib.suppress(OSError):  # not every machine can resolve its own name
         addresses = socket.getaddrinfo(socket.gethostname(), None, socket.AF_INET)
-        names |= {str(entry[4][0]) for entry in addresses}
+        for *_, socket_address in addresses:
+            ip_address = str(socket_address[0])
+            names.add(ip_address)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp_socket:
-        if udp_socket.connect_ex(("192.0.2.1", 9)) == 0:  # sends nothing; only selects the source address
-            names.add(udp_socket.getsockname()[0])
+        # Connecting a UDP socket sends nothing. It only selects the address that outbound traffic would use.
+        error_code = udp_socket.connect_ex(("192.0.2.1", 9))
+        if error_code == 0:
+            source_address, _ = udp_socket.getsockname()
+            names.add(source_address)
     return names
 
 
@@ -107,7 +115,8 @@ def save(path: Path, variables: Mapping[str, str]) -> None:
     """Save the environment for `bin/portal`, with mode 0600 because it contains secrets."""
     temp_path = path.with_name(path.name + ".new")
     temp_path.unlink(missing_ok=True)
-    with os.fdopen(os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
+    descriptor = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    with os.fdopen(descriptor, "w") as file:
         file.writelines(f"{name}={value}\n" for name, value in sorted(variables.items()))
     temp_path.replace(path)
 

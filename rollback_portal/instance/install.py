@@ -30,6 +30,11 @@ MODULE_BY_COMMAND = {"test-compose": "tests.compose"}  # the others are in rollb
 PIP_ARGUMENTS = ("-m", "pip", "install", "--require-hashes", "--no-deps", "--no-input", "--disable-pip-version-check")
 PIP_FETCH_PATTERN = "(?:Collecting|Processing)"  # from an index, or from a directory
 PROGRESS_INTERVAL_SECONDS = 5.0  # when stderr is not a terminal
+MAX_ERROR_SUMMARY_LENGTH = 600
+# Captures the package in each line where pip fetches one or finds it installed.
+PIP_PACKAGE_RE = re.compile(
+    rf"^(?:{PIP_FETCH_PATTERN}|Requirement already satisfied:) (.+?)(?: \(from .*)?$", re.MULTILINE
+)
 
 
 class InstallError(Exception):
@@ -74,10 +79,9 @@ def is_satisfied(lock: str) -> bool:
         installed_digests = json.loads(INSTALLED_FILE.read_text())
     except (OSError, ValueError):
         return False
-    return (
-        any(installed_digests.get(name) == _hash_lock_file(name) for name in {lock, DEVELOPMENT_LOCK})
-        and _is_venv_usable()
-    )
+    sufficient_locks = {lock, DEVELOPMENT_LOCK}
+    is_installed = any(installed_digests.get(name) == _hash_lock_file(name) for name in sufficient_locks)
+    return is_installed and _is_venv_usable()
 
 
 def _hash_lock_file(lock: str) -> str:
@@ -96,11 +100,12 @@ def _is_venv_usable() -> bool:
         return True
     version_check = "import sys; sys.exit(sys.version_info < (3, 11))"
     try:
-        return not subprocess.run(
+        process = subprocess.run(
             [VENV_DIR / "bin" / "python", "-c", version_check], env=_build_clean_env(), capture_output=True
-        ).returncode
+        )
     except OSError:
         return False
+    return process.returncode == 0
 
 
 @contextlib.contextmanager
@@ -125,7 +130,8 @@ def _hold_install_lock() -> Iterator[int]:
 
 
 def _create_venv() -> None:
-    print(f"Creating .venv with Python {sys.version.split()[0]} …", file=sys.stderr, flush=True)
+    python_version = sys.version.split()[0]
+    print(f"Creating .venv with Python {python_version} …", file=sys.stderr, flush=True)
     base_python = getattr(sys, "_base_executable", sys.executable)  # not the one in .venv, which is cleared
     process = subprocess.run(
         [base_python, "-m", "venv", "--clear", str(VENV_DIR)],
@@ -134,14 +140,20 @@ def _create_venv() -> None:
         text=True,
     )
     if process.returncode:
-        last_line = (process.stdout + process.stderr).strip().splitlines()[-1:] or ["no error output"]
-        raise InstallError(f"could not create a virtual environment in {VENV_DIR}: {last_line[0]}")
+        output_lines = (process.stdout + process.stderr).strip().splitlines()
+        last_line = output_lines[-1] if output_lines else "no error output"
+        raise InstallError(f"could not create a virtual environment in {VENV_DIR}: {last_line}")
 
 
 def _run_pip(lock: str, lock_fd: int) -> None:
+    """Install the requirements file `lock`, showing progress. Raises InstallError if pip fails.
+
+    pip inherits `lock_fd`, the install lock, so that the lock is held until pip exits.
+    """
     command = [str(VENV_DIR / "bin" / "python"), *PIP_ARGUMENTS, "--progress-bar", "off", "-r", str(ROOT / lock)]
     log_path = VENV_DIR / "install.log"
-    started_at, progress = time.monotonic(), Progress(_count_locked_packages(lock))
+    started_at = time.monotonic()
+    progress = Progress(_count_locked_packages(lock))
     with log_path.open("w+") as log:
         pip = subprocess.Popen(
             command, env=_build_clean_env(), stdout=log, stderr=subprocess.STDOUT, pass_fds=(lock_fd,)
@@ -171,8 +183,11 @@ def _count_installed_packages() -> int:
 
 
 def _describe_failure(log: str, path: Path) -> str:
-    errors = [line for line in log.splitlines() if line.startswith("ERROR")] or log.strip().splitlines()[-3:]
-    summary = " ".join(errors)[:600] or "pip produced no error output"
+    """Return a message with pip's ERROR lines or, if there are none, the last three lines of its log."""
+    errors = [line for line in log.splitlines() if line.startswith("ERROR")]
+    if not errors:
+        errors = log.strip().splitlines()[-3:]
+    summary = " ".join(errors)[:MAX_ERROR_SUMMARY_LENGTH] or "pip produced no error output"
     return (
         f"package installation failed and will be retried on the next run. See {path} for the full pip log.\n{summary}"
     )
@@ -189,28 +204,31 @@ class Progress:
     """Shows pip's progress: one updating line on a terminal, otherwise a new line every few seconds."""
 
     def __init__(self, total: int, now: Callable[[], float] = time.monotonic) -> None:
-        self._total, self._now = total, now
+        self._total = total
+        self._now = now
         self._started_at = self._printed_at = now()
         self._initial_count = _count_installed_packages()
         print(f"Installing dependencies into .venv ({total} packages) …", file=sys.stderr, flush=True)
 
     def show(self, log: str, installed_count: int) -> None:
         """Print the progress, derived from pip's output and the number of packages in .venv."""
-        pattern = rf"^(?:{PIP_FETCH_PATTERN}|Requirement already satisfied:) (.+?)(?: \(from .*)?$"
-        packages = re.findall(pattern, log, re.MULTILINE)
-        total = self._total - len(re.findall(r"^Ignoring ", log, re.MULTILINE))
+        packages = PIP_PACKAGE_RE.findall(log)
         if "Installing collected packages" in log:
             fetched_count = len(re.findall(rf"^{PIP_FETCH_PATTERN} ", log, re.MULTILINE))
-            self._print_status(
-                f"unpacking {min(max(installed_count - self._initial_count, 0), fetched_count)} of {fetched_count}"
-            )
+            added_count = max(installed_count - self._initial_count, 0)
+            unpacked_count = min(added_count, fetched_count)
+            self._print_status(f"unpacking {unpacked_count} of {fetched_count}")
         elif packages:
-            self._print_status(f"fetching {len(packages)} of {total} ({Path(packages[-1]).name})")
+            ignored_count = len(re.findall(r"^Ignoring ", log, re.MULTILINE))  # packages for other platforms
+            total = self._total - ignored_count
+            current_package = Path(packages[-1]).name
+            self._print_status(f"fetching {len(packages)} of {total} ({current_package})")
 
     def _print_status(self, status: str) -> None:
-        line = f"  {status}, {self._now() - self._started_at:.0f}s"
+        elapsed_seconds = self._now() - self._started_at
+        line = f"  {status}, {elapsed_seconds:.0f}s"
         if sys.stderr.isatty():
-            print(f"\r\033[K{line}", end="", file=sys.stderr, flush=True)
+            print(f"\r\033[K{line}", end="", file=sys.stderr, flush=True)  # overwrites the current line
         elif self._now() - self._printed_at >= PROGRESS_INTERVAL_SECONDS:
             self._printed_at = self._now()
             print(line, file=sys.stderr, flush=True)

@@ -27,9 +27,14 @@ def load_or_create(path: Path, *, databases: Path) -> dict[str, str]:
                 "backup: stored credentials cannot be decrypted without it."
             )
         _write_secrets(path, {name: generate() for name, generate in SECRET_GENERATORS.items()})
-    lines = path.read_text().splitlines()
-    stored_secrets = dict(line.split("=", 1) for line in lines if "=" in line and not line.startswith("#"))
-    if missing := [name for name in SECRET_GENERATORS if not stored_secrets.get(name)]:
+
+    stored_secrets = {}
+    for line in path.read_text().splitlines():
+        if "=" in line and not line.startswith("#"):
+            name, value = line.split("=", 1)
+            stored_secrets[name] = value
+    missing = [name for name in SECRET_GENERATORS if not stored_secrets.get(name)]
+    if missing:
         raise LauncherError(
             f"{path} is missing {', '.join(missing)}. Nothing was started. Restore the file from a backup."
         )
@@ -45,7 +50,8 @@ def import_from_backup(path: Path, content: str) -> None:
 def _write_secrets(path: Path, values: dict[str, str]) -> None:
     temp_path = path.with_name(path.name + ".new")
     temp_path.unlink(missing_ok=True)
-    with os.fdopen(os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
+    descriptor = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    with os.fdopen(descriptor, "w") as file:
         file.write(
             "# Generated on first start. Back up this file: stored credentials cannot be decrypted without it.\n"
         )

@@ -20,10 +20,11 @@ MAX_FILE_AGE_SECONDS = 60.0
 
 
 def report_alive(path: Path) -> None:
-    """Touch the file, and write this process's identity to it unless it is there. Touching needs no disk space."""
-    path.touch()
-    if _read_pid(path) != os.getpid():
-        path.write_text(f"{os.getpid()} {processes.get_start_token(os.getpid())}")
+    """Update the liveness file's modification time, and record this process's identity in it once."""
+    path.touch()  # unlike a write, this needs no disk space
+    pid = os.getpid()
+    if _read_pid(path) != pid:
+        path.write_text(f"{pid} {processes.get_start_token(pid)}")
 
 
 class LivenessMonitor:
@@ -44,24 +45,31 @@ class LivenessMonitor:
             return False
         self.next_check_at = time.monotonic() + INTERVAL_SECONDS
         modified_at = _get_modified_at(self._path)
-        self._remaining_checks = MAX_MISSED_CHECKS if modified_at != self._modified_at else self._remaining_checks - 1
+        if modified_at == self._modified_at:
+            self._remaining_checks -= 1
+        else:
+            self._remaining_checks = MAX_MISSED_CHECKS
         self._modified_at = modified_at
         return self._remaining_checks <= 0
 
 
 def check_container(liveness_file: Path, heartbeat_file: Path) -> str:
     """Kill the worker if it is frozen. Return why it is unhealthy, or ""."""
-    if _is_frozen(liveness_file) and (pid := _read_pid(liveness_file)):
+    frozen_pid = _read_pid(liveness_file) if _is_frozen(liveness_file) else None
+    if frozen_pid:
         with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, signal.SIGKILL)
+            os.kill(frozen_pid, signal.SIGKILL)
         return "The worker was not responding and has been killed."
-    return "" if _is_recent(heartbeat_file) else "The worker has not written a heartbeat to PostgreSQL for a minute."
+    if not _is_recent(heartbeat_file):
+        return "The worker has not written a heartbeat to PostgreSQL for a minute."
+    return ""
 
 
 def _is_frozen(liveness_file: Path) -> bool:
-    """Check twice: after a clock jump or a suspend the file looks old until a healthy worker touches it again."""
+    """Return True if the worker has stopped touching its liveness file."""
     if _is_recent(liveness_file):
         return False
+    # Check again: after a clock jump or a suspend, the file looks old until a healthy worker touches it.
     time.sleep(2 * INTERVAL_SECONDS)
     return not _is_recent(liveness_file)
 
@@ -69,8 +77,10 @@ def _is_frozen(liveness_file: Path) -> bool:
 def _read_pid(path: Path) -> int | None:
     """Return the PID in the file, or None if that process has exited or the PID has been reused."""
     try:
-        pid, _, start_token = path.read_text().partition(" ")
-        return int(pid) if processes.get_start_token(int(pid)) == start_token else None
+        pid_text, _, start_token = path.read_text().partition(" ")
+        pid = int(pid_text)
+        is_same_process = processes.get_start_token(pid) == start_token
+        return pid if is_same_process else None
     except (OSError, ValueError):
         return None
 

@@ -25,7 +25,8 @@ class LogFile:
             self.path.replace(self.path.with_suffix(".log.1"))
         fd = os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
         try:
-            os.write(fd, time.strftime("--- started %Y-%m-%dT%H:%M:%SZ ---\n", time.gmtime()).encode())
+            start_marker = time.strftime("--- started %Y-%m-%dT%H:%M:%SZ ---\n", time.gmtime())
+            os.write(fd, start_marker.encode())
             self._start_offset = os.fstat(fd).st_size
             yield fd
         finally:
@@ -44,8 +45,10 @@ class LogFile:
 
     def get_command_error(self) -> str:
         """Return the message if the log ends with a CommandError, otherwise an empty string."""
-        prefix, _, message = (self._read_lines() or [""])[-1].partition("CommandError: ")
-        return "" if prefix else message
+        lines = self._read_lines()
+        if lines and lines[-1].startswith("CommandError: "):
+            return lines[-1].removeprefix("CommandError: ")
+        return ""
 
     def _read_lines(self) -> list[str]:
         with self.path.open("rb") as file:

@@ -17,14 +17,19 @@ def was_written_here(run_dir: Path, directory_id: str | None) -> bool:
 
 
 def _last_ran_here(data_dir: DataDir) -> bool:
-    """Return True if the instance last ran here. For files from the first release, which have no directory id.
+    """Return True if the saved environment shows that the instance last ran in this directory, or was moved to it.
 
-    The saved environment names the directory that it ran in; if that is gone, it was moved here. After an incomplete
-    start there is no saved environment, so ownership is unknown and the result is False.
+    This is the fallback for files from the first release, which have no directory ID. An incomplete start saves no
+    environment, so the result is then False.
     """
     try:
         lines = data_dir.environment.read_text().splitlines()
     except OSError:
         return False
-    recorded_dirs = [Path(line.partition("=")[2]) for line in lines if line.startswith("PORTAL_DATA_DIR=")]
-    return any(not recorded_dir.exists() or recorded_dir.samefile(data_dir.root) for recorded_dir in recorded_dirs)
+    for line in lines:
+        if line.startswith("PORTAL_DATA_DIR="):
+            recorded_dir = Path(line.removeprefix("PORTAL_DATA_DIR="))
+            was_moved = not recorded_dir.exists()
+            if was_moved or recorded_dir.samefile(data_dir.root):
+                return True
+    return False

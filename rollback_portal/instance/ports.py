@@ -40,19 +40,19 @@ def choose_simulator_port(port_file: Path, web_port: int) -> int:
             return previous_port
     except (OSError, ValueError):
         pass  # first start
+
+    # The range is divided into blocks of ports. The web port selects the first block to try, to spread instances out.
     block_count = (MAX_PORT - MIN_PORT) // SIMULATOR_PORT_COUNT
-    candidates = (
-        MIN_PORT + (web_port + attempt) % block_count * SIMULATOR_PORT_COUNT for attempt in range(block_count)
+    for attempt in range(block_count):
+        block_index = (web_port + attempt) % block_count
+        base_port = MIN_PORT + block_index * SIMULATOR_PORT_COUNT
+        block = range(base_port, base_port + SIMULATOR_PORT_COUNT)
+        if all(_is_free(port) for port in block):
+            port_file.write_text(f"{base_port}\n")
+            return base_port
+    raise LauncherError(
+        f"no free port range for the simulators between {MIN_PORT} and {MAX_PORT}. Nothing was started."
     )
-    base_port = next(
-        (port for port in candidates if all(_is_free(port + offset) for offset in range(SIMULATOR_PORT_COUNT))), None
-    )
-    if base_port is None:
-        raise LauncherError(
-            f"no free port range for the simulators between {MIN_PORT} and {MAX_PORT}. Nothing was started."
-        )
-    port_file.write_text(f"{base_port}\n")
-    return base_port
 
 
 def _is_free(port: int) -> bool:

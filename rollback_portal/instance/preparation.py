@@ -18,7 +18,10 @@ def compute_fingerprint(
 ) -> str:
     """Return a digest of everything that `prepare` depends on. `extra_inputs` are the non-file inputs."""
     digest = hashlib.sha256("\0".join(extra_inputs).encode())
-    files = {(path, root) for root in roots for pattern in patterns for path in root.glob(pattern) if path.is_file()}
+    files: set[tuple[Path, Path]] = set()
+    for root in roots:
+        for pattern in patterns:
+            files.update((path, root) for path in root.glob(pattern) if path.is_file())
     for path, root in sorted(files):
         if "__pycache__" not in path.parts:
             digest.update(f"\0{path.relative_to(root)}\0".encode())

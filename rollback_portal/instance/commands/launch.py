@@ -54,8 +54,9 @@ def run(options: Options) -> None:
 
 
 def _clean_up_previous_run(data_dir: DataDir, options: Options) -> None:
-    if orphans := processes.kill_orphans(data_dir.run):
-        print_message(f"Stopped orphaned processes from a previous run: {', '.join(orphans)}.")
+    orphan_names = processes.kill_orphans(data_dir.run)
+    if orphan_names:
+        print_message(f"Stopped orphaned processes from a previous run: {', '.join(orphan_names)}.")
     servers.delete_socket_dir(data_dir)
     data_dir.environment.unlink(missing_ok=True)
     if not options.fresh:
@@ -84,16 +85,17 @@ def _run_until_stopped(data_dir: DataDir, options: Options) -> None:
     finally:
         data_dir.environment.unlink(missing_ok=True)
         servers.delete_socket_dir(data_dir)
-    print_message(
-        f"Stopped in {time.monotonic() - stop_requested_at:.1f}s. Data is stored in {data_dir.location_description}."
-    )
+    shutdown_seconds = time.monotonic() - stop_requested_at
+    print_message(f"Stopped in {shutdown_seconds:.1f}s. Data is stored in {data_dir.location_description}.")
 
 
 class Startup:
     """The steps of starting one instance."""
 
     def __init__(self, data_dir: DataDir, options: Options, supervisor: Supervisor) -> None:
-        self._data_dir, self._options, self._supervisor = data_dir, options, supervisor
+        self._data_dir = data_dir
+        self._options = options
+        self._supervisor = supervisor
         self._started_at = time.monotonic()
         self._listen_address = ListenAddress(options.host, options.port, options.mode)
         self._is_demo = options.mode == "demo"
@@ -126,7 +128,7 @@ class Startup:
         self._supervisor.start(children.build_simulators(self._data_dir, port, self._env))
 
     def _wait_for_simulators(self) -> None:
-        """Wait for the simulators' URLs and add their hosts, and no other private ones, to OUTBOUND_ALLOW."""
+        """Wait until the simulators have printed their URLs, then allow outbound requests to exactly those hosts."""
         urls_file = self._data_dir.run / "simulators.txt"
         with timed_step("Starting the simulated providers"):
             self._supervisor.wait_for(
@@ -135,20 +137,25 @@ class Startup:
                 timeout=SIMULATORS_TIMEOUT_SECONDS,
                 required_children=("simulators",),
             )
-        configured_hosts = [entry for entry in [os.environ.get("OUTBOUND_ALLOW", "")] if entry]
-        self._env["OUTBOUND_ALLOW"] = ",".join([*configured_hosts, *_parse_simulator_hosts(urls_file)])
+        allowed_hosts = _parse_simulator_hosts(urls_file)
+        if configured_hosts := os.environ.get("OUTBOUND_ALLOW"):
+            allowed_hosts.insert(0, configured_hosts)
+        self._env["OUTBOUND_ALLOW"] = ",".join(allowed_hosts)
 
     def _prepare_database(self) -> None:
-        fingerprint = self._servers.compute_fingerprint(self._env)
+        """Run the `prepare` command, unless its inputs are unchanged since it last ran."""
+        fingerprint = self._servers.compute_fingerprint(self._env)  # None for an external database
         if fingerprint and preparation.is_up_to_date(self._data_dir.prepared, fingerprint):
             return
         description = "Preparing the database and demo data" if self._is_demo else "Preparing the database"
-        single_node, output_path = self._servers.embeds_database, self._data_dir.run / "prepared.txt"
+        single_node = self._servers.embeds_database
+        output_path = self._data_dir.run / "prepared.txt"
         with timed_step(description):
             self._supervisor.run_once(
                 children.build_prepare(self._env, demo=self._is_demo, single_node=single_node, stdout_path=output_path)
             )
-        if not single_node:  # browsers move between machines, so the cookie names must match
+        if not single_node:
+            # Cookie names include the instance ID, so machines that share a database use the ID that `prepare` prints.
             self._env["PORTAL_INSTANCE"] = environment.load(output_path)["PORTAL_INSTANCE"]
         if fingerprint:
             preparation.save_fingerprint(self._data_dir.prepared, fingerprint)
@@ -173,13 +180,16 @@ class Startup:
         return _read_first_line(setup_link_child.output) if needs_setup else ""
 
     def _print_ready_message(self, setup_url: str) -> None:
-        print(f"\nReady after {time.monotonic() - self._started_at:.1f}s: {self._env['BASE_URL']}\n", flush=True)
+        """Print how to sign in or complete setup, and warn if rollbacks cannot run."""
+        startup_seconds = time.monotonic() - self._started_at
+        print(f"\nReady after {startup_seconds:.1f}s: {self._env['BASE_URL']}\n", flush=True)
         if self._is_demo and self._data_dir.sign_ins.exists():
             print(self._data_dir.sign_ins.read_text(), flush=True)
             print(f"To make a rollback fail, open Demo controls: {self._env['BASE_URL']}/demo/controls/\n", flush=True)
         elif setup_url:
             print(f"Complete setup with this one-time link:\n  {setup_url}\n", flush=True)
         elif not self._is_demo:
+            # No setup link means that an administrator exists. Record that, so that later starts skip the check.
             self._data_dir.was_set_up.touch()
         if blockers := readiness.list_blockers(self._listen_address):
             print_message(
@@ -191,17 +201,25 @@ class Startup:
 
 def _parse_simulator_hosts(urls_file: Path) -> list[str]:
     """Return the `host:port` of every URL in the simulators' output (slug, prefix URL and root URL per line)."""
-    urls = [url for line in urls_file.read_text().splitlines() for url in line.split("\t")[1:]]
-    return sorted({url.split("://", 1)[-1].split("/", 1)[0] for url in urls})
+    hosts = set()
+    for line in urls_file.read_text().splitlines():
+        _slug, *urls = line.split("\t")
+        for url in urls:
+            without_scheme = url.split("://", 1)[-1]
+            host, _, _ = without_scheme.partition("/")
+            hosts.add(host)
+    return sorted(hosts)
 
 
 def _select_product_env(env: dict[str, str]) -> dict[str, str]:
     """Return the variables that the product reads or that the launcher has set."""
-    return {
-        name: value
-        for name, value in env.items()
-        if os.environ.get(name) != value or name in PRODUCT_VARIABLES or name.startswith(PRODUCT_VARIABLE_PREFIXES)
-    }
+    selected = {}
+    for name, value in env.items():
+        is_set_by_launcher = os.environ.get(name) != value
+        is_read_by_product = name in PRODUCT_VARIABLES or name.startswith(PRODUCT_VARIABLE_PREFIXES)
+        if is_set_by_launcher or is_read_by_product:
+            selected[name] = value
+    return selected
 
 
 def _read_first_line(path: Path | None) -> str:

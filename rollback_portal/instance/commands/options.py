@@ -37,7 +37,8 @@ def parse(mode: str, arguments: list[str]) -> Options:
         default="127.0.0.1",
         help="address to bind to; use 0.0.0.0 to allow remote access (default: 127.0.0.1)",
     )
-    default_dir = dict(zip(("up", "demo"), get_default_data_dirs(), strict=True))[mode]
+    installation_dir, demo_dir = get_default_data_dirs()
+    default_dir = demo_dir if mode == "demo" else installation_dir
     parser.add_argument("--data-dir", type=Path, help=f"data directory (default: PORTAL_DATA_DIR or {default_dir})")
     parser.add_argument(
         "--workers", type=_parse_worker_count, default=1, help="number of worker processes (default: 1)"
@@ -52,23 +53,28 @@ def parse(mode: str, arguments: list[str]) -> Options:
 def resolve_data_dir(option_path: Path | None, mode: str = "") -> Path:
     """Return the data directory, resolving a relative path against the caller's working directory.
 
-    `mode` is `demo`, `up`, or empty for a command that works on either. Symlinks are resolved, because under a second
-    path an instance would be mistaken for a copy of itself.
+    `mode` is `demo`, `up`, or empty for a command that works on either. Symlinks are resolved because an instance is
+    identified by its path: reached through another path, it would be mistaken for a copy.
     """
-    configured_path = option_path or (
-        Path(os.environ["PORTAL_DATA_DIR"]) if os.environ.get("PORTAL_DATA_DIR") else None
-    )
-    if configured_path is None:
-        return _get_default_dir(mode, *get_default_data_dirs()).resolve()
-    return (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / configured_path.expanduser()).resolve()
+    if option_path:
+        configured_path = option_path
+    elif env_path := os.environ.get("PORTAL_DATA_DIR"):
+        configured_path = Path(env_path)
+    else:
+        installation_dir, demo_dir = get_default_data_dirs()
+        return _get_default_dir(mode, installation_dir, demo_dir).resolve()
+    caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))
+    return (caller_dir / configured_path.expanduser()).resolve()
 
 
 def _get_default_dir(mode: str, installation: Path, demo: Path) -> Path:
-    """Return the default data directory. Older versions kept the demo in the installation's directory."""
+    """Choose between the two default data directories. An empty `mode` means a command that works on either."""
     existing_mode = run_mode.detect_mode(DataDir(installation))
     if mode == "demo":
+        # Older versions kept the demo in the installation's directory.
         return installation if existing_mode == run_mode.DEMO else demo
-    if mode == "" and not existing_mode and (demo / MARKER_FILE).exists():
+    may_fall_back_to_demo = mode == "" and not existing_mode
+    if may_fall_back_to_demo and (demo / MARKER_FILE).exists():
         return demo
     return installation
 

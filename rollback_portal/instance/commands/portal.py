@@ -39,8 +39,8 @@ COMMANDS_WITHOUT_PREPARE = {
     "collectstatic",
     "restore",
 }
-# Commands that may create a new data directory. For any other, a missing directory is probably a typo.
 DRY_RUN_OPTIONS = frozenset({"--dry-run", "--aside"})  # of `restore`; --aside is deprecated
+# Commands that may create a new data directory. For any other, a missing directory is probably a typo.
 BOOTSTRAP_COMMANDS = COMMANDS_WITHOUT_PREPARE | {"organisation", "setup-link"}
 COMMANDS_USING_PG_TOOLS = {"dbshell", "backup", "restore"}
 # Placeholder settings for help, which needs no database, and for the fault campaign, which creates one.
@@ -49,39 +49,51 @@ STARTUP_WAIT_SECONDS = 90.0  # for an instance that is still starting
 
 
 def main(arguments: list[str]) -> int:
-    """Run the command and return its exit code."""
+    """Run the command and return its exit code. Commands that use `_exec` replace this process instead."""
     if arguments == ["--version"]:
         print(f"Rollback Portal {VERSION}")
         return 0
-    if arguments and arguments[0] in command_line.COMMANDS:
+    subcommand = arguments[0] if arguments else ""
+    if subcommand in command_line.COMMANDS:
         _restore_working_directory()
         return command_line.main(arguments)
-    if arguments[:1] == ["runner"]:
+    if subcommand == "runner":
         _restore_working_directory()
         return runner_command_line.main(arguments[1:])
-    if arguments[:1] == ["simulators"]:
+    if subcommand == "simulators":
         _exec((*SIMULATORS_COMMAND, *arguments[1:]), dict(os.environ))
+
     data_path, command_args = _extract_data_dir_option(arguments)
-    if command_args[:1] == ["faults"] or _is_help_request(command_args):
+    command_name = command_args[0] if command_args else ""
+    # Help needs no database, and the fault campaign creates its own.
+    if command_name == "faults" or _is_help_request(command_args):
         _exec((*MANAGE_COMMAND, *command_args), {**os.environ, **PLACEHOLDER_ENV})
-    if command_args[0] == "restore" and not DRY_RUN_OPTIONS.isdisjoint(command_args):
-        return restore.run_trial_restore(
-            [argument for argument in command_args if argument not in DRY_RUN_OPTIONS], _run_on_stopped_instance
-        )
+    is_dry_run = any(argument in DRY_RUN_OPTIONS for argument in command_args)
+    if command_name == "restore" and is_dry_run:
+        restore_args = [argument for argument in command_args if argument not in DRY_RUN_OPTIONS]
+        return restore.run_trial_restore(restore_args, _run_on_stopped_instance)
     data_dir = DataDir(resolve_data_dir(data_path))
+    return _run_on_instance(data_dir, command_args)
+
+
+def _run_on_instance(data_dir: DataDir, command_args: list[str]) -> int:
+    """Run a management command on the instance in `data_dir`, running or stopped, and return its exit code."""
+    command_name = command_args[0]
     try:
-        _require_known_command(command_args[0])
-        if command_args[0] not in BOOTSTRAP_COMMANDS:
+        _require_known_command(command_name)
+        if command_name not in BOOTSTRAP_COMMANDS:
             _require_instance(data_dir)
         data_dir.create()
         try:
             with translate_resource_errors(data_dir.root), data_dir.locked("portal"):
                 return _run_on_stopped_instance(data_dir, command_args)
         except DataDirInUseError as in_use_error:
+            # The instance is running, so replace this process with the command, in the instance's environment.
+            instance_env = _wait_for_instance_env(data_dir, in_use_error)
             called_from = os.environ.get("PORTAL_CALLED_FROM", ".")  # this caller's directory, not the instance's
-            env = {**os.environ, **_wait_for_instance_env(data_dir, in_use_error), "PORTAL_CALLED_FROM": called_from}
-            if command_args[0] in COMMANDS_USING_PG_TOOLS:
-                env["PATH"] = DatabaseServers(data_dir, {}).build_search_path()
+            env = {**os.environ, **instance_env, "PORTAL_CALLED_FROM": called_from}
+            if command_name in COMMANDS_USING_PG_TOOLS:
+                env["PATH"] = DatabaseServers(data_dir, secrets={}).build_search_path()
             _exec((*MANAGE_COMMAND, *command_args), env)
     except LauncherError as error:
         exit_with_error("portal", error)
@@ -96,12 +108,14 @@ def _restore_working_directory() -> None:
 
 def _extract_data_dir_option(arguments: list[str]) -> tuple[Path | None, list[str]]:
     """Remove --data-dir from any position and return its value and the other arguments."""
-    data_path, command_args, remaining = None, [], iter(arguments)
+    data_path = None
+    command_args = []
+    remaining = iter(arguments)
     for argument in remaining:
         if argument == "--data-dir":
             data_path = Path(next(remaining, ""))
         elif argument.startswith("--data-dir="):
-            data_path = Path(argument.partition("=")[2])
+            data_path = Path(argument.removeprefix("--data-dir="))
         else:
             command_args.append(argument)
     return data_path, command_args
@@ -109,20 +123,23 @@ def _extract_data_dir_option(arguments: list[str]) -> tuple[Path | None, list[st
 
 def _is_help_request(arguments: list[str]) -> bool:
     """Return True if only help is requested. Arguments after `--` belong to another program."""
-    own_arguments = arguments[: arguments.index("--")] if "--" in arguments else arguments
-    return not own_arguments or own_arguments[0] == "help" or bool({"--help", "-h"} & set(own_arguments))
+    if "--" in arguments:
+        arguments = arguments[: arguments.index("--")]
+    if not arguments or arguments[0] == "help":
+        return True
+    return "--help" in arguments or "-h" in arguments
 
 
 def _require_known_command(name: str) -> None:
     """Raise LauncherError for an unknown command, before any server is started."""
     if name.startswith("-") or management_commands.exists(name):
         return
-    suggestions = " or ".join(management_commands.suggest(name, [*command_line.COMMANDS, "runner", "simulators"]))
-    advice = (
-        f"Did you mean {suggestions}?"
-        if suggestions
-        else f"Run `{format_command('portal help')}` to list the available commands."
-    )
+    launcher_commands = [*command_line.COMMANDS, "runner", "simulators"]
+    suggestions = " or ".join(management_commands.suggest(name, launcher_commands))
+    if suggestions:
+        advice = f"Did you mean {suggestions}?"
+    else:
+        advice = f"Run `{format_command('portal help')}` to list the available commands."
     raise LauncherError(f"unknown command “{name}”. {advice}")
 
 
@@ -151,7 +168,10 @@ def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
     processes.kill_orphans(data_dir.run)
     servers.delete_socket_dir(data_dir)
     data_dir.environment.unlink(missing_ok=True)
-    if arguments[0] == "restore":
+
+    command_name = arguments[0]
+    is_option = command_name.startswith("-")
+    if command_name == "restore":
         restore.import_secrets(data_dir, arguments)
     secrets = secret_keys.load_or_create(data_dir.keys, databases=data_dir.databases)
     databases = DatabaseServers(data_dir, secrets)
@@ -161,9 +181,9 @@ def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
                 external_servers.require_reachable("DATABASE_URL")
             databases.start(supervisor, broker=False)
             env = {**os.environ, **_build_env(data_dir, secrets), **databases.get_urls()}
-            if arguments[0] in COMMANDS_USING_PG_TOOLS:
+            if command_name in COMMANDS_USING_PG_TOOLS:
                 env["PATH"] = databases.build_search_path()
-            if arguments[0] not in COMMANDS_WITHOUT_PREPARE and not arguments[0].startswith("-"):
+            if command_name not in COMMANDS_WITHOUT_PREPARE and not is_option:
                 _prepare_database(data_dir, databases, supervisor, env)
             return run_in_foreground((*MANAGE_COMMAND, *arguments), env)
     finally:
@@ -173,22 +193,25 @@ def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
 def _build_env(data_dir: DataDir, secrets: dict[str, str]) -> dict[str, str]:
     """Return the environment that the stopped instance last ran with."""
     listen_address = environment.load_listen_address(data_dir.listen_address)
-    listen_address = replace(listen_address, mode=run_mode.detect_mode(data_dir) or listen_address.mode)
+    if detected_mode := run_mode.detect_mode(data_dir):
+        listen_address = replace(listen_address, mode=detected_mode)
     env = environment.build_instance_env(data_dir, listen_address, secrets)
     port_file = data_dir.simulators / "port"
     if listen_address.mode == "demo" and port_file.exists():
-        env["PORTAL_SIMULATORS_URL"] = f"http://127.0.0.1:{port_file.read_text().strip()}"
+        port = port_file.read_text().strip()
+        env["PORTAL_SIMULATORS_URL"] = f"http://127.0.0.1:{port}"
     return env
 
 
 def _prepare_database(
     data_dir: DataDir, databases: DatabaseServers, supervisor: Supervisor, env: dict[str, str]
 ) -> None:
-    """Bring the schema up to date. Demo data needs the simulators, so it is left to the next start."""
-    fingerprint = databases.compute_fingerprint(env)
+    """Bring the schema up to date, unless the inputs of `prepare` are unchanged since it last ran."""
+    fingerprint = databases.compute_fingerprint(env)  # None for an external database
     if fingerprint and preparation.is_up_to_date(data_dir.prepared, fingerprint):
         return
     supervisor.run_once(children.build_prepare(env, demo=False, single_node=databases.embeds_database))
+    # Demo data needs the simulators and was skipped, so a demo must run `prepare` again at its next start.
     if fingerprint and env["PORTAL_MODE"] != "demo":
         preparation.save_fingerprint(data_dir.prepared, fingerprint)
 

@@ -78,10 +78,15 @@ def _get_xdist_options(arguments: list[str]) -> tuple[str, ...]:
     Uses three processes per two cores, because one is often waiting for a browser or server. Returns nothing if the
     caller passes `-n` or a debugger option.
     """
-    skip_default = any(argument.startswith(("-n", "--numprocesses", "--pdb", "--trace")) for argument in arguments)
-    skip_default = skip_default or any((ROOT / argument.partition("::")[0]).exists() for argument in arguments)
+    if any(argument.startswith(("-n", "--numprocesses", "--pdb", "--trace")) for argument in arguments):
+        return ()
+    for argument in arguments:
+        path, _, _test_name = argument.partition("::")
+        if (ROOT / path).exists():
+            return ()
     cores = os.cpu_count() or 1
-    return () if skip_default else ("-n", str(cores + cores // 2))
+    process_count = cores * 3 // 2
+    return ("-n", str(process_count))
 
 
 def _delete_stale_dirs() -> None:
@@ -89,10 +94,12 @@ def _delete_stale_dirs() -> None:
     for temp_dir in Path(tempfile.gettempdir()).glob(f"{TEMP_DIR_PREFIX}*"):
         try:
             stat = temp_dir.stat()
-            if stat.st_uid != os.geteuid() or time.time() - stat.st_mtime < STALE_AFTER_SECONDS:
+            has_other_owner = stat.st_uid != os.geteuid()
+            is_recent = time.time() - stat.st_mtime < STALE_AFTER_SECONDS
+            if has_other_owner or is_recent:
                 continue
             data_dir = DataDir(temp_dir)
-            if not (temp_dir / MARKER_FILE).exists():
+            if not (temp_dir / MARKER_FILE).exists():  # never initialised, so it has no lock or processes
                 _delete_data_dir(data_dir)
                 continue
             with data_dir.locked("test"):

@@ -20,23 +20,25 @@ def require_reachable(variable: str) -> None:
     """Raise LauncherError if nothing listens at the URL in the environment variable. Sends no data."""
     try:
         parts = urlsplit(os.environ[variable])
-        endpoint = _get_unix_socket_path(parts) or (
-            parts.hostname or "localhost",
-            parts.port or DEFAULT_PORTS[variable],
-        )
+        socket_path = _get_unix_socket_path(parts)
+        if socket_path:
+            endpoint_text = socket_path
+        else:
+            host = parts.hostname or "localhost"
+            port = parts.port or DEFAULT_PORTS[variable]
+            endpoint_text = f"{host}:{port}"
     except ValueError:
         raise LauncherError(
             f"{variable} is not a valid URL. Nothing was started. Correct or unset the variable."
         ) from None
     try:
-        if isinstance(endpoint, str):
+        if socket_path:
             with socket.socket(socket.AF_UNIX) as unix_socket:
                 unix_socket.settimeout(CONNECT_TIMEOUT_SECONDS)
-                unix_socket.connect(endpoint)
+                unix_socket.connect(socket_path)
         else:
-            socket.create_connection(endpoint, CONNECT_TIMEOUT_SECONDS).close()
+            socket.create_connection((host, port), CONNECT_TIMEOUT_SECONDS).close()
     except OSError as error:
-        endpoint_text = endpoint if isinstance(endpoint, str) else f"{endpoint[0]}:{endpoint[1]}"
         raise LauncherError(
             f"could not connect to {endpoint_text} from {variable} ({error.strerror or error}). Nothing was "
             f"started. Start that server, or unset {variable} to use the embedded one."
@@ -47,8 +49,15 @@ def _get_unix_socket_path(parts: SplitResult) -> str | None:
     """Return the socket path if the URL names a Unix socket in libpq or redis-py syntax."""
     if parts.scheme in {"unix", "redis+socket"}:
         return unquote(parts.path)
+
+    # libpq takes the socket's directory as the host, either in the query or percent-encoded in the authority.
     query = parse_qs(parts.query)
-    host = query.get("host", [unquote(re.sub(r":\d+$", "", parts.netloc.rpartition("@")[2]))])[0]
-    if host.startswith("/"):
-        return f"{host}/.s.PGSQL.{query.get('port', [str(parts.port or 5432)])[0]}"
-    return None
+    _, _, host_and_port = parts.netloc.rpartition("@")
+    encoded_host = re.sub(r":\d+$", "", host_and_port)
+    host = query["host"][0] if "host" in query else unquote(encoded_host)
+    if not host.startswith("/"):
+        return None
+    port = str(parts.port or 5432)
+    if "port" in query:
+        port = query["port"][0]
+    return f"{host}/.s.PGSQL.{port}"

@@ -64,14 +64,15 @@ def create_cluster(
     )
     (staging_dir / "pg_hba.conf").write_text(PG_HBA)
     createdb_option = "CREATEDB" if for_tests else "NOCREATEDB"
-    statements = (
+    statements = [
         f"CREATE ROLE {OWNER_ROLE} LOGIN {createdb_option} PASSWORD '{secrets['DATABASE_OWNER_PASSWORD']}'",
         f"CREATE ROLE {APPLICATION_ROLE} LOGIN {createdb_option} PASSWORD '{secrets['DATABASE_PASSWORD']}'",
         f"CREATE DATABASE {DATABASE} OWNER {OWNER_ROLE}",
         f"REVOKE ALL ON DATABASE {DATABASE} FROM PUBLIC",
         f"GRANT CONNECT ON DATABASE {DATABASE} TO {APPLICATION_ROLE}",
-        *((f"GRANT SET ON PARAMETER session_replication_role TO {APPLICATION_ROLE}",) if for_tests else ()),
-    )
+    ]
+    if for_tests:
+        statements.append(f"GRANT SET ON PARAMETER session_replication_role TO {APPLICATION_ROLE}")
     single_user_command = [
         str(bin_dir / "postgres"),
         "--single",
@@ -87,8 +88,10 @@ def create_cluster(
 
 def build_command(bin_dir: Path, cluster: Path, socket_dir: Path, *, throwaway: bool = False) -> tuple[str, ...]:
     """Return the server's command line. `throwaway` trades durability for speed and is for tests only."""
-    settings = {**SETTINGS, **(THROWAWAY_SETTINGS if throwaway else {})}
-    options = [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
+    settings = SETTINGS | THROWAWAY_SETTINGS if throwaway else SETTINGS
+    options = []
+    for name, value in settings.items():
+        options += ["-c", f"{name}={value}"]
     return (str(bin_dir / "postgres"), "-D", str(cluster), "-k", str(socket_dir), *options)
 
 
@@ -100,26 +103,25 @@ def clear_stale_lock(cluster: Path) -> None:
     """
     lock_file = cluster / "postmaster.pid"
     try:
-        pid_text, served_cluster = lock_file.read_text().splitlines()[:2]
+        # The file starts with the server's PID and its data directory.
+        pid_text, holder_cluster, *_ = lock_file.read_text().splitlines()
         holder_pid = int(pid_text)
     except (OSError, ValueError):
         return
-    if (
-        processes.get_start_token(holder_pid)
-        and processes.get_name(holder_pid) == "postgres"
-        and not _is_other_cluster(Path(served_cluster), cluster)
-    ):
-        return  # a server that we did not start; Postgres reports it
+    is_running = bool(processes.get_start_token(holder_pid))
+    is_live_postgres = is_running and processes.get_name(holder_pid) == "postgres"
+    if is_live_postgres and not _is_other_cluster(Path(holder_cluster), cluster):
+        return  # a server that we did not start uses this cluster; Postgres will report the conflict
     processes.kill_by_working_directory(cluster)
-    if processes.pid_exists(holder_pid):
+    if processes.pid_exists(holder_pid):  # otherwise Postgres replaces the file itself
         lock_file.unlink()
 
 
 def _is_other_cluster(served_cluster: Path, cluster: Path) -> bool:
-    """Return True if the lock's server runs on another cluster, of which this one is a copy."""
+    """Return True if `served_cluster`, the path in postmaster.pid, is another directory, as after a copy."""
     try:
         return not served_cluster.samefile(cluster)
-    except OSError:  # the cluster was moved from there
+    except OSError:  # the old path is gone, so the cluster was moved and not copied
         return False
 
 
@@ -141,5 +143,6 @@ def _run_as(user: DatabaseUser, arguments: list[str], stdin_text: str = "") -> N
         arguments, input=stdin_text, capture_output=True, text=True, cwd="/", env=MINIMAL_ENV, **user.get_popen_kwargs()
     )
     if process.returncode:
-        output = (process.stderr or process.stdout).strip()[-600:]
-        raise LauncherError(f"could not create the database. The incomplete cluster will not be used.\n{output}")
+        output = process.stderr or process.stdout
+        output_tail = output.strip()[-600:]
+        raise LauncherError(f"could not create the database. The incomplete cluster will not be used.\n{output_tail}")

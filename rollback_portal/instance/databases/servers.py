@@ -22,14 +22,15 @@ class DatabaseServers:
     """Starts the servers that the environment does not provide, and reports the URLs of all of them."""
 
     def __init__(self, data_dir: DataDir, secrets: dict[str, str], *, throwaway: bool = False) -> None:
-        self._data_dir, self._secrets, self._throwaway = data_dir, secrets, throwaway
+        self._data_dir = data_dir
+        self._secrets = secrets
+        self._throwaway = throwaway
         self.embeds_database = not os.environ.get("DATABASE_URL")
         self.embeds_broker = not os.environ.get("REDIS_URL")
-        self._user = (
-            privileges.get_database_user(data_dir.databases)
-            if self.embeds_database or self.embeds_broker
-            else DatabaseUser()
-        )
+        if self.embeds_database or self.embeds_broker:
+            self._user = privileges.get_database_user(data_dir.databases)
+        else:
+            self._user = DatabaseUser()
         self._socket_dir: Path | None = None
 
     @property
@@ -40,18 +41,17 @@ class DatabaseServers:
 
     def ensure_binaries(self) -> Path:
         """Return the embedded servers' bin directory, downloading it on first use. Raises LauncherError."""
-        return binaries.ensure_database_binaries(
-            privileges.ensure_database_dir(self._data_dir.databases, self._user), self._user
-        )
+        database_dir = privileges.ensure_database_dir(self._data_dir.databases, self._user)
+        return binaries.ensure_database_binaries(database_dir, self._user)
 
     def build_search_path(self) -> str:
         """Return a PATH that starts with the `psql` and `pg_dump` of the current Postgres version."""
-        bin_dir = (
-            self.ensure_binaries()
-            if (self._data_dir.databases / "postgres").exists()
-            else binaries.find_client_binaries()
-        )
-        return os.pathsep.join([*([str(bin_dir)] if bin_dir else []), *os.get_exec_path()])
+        has_embedded_cluster = (self._data_dir.databases / "postgres").exists()
+        bin_dir = self.ensure_binaries() if has_embedded_cluster else binaries.find_client_binaries()
+        directories = os.get_exec_path()
+        if bin_dir:
+            directories.insert(0, str(bin_dir))
+        return os.pathsep.join(directories)
 
     def start(self, supervisor: Supervisor, *, broker: bool = True) -> None:
         """Start the embedded servers and wait until they are ready. `broker=False` skips Valkey."""
@@ -59,18 +59,30 @@ class DatabaseServers:
             return
         database_dir = privileges.ensure_database_dir(self._data_dir.databases, self._user)
         bin_dir = self.ensure_binaries()
-        socket_dir = self._socket_dir = self._create_socket_dir()
-        readiness_checks = []
-        if self.embeds_broker and broker:
+        socket_dir = self._create_socket_dir()
+        self._socket_dir = socket_dir
+
+        # Start both servers before waiting for either, so that they start concurrently.
+        starts_valkey = self.embeds_broker and broker
+        if starts_valkey:
             self._start_valkey(supervisor, bin_dir, database_dir, socket_dir)
-            readiness_checks.append(("valkey", lambda: valkey.is_ready(socket_dir), VALKEY_TIMEOUT_SECONDS))
         if self.embeds_database:
             cluster = self._start_postgres(supervisor, bin_dir, database_dir, socket_dir)
-            readiness_checks.append(
-                ("postgres", lambda: postgres.is_ready(cluster, socket_dir), POSTGRES_TIMEOUT_SECONDS)
+
+        if starts_valkey:
+            supervisor.wait_for(
+                "valkey",
+                lambda: valkey.is_ready(socket_dir),
+                timeout=VALKEY_TIMEOUT_SECONDS,
+                required_children=("valkey",),
             )
-        for name, is_ready, timeout in readiness_checks:
-            supervisor.wait_for(name, is_ready, timeout=timeout, required_children=(name,))
+        if self.embeds_database:
+            supervisor.wait_for(
+                "postgres",
+                lambda: postgres.is_ready(cluster, socket_dir),
+                timeout=POSTGRES_TIMEOUT_SECONDS,
+                required_children=("postgres",),
+            )
 
     def _start_postgres(self, supervisor: Supervisor, bin_dir: Path, database_dir: Path, socket_dir: Path) -> Path:
         cluster = database_dir / "postgres"
@@ -97,31 +109,34 @@ class DatabaseServers:
         return urls
 
     def compute_fingerprint(self, env: Mapping[str, str]) -> str | None:
-        """Return the fingerprint that the database must be prepared for, or None for an external database."""
+        """Return a digest of the inputs of the `prepare` command, or None for an external database."""
         if not self.embeds_database:
             return None
         control_file = self._data_dir.databases / "postgres" / "global" / "pg_control"
         cluster_id = control_file.read_bytes()[:8].hex()  # the cluster's system identifier
         names = ("PORTAL_MODE", "PORTAL_INSTANCE", "PORTAL_SIMULATORS_URL", "SECRET_KEY", "ENCRYPTION_KEYS")
-        return preparation.compute_fingerprint([cluster_id, *(env.get(name, "") for name in names)])
+        values = [env.get(name, "") for name in names]
+        return preparation.compute_fingerprint([cluster_id, *values])
 
     def _create_socket_dir(self) -> Path:
         """Create a directory with a short, simple path, because socket paths are limited in length."""
         marker_file = self._data_dir.run / "sockets"
         delete_socket_dir(self._data_dir)
         socket_dir = Path(tempfile.mkdtemp(prefix="portal-", dir=_choose_temp_dir(self._user)))
-        marker_file.write_text(f"{socket_dir}\n{ownership.get_directory_id(self._data_dir.run)}\n")
+        # Record the path and its owner, so that it can be deleted later, but not by a copy of this data directory.
+        directory_id = ownership.get_directory_id(self._data_dir.run)
+        marker_file.write_text(f"{socket_dir}\n{directory_id}\n")
         privileges.make_private_dir(socket_dir, self._user)
         return socket_dir
 
 
 def delete_socket_dir(data_dir: DataDir) -> None:
-    """Delete this instance's last socket directory. In a copied data directory it is the original's and stays."""
+    """Delete the last run's socket directory, unless it belongs to the instance that this one was copied from."""
     marker_file = data_dir.run / "sockets"
-    socket_dir, _, directory_id = (
-        marker_file.read_text().strip().partition("\n") if marker_file.exists() else ("", "", "")
-    )
-    if Path(socket_dir).name.startswith("portal-") and ownership.was_written_here(data_dir.run, directory_id):
+    marker_text = marker_file.read_text() if marker_file.exists() else ""
+    socket_dir, _, directory_id = marker_text.strip().partition("\n")
+    has_expected_name = Path(socket_dir).name.startswith("portal-")
+    if has_expected_name and ownership.was_written_here(data_dir.run, directory_id):
         shutil.rmtree(socket_dir, ignore_errors=True)
     marker_file.unlink(missing_ok=True)
 
@@ -129,6 +144,9 @@ def delete_socket_dir(data_dir: DataDir) -> None:
 def _choose_temp_dir(user: DatabaseUser) -> str:
     """Return the default temporary directory if its path is usable for Unix sockets, otherwise /tmp."""
     default_dir = tempfile.gettempdir()
-    is_suitable = re.fullmatch(r"[\w./-]+", default_dir) and len(default_dir.encode()) <= MAX_SOCKET_DIR_BYTES
+    has_simple_name = re.fullmatch(r"[\w./-]+", default_dir)
+    is_suitable = has_simple_name and len(default_dir.encode()) <= MAX_SOCKET_DIR_BYTES
+    if is_suitable and user.can_reach(Path(default_dir)):
+        return default_dir
     # The directory created inside it has a random name and is private.
-    return default_dir if is_suitable and user.can_reach(Path(default_dir)) else "/tmp"  # noqa: S108  # nosec B108 # private, see above
+    return "/tmp"  # noqa: S108  # nosec B108 # private, see above

@@ -18,7 +18,9 @@ def build_command(bin_dir: Path, valkey_dir: Path, socket_dir: Path) -> tuple[st
         "maxmemory-policy": "noeviction",  # Celery's queues must never be evicted
         "daemonize": "no",
     }
-    options = (part for name, value in settings.items() for part in (f"--{name}", value))
+    options = []
+    for name, value in settings.items():
+        options += [f"--{name}", value]
     return (str(bin_dir / "valkey-server"), *options)
 
 
