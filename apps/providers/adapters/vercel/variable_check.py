@@ -34,17 +34,18 @@ MAX_LISTED_CHANGES = 20
 
 
 def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
-    """Compare by fingerprint where values are readable, otherwise by timestamp. Raises ProviderError."""
+    """Compare a deployment's variables with the project's or the live deployment's. Raises ProviderError.
+
+    Readable values are compared by fingerprint, and others by modification time.
+    """
     fingerprint_key = require_credential(access, "token", "Vercel").encode()
-    source_id = call.parameters.get("deployment") or production_state.fetch_production(access).live.reference
-    if not source_id:
-        raise ProviderError("Vercel did not report a single live deployment.")
-    compared_id, compared_label = "", "the project"
+    source_id = call.parameters.get("deployment") or _fetch_live_id(access)
+    compared_id = ""  # an empty ID selects the project's current variables
+    compared_label = "the project"
     if call.parameters.get("compared_with") == "live":
-        compared_id = production_state.fetch_production(access).live.reference
-        if not compared_id:
-            raise ProviderError("Vercel did not report a single live deployment.")
+        compared_id = _fetch_live_id(access)
         compared_label = f"the live deployment {compared_id}"
+
     differences = diff_variables(
         variables.fetch_snapshot(access, fingerprint_key, source_id),
         variables.fetch_snapshot(access, fingerprint_key, compared_id),
@@ -52,15 +53,23 @@ def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     if not differences:
         text = f"Environment variables in {compared_label} match {source_id}."
         return CheckResult(True, text, (("done", text),))
-    lines = tuple(("failed", _format_change(change)) for change in differences[:MAX_LISTED_CHANGES])
-    names = ", ".join(sanitise_text(change.name) for change in differences[:MAX_LISTED_CHANGES])
-    return CheckResult(
-        False, f"{len(differences)} variables in {compared_label} differ from {source_id}: {names}.", lines
-    )
+    listed_changes = differences[:MAX_LISTED_CHANGES]
+    lines = tuple(("failed", _format_change(change)) for change in listed_changes)
+    names = ", ".join(sanitise_text(change.name) for change in listed_changes)
+    text = f"{len(differences)} variables in {compared_label} differ from {source_id}: {names}."
+    return CheckResult(False, text, lines)
+
+
+def _fetch_live_id(access: ConnectionConfig) -> str:
+    live_id = production_state.fetch_production(access).live.reference
+    if not live_id:
+        raise ProviderError("Vercel did not report a single live deployment.")
+    return live_id
 
 
 def _format_change(change: VariableChange) -> str:
     time_note = f" on {change.changed_at:%Y-%m-%d %H:%M} UTC" if change.changed_at else ""
-    is_certain = change.kind in (ADDED, REMOVED) or (change.before and change.after)
+    has_both_values = bool(change.before and change.after)
+    is_certain = change.kind in (ADDED, REMOVED) or has_both_values
     inference_note = "" if is_certain else " (based on modification time; the value is not readable)"
     return f"{sanitise_text(change.name)}: {change.kind}{time_note}{inference_note}"

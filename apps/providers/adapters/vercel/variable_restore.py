@@ -59,88 +59,103 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     if call.parameters.get("deployment"):
         return ResolvedParameters()
     variable = _find_variable(access, name)
-    current_value = variables.fetch_project_values(access, [variable] if variable else []).get(name)
-    build_values = [
-        (build, _fetch_build_values(access, build).get(name))
-        for build in deployments.list_ready_deployments(access).deployments[:MAX_BUILDS_SEARCHED]
-    ]
+    label = sanitise_text(name)
+    current_value = _fetch_current_value(access, variable)
+    recent_builds = deployments.list_ready_deployments(access).deployments[:MAX_BUILDS_SEARCHED]
+    build_values = [(build, _fetch_build_values(access, build).get(name)) for build in recent_builds]
     differing_builds = [(build, value) for build, value in build_values if value != current_value]
     if not differing_builds:
         raise ManualRestoreRequiredError(
-            f"The last {len(build_values)} builds all use the current value of {sanitise_text(name)}. "
-            f"{MANUAL_RESTORE_MESSAGE}"
+            f"The last {len(build_values)} builds all use the current value of {label}. {MANUAL_RESTORE_MESSAGE}"
         )
-    source, value = differing_builds[0]
-    if not value:
-        if value is not None:
-            raise ManualRestoreRequiredError(
-                f"Vercel returned no value of {sanitise_text(name)} for {_describe_build(source)}. "
-                f"{MANUAL_RESTORE_MESSAGE}"
-            )
+
+    source, previous_value = differing_builds[0]  # the newest
+    if previous_value is None:
         raise ManualRestoreRequiredError(
-            f"{sanitise_text(name)} has no previous value because {_describe_build(source)} was built without "
+            f"{label} has no previous value because {_describe_build(source)} was built without "
             "it. To remove the variable, delete it in Vercel, then redeploy."
         )
-    changed_note = (
-        f" Last changed: {variable.changed_at:%Y-%m-%d %H:%M} UTC." if variable and variable.changed_at else ""
-    )
-    notes = [
-        (
-            "ok",
-            f"{sanitise_text(name)} will be restored to its previous value, from "
-            f"{_describe_build(source)}.{changed_note}",
+    if previous_value == "":
+        raise ManualRestoreRequiredError(
+            f"Vercel returned no value of {label} for {_describe_build(source)}. {MANUAL_RESTORE_MESSAGE}"
         )
-    ]
-    if older_build := next((build for build, earlier_value in differing_builds if earlier_value != value), None):
-        text = (
-            f"{sanitise_text(name)} has changed more than once: {_describe_build(older_build)} used a different value."
+
+    text = f"{label} will be restored to its previous value, from {_describe_build(source)}."
+    if variable and variable.changed_at:
+        text += f" Last changed: {variable.changed_at:%Y-%m-%d %H:%M} UTC."
+    notes = [("ok", text)]
+    builds_with_older_value = [build for build, value in differing_builds if value != previous_value]
+    if builds_with_older_value:
+        older_build = _describe_build(builds_with_older_value[0])
+        warning = (
+            f"{label} has changed more than once: {older_build} used a different value. "
+            "To restore that value, specify that deployment and propose the rollback again."
         )
-        notes.append(
-            ("warning", f"{text} To restore that value, specify that deployment and propose the rollback again.")
-        )
+        notes.append(("warning", warning))
     return ResolvedParameters({"deployment": source.reference}, notes)
 
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe whether the production variable has the value that the deployment was built with."""
-    name, source = call.parameters["variable"], call.parameters.get("deployment")
-    if attempt and (recreated := _find_recreated_variable(access, name, attempt)):
+    name = call.parameters["variable"]
+    source = call.parameters.get("deployment")
+    recreated = _find_recreated_variable(access, name, attempt) if attempt else None
+    if recreated:
         text = (
             f"{sanitise_text(name)} was recreated with the value from {source}. The variable is sensitive, so "
             "its value cannot be read back."
         )
         return Observation(ObservedState.DESIRED, text, {"variable": recreated.id}, as_of=datetime.now(UTC))
+
     comparison = _compare_variable(access, call)
-    variable = comparison.variable
-    changed_at = variable.changed_at.isoformat() if variable and variable.changed_at else ""
-    identity = {"variable": variable.id if variable else "absent", "changed": changed_at}
+    identity = _build_identity(comparison.variable)
+    # Readings hold fingerprints of the target and current values, never the values themselves.
     fingerprint_key = require_credential(access, "token", "Vercel").encode()
     readings = {"wanted": compute_fingerprint(fingerprint_key, name, comparison.target_value)}
     if comparison.current_value is not None:
         readings["now"] = compute_fingerprint(fingerprint_key, name, comparison.current_value)
+
     if comparison.current_value == comparison.target_value:
         text = f"{sanitise_text(name)} matches the value in {source}."
         return Observation(ObservedState.DESIRED, text, identity, readings, datetime.now(UTC))
     if comparison.current_value is None:
         text = f"{sanitise_text(name)} is not set in production, but was set in {source}."
         return Observation(ObservedState.OTHER, text, identity, readings, datetime.now(UTC))
+    # To undo the step, `inverse` needs a deployment that has the current value.
     readings[SAME_AS_READING] = _find_live_with_value(access, name, comparison.current_value)
-    other_targets = [target for target in variable.targets if target != PRODUCTION] if variable else []
-    shared_note = (
-        f" The variable is shared with {', '.join(other_targets)}, which will also change." if other_targets else ""
-    )
-    changed_note = f" (changed {variable.changed_at:%Y-%m-%d %H:%M} UTC)" if variable and variable.changed_at else ""
-    text = f"{sanitise_text(name)} differs from the value in {source}{changed_note}.{shared_note}"
+    text = _describe_difference(name, str(source), comparison.variable)
     return Observation(ObservedState.OTHER, text, identity, readings, datetime.now(UTC))
+
+
+def _build_identity(variable: ProjectVariable | None) -> dict[str, str]:
+    """Return the facts whose change counts as drift: the variable's ID and modification time."""
+    if variable is None:
+        return {"variable": "absent", "changed": ""}
+    changed_at = variable.changed_at.isoformat() if variable.changed_at else ""
+    return {"variable": variable.id, "changed": changed_at}
+
+
+def _describe_difference(name: str, source: str, variable: ProjectVariable | None) -> str:
+    changed_note = ""
+    shared_note = ""
+    if variable:
+        if variable.changed_at:
+            changed_note = f" (changed {variable.changed_at:%Y-%m-%d %H:%M} UTC)"
+        other_targets = [target for target in variable.targets if target != PRODUCTION]
+        if other_targets:
+            shared_note = f" The variable is shared with {', '.join(other_targets)}, which will also change."
+    return f"{sanitise_text(name)} differs from the value in {source}{changed_note}.{shared_note}"
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Set the variable to the deployment's value, recreating it if it was deleted."""
-    name, source = call.parameters["variable"], call.parameters.get("deployment")
+    name = call.parameters["variable"]
+    source = call.parameters.get("deployment")
     try:
         comparison = _compare_variable(access, call)
     except ManualRestoreRequiredError as error:
         return rejected_outcome(f"{error} Nothing was sent.", needs_operator=True)
+
     env_path = f"projects/{client.get_project_segment(access)}/env"
     if comparison.variable:
         path = f"/v9/{env_path}/{quote_path_segment(comparison.variable.id, 'a variable ID')}"
@@ -157,6 +172,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
             "comment": _build_comment(attempt),
         }
         response = API.mutate(access, attempt, "POST", f"/v10/{env_path}", client.get_team_query(access), body=body)
+
     operation = f"restore {sanitise_text(name)} to its value in {source}"
     if not response.ok:
         return outcomes.classify_error(access, response, operation, secret=comparison.target_value)
@@ -190,12 +206,9 @@ def _build_comment(attempt: AttemptContext) -> str:
 def _find_recreated_variable(access: ConnectionConfig, name: str, attempt: AttemptContext) -> ProjectVariable | None:
     """Return the sensitive variable that this step created, or None. Only its comment identifies it."""
     for variable in variables.list_production_variables(access):
-        if (
-            variable.name == name
-            and not variable.readable
-            and attempt.marker
-            and variable.comment == _build_comment(attempt)
-        ):
+        if variable.name != name or variable.readable:
+            continue
+        if attempt.marker and variable.comment == _build_comment(attempt):
             return variable
     return None
 
@@ -203,11 +216,13 @@ def _find_recreated_variable(access: ConnectionConfig, name: str, attempt: Attem
 def _team_requires_sensitive(access: ConnectionConfig) -> bool:
     """Return True if the team's policy allows only sensitive variables to be created."""
     team_id = access.settings.get("team_id", "")
+    if not team_id:
+        return False
     try:
-        response = API.read(access, f"/v2/teams/{quote_path_segment(team_id, 'a Vercel team ID')}") if team_id else None
-        return bool(response and response.ok and dig(response.json(), "sensitiveEnvironmentVariablePolicy") == "on")
+        response = API.read(access, f"/v2/teams/{quote_path_segment(team_id, 'a Vercel team ID')}")
+        return response.ok and dig(response.json(), "sensitiveEnvironmentVariablePolicy") == "on"
     except ProviderError:
-        return False  # Vercel then rejects it or makes it sensitive
+        return False  # if the policy is on, Vercel rejects the new variable or makes it sensitive
 
 
 def _compare_variable(access: ConnectionConfig, call: ActionCall) -> VariableComparison:
@@ -215,14 +230,15 @@ def _compare_variable(access: ConnectionConfig, call: ActionCall) -> VariableCom
 
     Raises ProviderError, or ManualRestoreRequiredError if Vercel does not reveal the value.
     """
-    name, source = call.parameters["variable"], call.parameters.get("deployment")
+    name = call.parameters["variable"]
+    source = call.parameters.get("deployment")
     variable = _find_variable(access, name)
     if not source:
         raise ManualRestoreRequiredError(
             f"No build with a previous value of {sanitise_text(name)} was found. {MANUAL_RESTORE_MESSAGE}"
         )
     target_value = _fetch_target_value(access, name, source)
-    current_value = variables.fetch_project_values(access, [variable] if variable else []).get(name)
+    current_value = _fetch_current_value(access, variable)
     if variable and current_value is None:
         raise ProviderError(f"This token cannot read the value of {sanitise_text(name)}.")
     if not target_value and current_value != target_value:  # a formerly sensitive variable also reads as empty
@@ -231,6 +247,13 @@ def _compare_variable(access: ConnectionConfig, call: ActionCall) -> VariableCom
             f"empty in that build. {MANUAL_RESTORE_MESSAGE}"
         )
     return VariableComparison(variable, current_value, target_value)
+
+
+def _fetch_current_value(access: ConnectionConfig, variable: ProjectVariable | None) -> str | None:
+    """Return the variable's production value, or None if it does not exist or cannot be read."""
+    requested_variables = [variable] if variable else []
+    values = variables.fetch_project_values(access, requested_variables)
+    return values.get(variable.name) if variable else None
 
 
 def _find_variable(access: ConnectionConfig, name: str) -> ProjectVariable | None:
@@ -278,20 +301,27 @@ def _find_live_with_value(access: ConnectionConfig, name: str, value: str) -> st
     """Return the live deployment's ID if it was built with this value, otherwise an empty string."""
     try:
         live_id = production_state.fetch_production(access).live.reference
-        return live_id if live_id and variables.fetch_deployment_values(access, live_id).get(name) == value else ""
+        if not live_id:
+            return ""
+        live_values = variables.fetch_deployment_values(access, live_id)
     except ProviderError:
-        return ""  # only the inverse call is lost
+        return ""  # the ID is only needed to undo the step
+    return live_id if live_values.get(name) == value else ""
 
 
 def _classify_success_response(response: Response, name: str, operation: str, secret: str) -> Outcome:
     """Classify a 2xx response. Vercel returns 201 even if nothing was created, with errors under `failed`."""
     body = response.json()
-    variable = dig(body, "created", 0) or dig(body, "created") or body
     failures = dig(body, "failed") or []
     if failures:
-        error_text = sanitise_text(dig(failures, 0, "error", "message") or dig(failures, 0, "error", "code"))
-        quote = f" Error: “{error_text}”." if error_text and secret not in error_text else ""
+        error = dig(failures, 0, "error")
+        error_text = sanitise_text(dig(error, "message") or dig(error, "code"))
+        is_safe_to_quote = bool(error_text) and secret not in error_text
+        quote = f" Error: “{error_text}”." if is_safe_to_quote else ""
         return rejected_outcome(f"Vercel could not {operation}.{quote} Nothing was changed.", response=response)
+
+    # A creation returns a list or an object under "created". An update returns the variable itself.
+    variable = dig(body, "created", 0) or dig(body, "created") or body
     if dig(variable, "key") != name:
         return ambiguous_outcome(
             f"Vercel returned {response.status}, but the response did not include {sanitise_text(name)}. "
@@ -299,9 +329,8 @@ def _classify_success_response(response: Response, name: str, operation: str, se
             response,
         )
     text = f"Updated {sanitise_text(name)} in Vercel. The change takes effect on the next build."
-    return Outcome(
-        OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"variable": str(dig(variable, "id") or "")}
-    )
+    evidence = {"variable": str(dig(variable, "id") or "")}
+    return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence=evidence)
 
 
 HANDLER = ActionHandler(

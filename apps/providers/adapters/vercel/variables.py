@@ -53,19 +53,18 @@ def fetch_snapshot(access: ConnectionConfig, fingerprint_key: bytes, deployment:
     if deployment:
         return _snapshot_deployment(access, fingerprint_key, deployment, variables_by_name)
     values = fetch_project_values(access, list(variables_by_name.values()))
-    return [
-        Variable(
-            name,
-            compute_fingerprint(fingerprint_key, name, values[name]) if name in values else "",
-            variable.changed_at,
-        )
-        for name, variable in sorted(variables_by_name.items())
-    ]
+    snapshot = []
+    for name, variable in sorted(variables_by_name.items()):
+        is_readable = name in values
+        fingerprint = compute_fingerprint(fingerprint_key, name, values[name]) if is_readable else ""
+        snapshot.append(Variable(name, fingerprint, variable.changed_at))
+    return snapshot
 
 
 def list_production_variables(access: ConnectionConfig) -> list[ProjectVariable]:
     """Return the project's production variables, excluding branch-specific ones. Raises ProviderError."""
-    path, query = f"/v10/projects/{client.get_project_segment(access)}/env", client.get_team_query(access)
+    path = f"/v10/projects/{client.get_project_segment(access)}/env"
+    query = client.get_team_query(access)
 
     def fetch_page(cursor: int | None) -> Page[ProjectVariable, int | None]:
         response = API.read(access, path, {**query, "until": cursor})
@@ -73,7 +72,8 @@ def list_production_variables(access: ConnectionConfig) -> list[ProjectVariable]
         rows = dig(body, "envs")
         if not isinstance(rows, list):
             raise _build_read_error(access, response, "The environment variable list")
-        return Page([variable for row in rows if (variable := _parse_variable(row))], dig(body, "pagination", "next"))
+        production_variables = [variable for variable in map(_parse_variable, rows) if variable is not None]
+        return Page(production_variables, dig(body, "pagination", "next"))
 
     limit_error = "The project has more environment variables than the portal can load."
     return list(iter_items(fetch_page, start=None, max_pages=MAX_PAGES, limit_error=limit_error))
@@ -90,7 +90,10 @@ def fetch_project_values(access: ConnectionConfig, project_variables: Sequence[P
         variable.name: pulled_values[variable.name] for variable in readable_variables if variable.name in pulled_values
     }
     for variable in readable_variables:
-        if variable.name not in values_by_name and (value := _fetch_value(access, variable)) is not None:
+        if variable.name in values_by_name:
+            continue
+        value = _fetch_value(access, variable)
+        if value is not None:
             values_by_name[variable.name] = value
     return values_by_name
 
@@ -109,7 +112,8 @@ def pull_values(access: ConnectionConfig, source_path: str) -> dict[str, str]:
     body = response.json() if response.ok else None
     if not isinstance(dig(body, "env"), dict):
         raise _build_read_error(access, response, "The environment variable values")
-    merged_env = {**(dig(body, "buildEnv") or {}), **dig(body, "env")}
+    build_env = dig(body, "buildEnv") or {}
+    merged_env = {**build_env, **dig(body, "env")}
     return {
         str(name): value
         for name, value in merged_env.items()
@@ -128,17 +132,20 @@ def _snapshot_deployment(
         return [
             _build_variable_as_of(name, "", variable, built_at) for name, variable in sorted(variables_by_name.items())
         ]
+
     # Sensitive values are returned empty or omitted. For a deleted variable, the empty value is the only indication.
-    unreadable_names = {name for name, variable in variables_by_name.items() if not variable.readable}
-    unreadable_names |= {name for name, value in values.items() if not value and name not in variables_by_name}
+    sensitive_names = {name for name, variable in variables_by_name.items() if not variable.readable}
+    deleted_sensitive_names = {name for name, value in values.items() if not value and name not in variables_by_name}
+    unreadable_names = sensitive_names | deleted_sensitive_names
     fingerprints = {
         name: compute_fingerprint(fingerprint_key, name, value)
         for name, value in values.items()
         if name not in unreadable_names
     }
+    all_names = sorted({*fingerprints, *unreadable_names})
     return [
         _build_variable_as_of(name, fingerprints.get(name, ""), variables_by_name.get(name), built_at)
-        for name in sorted(fingerprints.keys() | unreadable_names)
+        for name in all_names
     ]
 
 
@@ -147,8 +154,9 @@ def _build_variable_as_of(
 ) -> Variable:
     """Return a variable as of `built_at`. If it has changed since, its earlier change time is unknown."""
     changed_at = variable.changed_at if variable else None
-    known_changed_at = changed_at if changed_at and built_at and changed_at <= built_at else None
-    return Variable(name, value_fingerprint, known_changed_at)
+    if changed_at is None or built_at is None or changed_at > built_at:
+        return Variable(name, value_fingerprint, None)
+    return Variable(name, value_fingerprint, changed_at)
 
 
 def _fetch_build_time(access: ConnectionConfig, deployment: str) -> datetime | None:
@@ -172,13 +180,18 @@ def _parse_variable(row: object) -> ProjectVariable | None:
     """Parse a listed variable if it applies to all of production. `target` may be a string or a list."""
     raw_targets = dig(row, "target") or []
     targets = (raw_targets,) if isinstance(raw_targets, str) else tuple(str(target) for target in raw_targets)
-    name, variable_id = dig(row, "key"), dig(row, "id")
-    if PRODUCTION not in targets or dig(row, "gitBranch") or not isinstance(name, str) or _is_system_variable(name):
+    if PRODUCTION not in targets or dig(row, "gitBranch"):
         return None
+    name = dig(row, "key")
+    if not isinstance(name, str) or _is_system_variable(name):
+        return None
+
     changed_at = parse_timestamp(dig(row, "updatedAt") or dig(row, "createdAt"), allow_epoch=True)
     # `visibility` (config or secret) takes precedence; older variables only have a `type`.
     kind = str(dig(row, "visibility") or dig(row, "type") or "")
-    return ProjectVariable(str(variable_id or ""), name, kind, targets, changed_at, str(dig(row, "comment") or ""))
+    variable_id = str(dig(row, "id") or "")
+    comment = str(dig(row, "comment") or "")
+    return ProjectVariable(variable_id, name, kind, targets, changed_at, comment)
 
 
 def _build_read_error(access: ConnectionConfig, response: Response, subject: str) -> ProviderError:

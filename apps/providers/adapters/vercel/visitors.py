@@ -22,7 +22,8 @@ METRICS_BY_CHECK: Mapping[str, tuple[Check, str]] = {
 
 def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     """Return the count for the window, which Vercel may have widened. Raises ProviderError."""
-    (check, metric_name), now = METRICS_BY_CHECK[call.action], datetime.now(UTC)
+    check, metric_name = METRICS_BY_CHECK[call.action]
+    now = datetime.now(UTC)
     window_start = now - timedelta(minutes=float(call.parameters["window_minutes"]))
     query = {
         "projectId": access.settings.get("project_id"),
@@ -46,5 +47,8 @@ def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
 
 def _get_window_seconds(body: object) -> float | None:
     """Return the length of the window that was actually counted, or None if it is not reported."""
-    since, until = (parse_timestamp(str(dig(body, "query", name) or "")) for name in ("since", "until"))
-    return (until - since).total_seconds() if since and until and until > since else None
+    since = parse_timestamp(str(dig(body, "query", "since") or ""))
+    until = parse_timestamp(str(dig(body, "query", "until") or ""))
+    if since is None or until is None or until <= since:
+        return None
+    return (until - since).total_seconds()

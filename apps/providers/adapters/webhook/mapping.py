@@ -47,7 +47,10 @@ def map_alerts(body: object, settings: Mapping[str, Any]) -> MappingResult:
         nodes = _list_alert_nodes(body, settings.get("alerts_path", ""))
     except FieldError as error:
         return MappingResult(errors=[str(error)])
-    reader, alerts, errors = _AlertReader(body, settings), dict[str, Alert](), []
+
+    reader = _AlertReader(body, settings)
+    alerts: dict[str, Alert] = {}
+    errors = []
     for number, node in enumerate(nodes, start=1):
         prefix = f"Alert {number} of {len(nodes)}: " if len(nodes) > 1 else ""
         try:
@@ -55,12 +58,15 @@ def map_alerts(body: object, settings: Mapping[str, Any]) -> MappingResult:
         except FieldError as error:
             errors.append(f"{prefix}{error}")
             continue
-        if earlier := alerts.get(alert.key):
-            errors.append(
-                f"{prefix}Ambiguous ID: “{clean_text(alert.key, MAX_QUOTED_LENGTH)}” occurs more than once, and only "
-                "one of these alerts was accepted. Add a field to the ID that distinguishes them."
-            )
-        if earlier is None or (alert.fires and not earlier.fires):  # when in doubt, the alert is firing
+        earlier = alerts.get(alert.key)
+        if earlier is None:
+            alerts[alert.key] = alert
+            continue
+        errors.append(
+            f"{prefix}Ambiguous ID: “{clean_text(alert.key, MAX_QUOTED_LENGTH)}” occurs more than once, and only "
+            "one of these alerts was accepted. Add a field to the ID that distinguishes them."
+        )
+        if alert.fires and not earlier.fires:  # of two duplicates, keep the firing one
             alerts[alert.key] = alert
     return MappingResult(list(alerts.values()), _truncate(errors), _truncate(list(reader.warnings)))
 
@@ -73,7 +79,8 @@ def parse_label_lines(text: str) -> list[tuple[str, Path]]:
             continue
         name, separator, path_text = line.partition("=")
         if not separator or "[" in name:  # an equals sign in brackets is part of a key
-            name, path_text = "", line
+            name = ""
+            path_text = line
         elif not name.strip():
             raise PathSyntaxError(f"Line {number}: Enter a label name before the equals sign.")
         try:
@@ -87,7 +94,8 @@ def parse_label_lines(text: str) -> list[tuple[str, Path]]:
 
 def parse_resolved_values(text: str) -> frozenset[str]:
     """Parse comma-separated values into their case-folded forms. Raises ValueError if there are none."""
-    if not (values := frozenset(filter(None, (value.strip().casefold() for value in text.split(","))))):
+    values = frozenset(value.strip().casefold() for value in text.split(",") if value.strip())
+    if not values:
         raise ValueError("Enter at least one value, such as resolved.")
     return values
 
@@ -101,27 +109,35 @@ class _AlertReader:
     """Reads the alerts of one body, and collects each distinct warning once."""
 
     def __init__(self, body: object, settings: Mapping[str, Any]) -> None:
-        self.body, self.settings = body, settings
+        self.body = body
+        self.settings = settings
         texts = {name: settings.get(name) or default for name, default in DEFAULT_PATHS.items()}
-        self.label_paths = parse_label_lines(texts.pop("labels"))
+        label_lines = texts.pop("labels")  # the remaining settings are plain paths
+        self.label_paths = parse_label_lines(label_lines)
         self.paths = {name: parse_paths(text) for name, text in texts.items()}
         self.resolved_values = parse_resolved_values(settings.get("resolved_values") or DEFAULT_RESOLVED_VALUES)
-        self.warnings: dict[str, None] = {}
+        self.warnings: dict[str, None] = {}  # used as an ordered set
 
     def read(self, node: object) -> Alert:
-        """Raises FieldError if the alert has no usable ID or state."""
+        """Build the alert for one JSON node. Raises FieldError if it has no usable ID or state."""
         id_parts = [self._read_scalar(node, path, "ID") for path in self.paths["id_path"]]
-        key = build_alert_key(id_parts[0] if len(id_parts) == 1 else json.dumps(id_parts, ensure_ascii=False))
+        alert_id = id_parts[0] if len(id_parts) == 1 else json.dumps(id_parts, ensure_ascii=False)
+        key = build_alert_key(alert_id)
         is_firing = self._read_is_firing(node)
-        title = ": ".join(self._read_optional(node, "title_path", "title")) or key
-        url = "".join(self._read_optional(node, "url_path", "URL"))
+        title_parts = self._read_optional(node, "title_path", "title")
+        title = ": ".join(title_parts) or key
+        url = "".join(self._read_optional(node, "url_path", "URL"))  # there is at most one
         labels = self._read_labels(node)
         (alert,) = build_alert(key, title, fires=is_firing, labels=labels, url=url)
-        if url and not alert.url and self.settings.get("url_path"):
-            self._warn(f"No URL: “{self.paths['url_path'][0]}” does not start with https:// or http://.")
+
+        is_url_rejected = bool(url) and not alert.url
+        if is_url_rejected and self.settings.get("url_path"):
+            url_path = self.paths["url_path"][0]
+            self._warn(f"No URL: “{url_path}” does not start with https:// or http://.")
         return alert
 
     def _read_is_firing(self, node: object) -> bool:
+        """Return whether the alert is firing. An unreadable state is an error only if its path was configured."""
         try:
             state = self._read_scalar(node, self.paths["state_path"][0], "state")
         except FieldError as error:
@@ -132,6 +148,10 @@ class _AlertReader:
         return state.casefold() not in self.resolved_values
 
     def _read_optional(self, node: object, setting: str, field_name: str) -> list[str]:
+        """Return the readable values at a setting's paths.
+
+        An unreadable value gives a warning only if the user configured its path, or if it is the title.
+        """
         values = []
         for path in self.paths[setting]:
             try:
@@ -153,14 +173,18 @@ class _AlertReader:
                 else:
                     unnamed |= self._read_label_set(node, path)
             except FieldError as error:
-                if self.settings.get("labels"):
+                if self.settings.get("labels"):  # the default path may be absent without a warning
                     self._warn(str(error))
-        labels = named | {name: value for name, value in unnamed.items() if name not in named}
+
+        labels = dict(named)
+        for name, value in unnamed.items():
+            labels.setdefault(name, value)
         if len(labels) > MAX_LABELS:
             self._warn(f"An alert has more than {MAX_LABELS} labels. Only the first {MAX_LABELS} are used.")
         return list(islice(labels.items(), MAX_LABELS))
 
     def _read_label(self, node: object, path: Path, name: str) -> str:
+        """Return a label's value. A non-empty list of scalars is joined with commas."""
         field_name = f"label “{name}”"
         value = self._resolve(node, path, field_name)
         if isinstance(value, list) and value and all(map(_is_scalar, value)):
@@ -174,6 +198,7 @@ class _AlertReader:
         if isinstance(value, dict):
             pairs = value.items()
         elif isinstance(value, list) and all(isinstance(tag, dict) and "name" in tag for tag in value):
+            # A tag without a value becomes the label "true".
             pairs = [(tag["name"], tag.get("value") or True) for tag in value]
         else:
             name = str(path.steps[-1]) if path.steps else "value"
@@ -181,10 +206,12 @@ class _AlertReader:
         return {clean_text(name): format_value(label) for name, label in pairs if _is_scalar(label)}
 
     def _read_scalar(self, node: object, path: Path, field_name: str) -> str:
+        """Return the single value at the path as text, unwrapping a one-item list. Raises FieldError."""
         value = self._resolve(node, path, field_name)
         if isinstance(value, list) and len(value) == 1:
             value = value[0]
-        if value is None or value == [] or (isinstance(value, str) and not value.strip()):
+        is_blank_text = isinstance(value, str) and not value.strip()
+        if value in (None, []) or is_blank_text:
             raise FieldError(f"No {field_name}: “{path}” is empty.")
         if not _is_scalar(value):
             raise FieldError(f"Ambiguous {field_name}: “{path}” is {describe_type(value)}, not a single value.")
@@ -201,12 +228,15 @@ class _AlertReader:
 
 
 def _list_alert_nodes(body: object, alerts_path: str) -> list[object]:
+    """Return the JSON node of each alert at `alerts_path`, or in the body if there is no path. Raises FieldError."""
     try:
-        container = parse_path(alerts_path).resolve(body, body) if alerts_path else body
+        container = parse_path(alerts_path).resolve(body, root=body) if alerts_path else body
     except MissingFieldError as error:
         raise FieldError(f"No list of alerts: {error}.") from None
-    if isinstance(container, list | dict):
-        return container if isinstance(container, list) else [container]
+    if isinstance(container, list):
+        return container
+    if isinstance(container, dict):
+        return [container]
     location = f"“{alerts_path}”" if alerts_path else "the body"
     raise FieldError(f"No alerts: {location} is {describe_type(container)}, not an object or a list.")
 

@@ -53,7 +53,8 @@ class Path:
     def _describe_dead_end(self, position: int, node: object) -> str:
         if position == 0 or isinstance(node, dict):
             return f"“{self}” is missing"
-        return f"“{self}” is missing, because “{Path(self.steps[:position], self.from_root)}” is {describe_type(node)}"
+        parent = Path(self.steps[:position], self.from_root)
+        return f"“{self}” is missing, because “{parent}” is {describe_type(node)}"
 
 
 def parse_path(text: str) -> Path:
@@ -68,7 +69,8 @@ def parse_paths(text: str) -> list[Path]:
     """Parse one or more comma-separated paths. Raises PathSyntaxError."""
     if len(text) > MAX_TEXT_LENGTH:
         raise PathSyntaxError(f"A path must be at most {MAX_TEXT_LENGTH} characters.")
-    paths, position = [], 0
+    paths = []
+    position = 0
     while True:
         path, position = _scan_path(text, _skip_spaces(text, position))
         paths.append(path)
@@ -93,7 +95,8 @@ def iter_leaves(node: object, steps: tuple[str | int, ...] = ()) -> Iterator[tup
 def describe_type(node: object) -> str:
     """Return a JSON value's type for a message, such as “a list of 3 items”."""
     if isinstance(node, list):
-        return f"a list of {len(node)} item{'' if len(node) == 1 else 's'}"
+        noun = "item" if len(node) == 1 else "items"
+        return f"a list of {len(node)} {noun}"
     if isinstance(node, dict):
         return "an object"
     return "null" if node is None else "a single value"
@@ -109,7 +112,11 @@ def _scan_path(text: str, position: int) -> tuple[Path, int]:
         name, position = _scan_name(text, position)
         steps.append(name)
     while text.startswith((".", "["), position):
-        step, position = _scan_name(text, position + 1) if text[position] == "." else _scan_brackets(text, position)
+        step: str | int
+        if text[position] == ".":
+            step, position = _scan_name(text, position + 1)
+        else:
+            step, position = _scan_brackets(text, position)
         steps.append(step)
     return Path(tuple(steps), from_root=bool(root_prefix)), position
 
@@ -122,6 +129,7 @@ def _scan_name(text: str, position: int) -> tuple[str, int]:
 
 
 def _scan_brackets(text: str, position: int) -> tuple[str | int, int]:
+    """Return the list index in `[0]` or the key in `["name"]`, and the position after the brackets."""
     if match := INDEX_RE.match(text, position):
         return int(match[1]), match.end()
     if match := QUOTED_NAME_RE.match(text, position):
@@ -139,7 +147,8 @@ def _skip_spaces(text: str, position: int) -> int:
 def _format_step(step: str | int) -> str:
     if isinstance(step, str) and PLAIN_NAME_RE.fullmatch(step):
         return f".{step}"
-    return f"[{json.dumps(step, ensure_ascii=not str(step).isprintable())}]"
+    needs_escaping = not str(step).isprintable()
+    return f"[{json.dumps(step, ensure_ascii=needs_escaping)}]"
 
 
 def _build_syntax_error(position: int) -> PathSyntaxError:

@@ -108,14 +108,12 @@ def list_deployment_aliases(project: Project, deployment_id: str) -> list[str]:
 def serialize_project(state: State, project: Project, now_ms: int, *, rollback_info: bool) -> dict[str, object]:
     """Serialize a project. The latest alias job is included only with `rollback_info`."""
     live_id = traffic.get_current_deployment_id(project)
-    live_deployment = (
-        {
-            **_serialize_aliased_deployment(state, state["deployments"][live_id]),
-            "alias": list_deployment_aliases(project, live_id),
-        }
-        if live_id
-        else None
-    )
+    live_deployment = None
+    if live_id:
+        live_deployment = _serialize_aliased_deployment(state, state["deployments"][live_id])
+        live_deployment["alias"] = list_deployment_aliases(project, live_id)
+    team = state["teams"][project["accountId"]]
+
     payload: dict[str, object] = {
         "id": project["id"],
         "name": project["name"],
@@ -130,7 +128,7 @@ def serialize_project(state: State, project: Project, now_ms: int, *, rollback_i
         "targets": {"production": live_deployment} if live_deployment else {},
         "latestDeployments": [live_deployment] if live_deployment else [],
         "env": [],
-        "link": _serialize_git_link(state["teams"][project["accountId"]]["slug"], project),
+        "link": _serialize_git_link(team["slug"], project),
         "deploymentExpiration": {"expirationDays": 30},
         "defaultResourceConfig": {"functionDefaultRegions": ["syd1"]},
         "resourceConfig": {"functionDefaultRegions": ["syd1"]},
@@ -150,10 +148,16 @@ def serialize_project(state: State, project: Project, now_ms: int, *, rollback_i
 
 def serialize_permissions(access_level: str) -> dict[str, list[str]]:
     """Return the token's allowed operations on each project resource."""
+    if access_level == "read":
+        return {"deployment": ["read", "list"], "project": ["read"]}
     all_operations = ["create", "read", "update", "delete", "list"]
-    granted = {"deployment": all_operations if access_level != "read" else ["read", "list"], "project": ["read"]}
-    if access_level != "read":
-        granted |= {"deploymentRollback": ["create"], "deploymentPromote": ["create"], "projectRoutes": all_operations}
+    granted = {
+        "deployment": all_operations,
+        "project": ["read"],
+        "deploymentRollback": ["create"],
+        "deploymentPromote": ["create"],
+        "projectRoutes": all_operations,
+    }
     if access_level == "full":
         granted["projectEnvVarsProduction"] = all_operations
     return granted

@@ -20,17 +20,17 @@ CIPHERTEXT = "eyJ2IjoidjIiLCJzaW11bGF0ZWQiOnRydWV9"
 def list_variables(world: World, request: Request, project: str) -> Response:
     """List variables by target and branch. Encrypted values need `decrypt=true`; sensitive ones stay hidden."""
     project_state = require_project(world, request, project)
-    target, branch = request.query_param("target"), request.query_param("gitBranch")
-    matches = [
-        variable
-        for variable in project_state["env"]
-        if (not target or target in get_targets(variable))
-        and (not branch or variable.get("gitBranch") in (None, branch))
-    ]
-    offset = request.int_query_param("until", 0)
+    matches = project_state["env"]
+    if target := request.query_param("target"):
+        matches = [variable for variable in matches if target in get_targets(variable)]
+    if branch := request.query_param("gitBranch"):
+        matches = [variable for variable in matches if variable.get("gitBranch") in (None, branch)]
+
+    offset = request.int_query_param("until", 0)  # the simulator's cursor is an offset
     page_size = int(world.settings("vercel")["env_page"])
-    page = matches[offset : offset + page_size]
-    next_offset = offset + page_size if offset + page_size < len(matches) else None
+    end = offset + page_size
+    page = matches[offset:end]
+    next_offset = end if end < len(matches) else None
     decrypt = request.query_param("decrypt") == "true"
     envs = [_serialize_variable(variable, decrypt=decrypt) for variable in page]
     return json_response(200, {"envs": envs, "pagination": {"count": len(envs), "next": next_offset, "prev": None}})
@@ -39,31 +39,38 @@ def list_variables(world: World, request: Request, project: str) -> Response:
 @ROUTES.add("GET", "/projects/{project}/env/{name}")
 def get_variable(world: World, request: Request, project: str, name: str) -> Response:
     """Return a variable with its plaintext value, unless it is sensitive."""
-    return json_response(
-        200, _serialize_variable(_require_variable(require_project(world, request, project), name), decrypt=True)
-    )
+    project_state = require_project(world, request, project)
+    variable = _require_variable(project_state, name)
+    return json_response(200, _serialize_variable(variable, decrypt=True))
 
 
 @ROUTES.add("GET", "/env/pull/{name}", "/env/pull/{name}/{target}", "/env/pull/{name}/{target}/{branch:path}")
 def pull_env(world: World, request: Request, name: str, target: str = "development", branch: str = "") -> Response:
     """Return the values of a project environment or a deployment, plus Vercel's system variables."""
-    omit_sensitive, withheld_keys = world.settings("vercel")["sensitive_in_pull"] == "absent", []
-    if name.startswith("dpl_"):
-        if not world.settings("vercel")["tells_deployment_env"]:
+    settings = world.settings("vercel")
+    is_deployment_id = name.startswith("dpl_")
+    if is_deployment_id:
+        can_read_deployment_env = settings["tells_deployment_env"]
+        if not can_read_deployment_env:
             raise VercelApiError(403, "forbidden", "You don't have permission to read the deployment's variables.")
         deployment = require_deployment(world, request, name)
         project_state = require_project(world, request, deployment["project"])
         env = dict(deployment["env"])
         target = "production" if deployment["target"] else "preview"
-        withheld_keys = deployment.get("untold", [])
+        deleted_sensitive_keys = deployment.get("untold", [])
     else:
         project_state = require_project(world, request, name)
         env = get_current_values(project_state, target)
-    for key in {*_list_sensitive_keys(project_state), *withheld_keys} & env.keys():
-        if omit_sensitive:
+        deleted_sensitive_keys = []
+
+    for key in [*_list_sensitive_keys(project_state), *deleted_sensitive_keys]:
+        if key not in env:
+            continue
+        if settings["sensitive_in_pull"] == "absent":
             del env[key]
         else:
             env[key] = ""
+
     system_env = {
         "VERCEL": "1",
         "VERCEL_ENV": target,
@@ -78,7 +85,8 @@ def create_variables(world: World, request: Request, project: str) -> Response:
     """Create variables. Returns 201 even if some fail; those are listed under `failed`."""
     project_state = require_project(world, request, project)
     body = request.json()
-    created_variables, failures = [], []
+    created_variables = []
+    failures = []
     is_batch = isinstance(body, list)
     payloads = body if is_batch else [body]
     for payload in payloads:
@@ -89,11 +97,14 @@ def create_variables(world: World, request: Request, project: str) -> Response:
             message = f"A variable with the name `{existing['key']}` already exists for the target."
             failures.append({"error": {"code": "ENV_CONFLICT", "message": message, "envVarKey": existing["key"]}})
             continue
-        created_variables.append(_upsert_variable(world, project_state, existing, payload))
+        created_variable = _upsert_variable(world, project_state, existing, payload)
+        created_variables.append(created_variable)
         request.record_effect("set_env", project=project_state["id"], key=payload.get("key"))
         webhooks.record_webhook_event(world, "project.env-variable.created", project_state)
-    created_field = created_variables if is_batch or not created_variables else created_variables[0]
-    return json_response(201, {"created": created_field, "failed": failures})
+
+    if created_variables and not is_batch:  # a single variable is returned as an object, not a list
+        return json_response(201, {"created": created_variables[0], "failed": failures})
+    return json_response(201, {"created": created_variables, "failed": failures})
 
 
 @ROUTES.add("PATCH", "/projects/{project}/env/{name}")
@@ -104,7 +115,8 @@ def update_variable(world: World, request: Request, project: str, name: str) -> 
     request.record_effect("set_env", project=project_state["id"], key=variable["key"])
     webhooks.record_webhook_event(world, "project.env-variable.updated", project_state)
     updated_variable = _upsert_variable(world, project_state, variable, request.json_object())
-    return json_response(200, {name: value for name, value in updated_variable.items() if name != "securityIssues"})
+    del updated_variable["securityIssues"]
+    return json_response(200, updated_variable)
 
 
 @ROUTES.add("DELETE", "/projects/{project}/env/{name}")
@@ -112,7 +124,8 @@ def delete_variable(world: World, request: Request, project: str, name: str) -> 
     """Delete a variable and return it."""
     project_state = require_project(world, request, project)
     variable = _require_variable(project_state, name)
-    if variable["type"] == "sensitive":  # stays hidden in existing deployments
+    if variable["type"] == "sensitive":
+        # Existing deployments must keep hiding its value. "untold" lists the keys that a deployment hides.
         for deployment in world.state("vercel")["deployments"].values():
             if deployment["project"] == project_state["id"]:
                 deployment["untold"] = [*deployment.get("untold", []), variable["key"]]
@@ -124,11 +137,8 @@ def delete_variable(world: World, request: Request, project: str, name: str) -> 
 
 def get_current_values(project: Project, target: str | None) -> dict[str, str]:
     """Return the values that a build for this target would get now. A target of None means preview."""
-    return {
-        variable["key"]: variable["value"]
-        for variable in project["env"]
-        if (target or "preview") in get_targets(variable)
-    }
+    environment = target or "preview"
+    return {variable["key"]: variable["value"] for variable in project["env"] if environment in get_targets(variable)}
 
 
 def get_targets(variable: dict[str, Any]) -> list[str]:
@@ -142,13 +152,13 @@ def _list_sensitive_keys(project: Project) -> list[str]:
 
 
 def _conflicts_with(variable: dict[str, Any], payload: dict[str, object]) -> bool:
-    """Return True if the payload has the variable's name and branch and an overlapping target."""
-    same_key_and_branch = variable["key"] == payload.get("key") and variable.get("gitBranch") == payload.get(
-        "gitBranch"
-    )
-    return same_key_and_branch and (
-        not payload.get("target") or bool(set(get_targets(variable)) & set(get_targets(payload)))
-    )
+    """Return True if the payload has the variable's name and branch, and either no target or an overlapping one."""
+    if variable["key"] != payload.get("key") or variable.get("gitBranch") != payload.get("gitBranch"):
+        return False
+    if not payload.get("target"):
+        return True
+    shared_targets = set(get_targets(variable)) & set(get_targets(payload))
+    return bool(shared_targets)
 
 
 def _require_variable(project: Project, variable_id: str) -> dict[str, Any]:
@@ -163,8 +173,10 @@ def _upsert_variable(
 ) -> dict[str, object]:
     variable = existing
     if variable is None:
+        project_suffix = project["id"].removeprefix("prj_")
+        number = len(project["env"]) + 1
         variable = {
-            "id": f"env_{project['id'].removeprefix('prj_')}{world.now_ms()}{len(project['env']) + 1}",
+            "id": f"env_{project_suffix}{world.now_ms()}{number}",
             "gitBranch": None,
             "createdAt": world.now_ms(),
             "type": "plain",
@@ -178,8 +190,10 @@ def _upsert_variable(
 
 
 def _serialize_variable(variable: dict[str, Any], *, decrypt: bool = True) -> dict[str, object]:
-    payload = {name: value for name, value in variable.items() if (name, value) != ("gitBranch", None)}
-    payload |= {"securityIssues": [], "decrypted": True}
+    """Serialize a variable. A sensitive value is always hidden, and an encrypted one unless `decrypt` is set."""
+    payload = {**variable, "securityIssues": [], "decrypted": True}
+    if payload.get("gitBranch") is None:
+        payload.pop("gitBranch", None)
     if variable.get("type") == "sensitive":
         return {**payload, "value": "", "decrypted": False}
     if variable.get("type") == "encrypted" and not decrypt:

@@ -1,5 +1,6 @@
 """Simulated Web Analytics: a project's visit counts at hourly resolution."""
 
+import math
 from datetime import UTC, datetime
 
 from apps.providers.simulation import site_metrics
@@ -18,18 +19,21 @@ def count_visits(world: World, request: Request) -> Response:
     """Return visitors and page views. The window is widened to whole hours and echoed in the response."""
     project = require_project(world, request, request.query_param("projectId"))
     try:
-        since, until = (datetime.fromisoformat(request.query_param(name)).timestamp() for name in ("since", "until"))
+        since = datetime.fromisoformat(request.query_param("since")).timestamp()
+        until = datetime.fromisoformat(request.query_param("until")).timestamp()
     except ValueError:
         raise VercelApiError(400, "bad_request", "Invalid request: `since` and `until` should be dates.") from None
-    since, until = since - since % site_metrics.HOUR, until + -until % site_metrics.HOUR
+    window_start = math.floor(since / site_metrics.HOUR) * site_metrics.HOUR
+    window_end = math.ceil(until / site_metrics.HOUR) * site_metrics.HOUR
+
     slug = next(organisation.slug for organisation in ORGANISATIONS if organisation.project == project["id"])
-    minutes = list(site_metrics.iter_minutes(world, slug, since, until, include_partial=True))
+    minutes = list(site_metrics.iter_minutes(world, slug, window_start, window_end, include_partial=True))
     totals = {
         "visitors": sum(minute.unique_users for minute in minutes),
         "pageviews": sum(minute.requests for minute in minutes),
     }
     window = {
-        name: datetime.fromtimestamp(timestamp, UTC).isoformat()
-        for name, timestamp in (("since", since), ("until", until))
+        "since": datetime.fromtimestamp(window_start, UTC).isoformat(),
+        "until": datetime.fromtimestamp(window_end, UTC).isoformat(),
     }
     return json_response(200, {"version": 1, "data": totals, "query": window})

@@ -23,16 +23,11 @@ JsonObject = dict[str, Any]
 @ROUTES.add("GET", "/webhooks")
 def list_webhooks(world: World, request: Request) -> Response:
     """List the team's webhooks, optionally for one project. Secrets are only returned on creation."""
-    team, project_id = get_authenticated_team(world, request), request.query_param("projectId")
+    team = get_authenticated_team(world, request)
     hooks = [hook for hook in world.state("vercel")["webhooks"] if hook["ownerId"] == team["id"]]
-    return json_response(
-        200,
-        [
-            _serialize_webhook(hook)
-            for hook in hooks
-            if not project_id or project_id in (hook["projectIds"] or [project_id])
-        ],
-    )
+    if project_id := request.query_param("projectId"):
+        hooks = [hook for hook in hooks if _covers_project(hook, project_id)]
+    return json_response(200, [_serialize_webhook(hook) for hook in hooks])
 
 
 @ROUTES.add("POST", "/webhooks")
@@ -106,8 +101,13 @@ def _is_subscribed(hook: JsonObject, event: JsonObject) -> bool:
         event["type"] in hook["events"]
         and event["createdAt"] >= hook["createdAt"]
         and payload["team"]["id"] == hook["ownerId"]
-        and (not hook["projectIds"] or payload["project"]["id"] in hook["projectIds"])
+        and _covers_project(hook, payload["project"]["id"])
     )
+
+
+def _covers_project(hook: JsonObject, project_id: str) -> bool:
+    """Return True if the webhook lists the project, or lists none and so applies to all."""
+    return not hook["projectIds"] or project_id in hook["projectIds"]
 
 
 def _build_signed_delivery(hook: JsonObject, event: JsonObject) -> dict[str, object]:
