@@ -94,10 +94,11 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
     )
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Treat a URL at AWS like the default endpoint."""
+        """Return the accounts that identify the service. An explicit AWS endpoint also counts as the default one."""
         accounts = super().accounts(access)
         if AWS_ENDPOINT_RE.fullmatch(normalise_url(access.base_url)):
-            return (*accounts, *super().accounts(replace(access, base_url="")))
+            default_endpoint_accounts = super().accounts(replace(access, base_url=""))
+            return accounts + default_endpoint_accounts
         return accounts
 
     def list_ambient_credentials(self, access: ConnectionConfig) -> tuple[Account, ...]:
@@ -127,9 +128,11 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
             raise ChangeFailedError(rejected_outcome(f"{target.refusal} Nothing was changed."))
         arn = target.definition["taskDefinitionArn"]
         if target.copy_reason:
-            container_name, digest = state.resource.container_name, goal.release.image_digest
-            copy = task_definitions.build_copy(target.definition, container_name, digest)
+            copy = task_definitions.build_copy(
+                target.definition, state.resource.container_name, goal.release.image_digest
+            )
             arn = _register_copy(access, copy, goal, changes)
+
         body: Json = {**client.get_service_key(access), "taskDefinition": arn}
         if arn == state.resource.service["taskDefinition"]:
             body["forceNewDeployment"] = True  # its deployment failed, and ECS ignores an update that changes nothing
@@ -153,9 +156,12 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
                 f"{target.copy_reason} This step deploys a copy of the task definition, which becomes its family's "
                 "latest revision. That needs ecs:RegisterTaskDefinition."
             )
-        current = state.resource.list_definitions(state.live or state.desired)
-        if current and (names := task_definitions.list_changed_variables(current[0], target.definition)):
-            warnings.append(f"These variables change with the task definition: {sanitise_text(', '.join(names))}.")
+        current_definitions = state.resource.list_definitions(state.live or state.desired)
+        if current_definitions:
+            changed_names = task_definitions.list_changed_variables(current_definitions[0], target.definition)
+            if changed_names:
+                name_list = sanitise_text(", ".join(changed_names))
+                warnings.append(f"These variables change with the task definition: {name_list}.")
         return ResolvedParameters(notes=[("warning", warning) for warning in warnings if warning])
 
     def check_access(self, access: ConnectionConfig, state: ServiceState) -> list[Finding]:
@@ -178,19 +184,21 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
         """Return the URL of the service's deployments in the AWS console."""
-        cluster, service, region = (
-            quote(access.settings.get(name, ""), "") for name in ("cluster", "service", "region")
-        )
+        cluster = quote(access.settings.get("cluster", ""), safe="")
+        service = quote(access.settings.get("service", ""), safe="")
+        region = quote(access.settings.get("region", ""), safe="")
         path = f"/ecs/v2/clusters/{cluster}/services/{service}/deployments"
         return f"https://console.aws.amazon.com{path}?region={region}"
 
 
 def _register_copy(access: ConnectionConfig, copy: Json, goal: Goal, changes: ChangeSender) -> str:
-    """Return the ARN of the copy. An earlier attempt may have registered it already."""
+    """Register a copy of a task definition and return its ARN. Reuse the copy from an earlier attempt, if any."""
     latest = read_prerequisite(lambda: client.describe_task_definition(access, copy["family"]))
-    is_same_content = latest and task_definitions.hash_content(latest) == task_definitions.hash_content(copy)
-    if latest and is_same_content and task_definitions.get_origin(latest) == goal.reference.partition("@")[0]:
-        return str(latest["taskDefinitionArn"])
+    origin, _, _ = goal.reference.partition("@")  # the reference is family:revision[@digest]
+    if latest:
+        is_same_content = task_definitions.hash_content(latest) == task_definitions.hash_content(copy)
+        if is_same_content and task_definitions.get_origin(latest) == origin:
+            return str(latest["taskDefinitionArn"])
     response = changes.send(
         "POST",
         "/",

@@ -23,6 +23,8 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.shared.hosting import HostState
 
 COMMIT_LABEL = "org.opencontainers.image.revision"
+COMMIT_RE = re.compile(r"[0-9a-f]{7,40}")
+MAX_ORIGIN_LENGTH = 120
 SHORT_DIGEST_LENGTH = 12
 FAILURE_BY_STATUS = {
     **dict.fromkeys(("STOP_REQUESTED", "STOPPED"), "ECS stopped the deployment."),
@@ -66,23 +68,31 @@ class ServiceDetails:
 
 
 def read_state(access: ConnectionConfig) -> HostState[ServiceDetails]:
-    """Read the service. Running tasks show what serves; its `taskDefinition` is only what is wanted."""
+    """Read the service's state. The traffic share of each release is its share of the running tasks."""
     service = client.describe_service(access)
-    container_name = str(access.settings.get("container") or dig(service, "loadBalancers", 0, "containerName") or "")
-    rollouts = _assign_references(_read_rollouts(access, service, container_name.strip()))
-    details = ServiceDetails(service, tuple(rollouts), container_name.strip())
+    configured_name = access.settings.get("container") or dig(service, "loadBalancers", 0, "containerName")
+    container_name = str(configured_name or "").strip()
+    rollouts = _assign_references(_read_rollouts(access, service, container_name))
+    details = ServiceDetails(service, tuple(rollouts), container_name)
+
     rollout_by_id = {rollout.id: rollout for rollout in rollouts}
     task_counts: Counter[str] = Counter()
     for deployment in service["deployments"]:
-        task_counts[rollout_by_id[get_resource_name(deployment["id"])].reference] += deployment["runningCount"]
-    primary = {deployment["status"]: deployment for deployment in service["deployments"]}["PRIMARY"]
+        rollout = rollout_by_id[get_resource_name(deployment["id"])]
+        task_counts[rollout.reference] += deployment["runningCount"]
+    total_tasks = task_counts.total()
+    serving = {reference: 100 * count / total_tasks for reference, count in task_counts.items() if count}
+
+    deployment_by_status = {deployment["status"]: deployment for deployment in service["deployments"]}
+    primary = deployment_by_status["PRIMARY"]
     current = rollout_by_id[get_resource_name(primary["id"])]
     failures = _find_failures(rollouts, current, primary)
-    is_unfinished = primary.get("rolloutState") == "IN_PROGRESS" or task_counts.total() > primary["runningCount"]
+    has_old_tasks = total_tasks > primary["runningCount"]
+    is_unfinished = primary.get("rolloutState") == "IN_PROGRESS" or has_old_tasks
     is_rolling_out = is_unfinished and current.reference not in failures
     return HostState(
         releases=_build_releases(details),
-        serving={reference: 100 * count / task_counts.total() for reference, count in task_counts.items() if count},
+        serving=serving,
         desired=current.reference,
         resource=details,
         is_rolling_out=is_rolling_out,
@@ -92,13 +102,17 @@ def read_state(access: ConnectionConfig) -> HostState[ServiceDetails]:
 
 
 def _read_rollouts(access: ConnectionConfig, service: Json, container_name: str) -> list[Rollout]:
-    """Return the history, then any current deployment that it lacks. A service revision has its deployment's ID."""
+    """Return a rollout for each entry of the deployment history, then for each current deployment that it lacks."""
     history = client.list_history(access)
+    # A service revision's ARN ends with the ID of its deployment.
     listed_ids = {get_resource_name(revision["serviceRevisionArn"]) for _, revision in history}
     for deployment in sorted(service["deployments"], key=lambda deployment: deployment["createdAt"]):
         if get_resource_name(deployment["id"]) not in listed_ids:
+            # Convert it to the (deployment, revision) pair that the history would list.
             status = "SUCCESSFUL" if deployment.get("rolloutState") == "COMPLETED" else "IN_PROGRESS"
-            history.append(({"status": status}, {**deployment, "serviceRevisionArn": deployment["id"]}))
+            revision = {**deployment, "serviceRevisionArn": deployment["id"]}
+            history.append(({"status": status}, revision))
+
     arns = dict.fromkeys(revision["taskDefinition"] for _, revision in history)
     definitions = {arn: client.describe_task_definition(access, arn) for arn in arns}
     return [
@@ -108,13 +122,19 @@ def _read_rollouts(access: ConnectionConfig, service: Json, container_name: str)
 
 
 def _build_rollout(deployment: Json, revision: Json, definition: Json | None, container_name: str) -> Rollout:
-    name, resolved_images = get_resource_name(revision["taskDefinition"]), revision.get("containerImages", [])
-    resolved = [{**image, "name": image["containerName"]} for image in resolved_images]
-    containers = definition["containerDefinitions"] if definition else resolved
+    """Build a rollout from a history entry. If its task definition was deleted, the revision's images stand in."""
+    name = get_resource_name(revision["taskDefinition"])
+    resolved_images = [{**image, "name": image["containerName"]} for image in revision.get("containerImages", [])]
+    containers = definition["containerDefinitions"] if definition else resolved_images
     container = get_container(containers, container_name) if containers else {"name": ""}
-    digests = {image["name"]: image.get("imageDigest", "") for image in resolved}
-    image, status = container.get("image", ""), deployment.get("status", "SUCCESSFUL")
+    digests = {image["name"]: image.get("imageDigest", "") for image in resolved_images}
+    image = container.get("image", "")
+
+    status = deployment.get("status", "SUCCESSFUL")
     failure = FAILURE_BY_STATUS.get(status, "")
+    if failure:
+        reason = sanitise_text(deployment.get("statusReason"))
+        failure = f"{failure} {reason}".strip()
     return Rollout(
         id=get_resource_name(revision["serviceRevisionArn"]),
         definition_name=name,
@@ -124,22 +144,32 @@ def _build_rollout(deployment: Json, revision: Json, definition: Json | None, co
         digest=split_image(image).digest or digests.get(container["name"], ""),
         created_at=require_timestamp(revision["createdAt"], "Amazon ECS"),
         has_served=status == "SUCCESSFUL",
-        failure=failure and f"{failure} {sanitise_text(deployment.get('statusReason'))}".strip(),
+        failure=failure,
     )
 
 
 def _assign_references(rollouts: list[Rollout]) -> list[Rollout]:
-    """Name each rollout's release. A rollout without a digest joins the nearest one of the same task definition."""
+    """Set each rollout's release reference: its original task definition, plus the digest if that has changed."""
     first_digests: dict[str, str] = {}
     assigned = []
     for index, rollout in enumerate(rollouts):
-        nearest = [rollout, *reversed(rollouts[:index]), *rollouts[index + 1 :]]
-        related = [other for other in nearest if other.origin == rollout.origin and other.digest]
-        related.sort(key=lambda other: (other is not rollout, other.image != rollout.image))
-        digest = related[0].digest if related else ""
-        is_first = first_digests.setdefault(rollout.origin, digest) == digest
-        assigned.append(replace(rollout, reference=rollout.origin if is_first else _qualify(rollout.origin, digest)))
+        digest = rollout.digest or _infer_digest(rollouts, index)
+        first_digest = first_digests.setdefault(rollout.origin, digest)
+        reference = rollout.origin if digest == first_digest else _qualify(rollout.origin, digest)
+        assigned.append(replace(rollout, reference=reference))
     return assigned
+
+
+def _infer_digest(rollouts: list[Rollout], index: int) -> str:
+    """Return the digest of the nearest rollout of the same task definition, preferring the same image, or ""."""
+    rollout = rollouts[index]
+    earlier = reversed(rollouts[:index])
+    later = rollouts[index + 1 :]
+    related = [other for other in (*earlier, *later) if other.origin == rollout.origin and other.digest]
+    for other in related:
+        if other.image == rollout.image:
+            return other.digest
+    return related[0].digest if related else ""
 
 
 def _qualify(origin: str, digest: str) -> str:
@@ -147,10 +177,13 @@ def _qualify(origin: str, digest: str) -> str:
 
 
 def _find_failures(rollouts: list[Rollout], current: Rollout, primary: Json) -> dict[str, str]:
-    """Return why each release's latest rollout failed. After the circuit breaker reverts, only the history shows it."""
+    """Map each release whose latest rollout failed to the reason. `primary` is the ECS deployment of `current`."""
+    # After the circuit breaker reverts, only the history shows the failure. Later rollouts override earlier ones.
     failures = {rollout.reference: rollout.failure for rollout in (*rollouts, current)}
     if primary.get("rolloutState") == "FAILED" and not current.failure:
         failures[current.reference] = sanitise_text(primary.get("rolloutStateReason")) or "Its tasks did not start."
+
+    # Returning to an earlier task definition fails to restore its release if the tag now resolves to another digest.
     earlier = rollouts[: rollouts.index(current)]
     is_redeployment = bool(earlier) and earlier[-1].origin == current.origin
     if current.digest and not is_redeployment:
@@ -161,7 +194,8 @@ def _find_failures(rollouts: list[Rollout], current: Rollout, primary: Json) -> 
 
 
 def _describe_problem(service: Json) -> str:
-    running, desired = service["runningCount"], service["desiredCount"]
+    running = service["runningCount"]
+    desired = service["desiredCount"]
     if not desired:
         return "The service is scaled to zero tasks."
     is_short = not running or running + service["pendingCount"] < desired
@@ -169,34 +203,55 @@ def _describe_problem(service: Json) -> str:
 
 
 def _build_releases(details: ServiceDetails) -> tuple[HostedDeployment, ...]:
-    releases: list[HostedDeployment] = []
+    """Group the rollouts into releases, newest first."""
+    releases = []
+    used_versions: set[str] = set()
     for reference in dict.fromkeys(rollout.reference for rollout in details.rollouts):
-        rollouts, definitions = details.list_rollouts(reference), details.list_definitions(reference)
-        first = rollouts[0]
-        tag = split_image(first.image).tag
-        is_tag_unique = tag != "latest" and all(release.version != tag for release in releases)
-        digest = next((rollout.digest for rollout in rollouts if rollout.digest), "")
-        aliases = {rollout.definition_name for rollout in rollouts} - {first.origin}
-        if digest:
-            aliases |= {_qualify(first.origin, digest)} - {reference}
-        container = get_container(definitions[0]["containerDefinitions"], details.container_name) if definitions else {}
-        commits = (dig(container, "dockerLabels", COMMIT_LABEL) or "", tag if not tag.isdigit() else "")
-        release = HostedDeployment(
-            reference,
-            first.created_at,
-            ready=True,
-            served_production=any(rollout.has_served for rollout in rollouts),
-            commit=next((commit for commit in commits if re.fullmatch(r"[0-9a-f]{7,40}", commit)), ""),
-            is_candidate=bool(definitions),
-            version=tag if is_tag_unique else f"{tag} ({reference})",
-            aliases=tuple(sorted(aliases)),
-            immutable_id=f"{first.origin[-120:]}@{digest}" if digest else "",
-            image_digest=digest,
-            never_healthy=all(rollout.failure for rollout in rollouts),
-            images=_list_images(definitions[0], container, digest) if definitions else (),
-        )
+        release = _build_release(details, reference, used_versions)
+        used_versions.add(release.version)
         releases.append(release)
     return tuple(reversed(releases))
+
+
+def _build_release(details: ServiceDetails, reference: str, used_versions: set[str]) -> HostedDeployment:
+    """Build one release from its rollouts. Its version is the image tag, qualified if the tag is ambiguous."""
+    rollouts = details.list_rollouts(reference)
+    first = rollouts[0]
+    tag = split_image(first.image).tag
+    is_tag_unique = tag != "latest" and tag not in used_versions
+    digest = next((rollout.digest for rollout in rollouts if rollout.digest), "")
+
+    # The release is also known by the copies of its task definition, and by its digest-qualified reference.
+    aliases = {rollout.definition_name for rollout in rollouts if rollout.definition_name != first.origin}
+    qualified_reference = _qualify(first.origin, digest) if digest else reference
+    if qualified_reference != reference:
+        aliases.add(qualified_reference)
+
+    definitions = details.list_definitions(reference)  # empty if all were deleted
+    container = get_container(definitions[0]["containerDefinitions"], details.container_name) if definitions else {}
+    truncated_origin = first.origin[-MAX_ORIGIN_LENGTH:]
+    return HostedDeployment(
+        reference,
+        first.created_at,
+        ready=True,
+        served_production=any(rollout.has_served for rollout in rollouts),
+        commit=_find_commit(container, tag),
+        is_candidate=bool(definitions),
+        version=tag if is_tag_unique else f"{tag} ({reference})",
+        aliases=tuple(sorted(aliases)),
+        immutable_id=f"{truncated_origin}@{digest}" if digest else "",
+        image_digest=digest,
+        never_healthy=all(rollout.failure for rollout in rollouts),
+        images=_list_images(definitions[0], container, digest) if definitions else (),
+    )
+
+
+def _find_commit(container: Json, tag: str) -> str:
+    """Return the commit hash from the container's label, or else from a non-numeric image tag, or ""."""
+    label: str = dig(container, "dockerLabels", COMMIT_LABEL) or ""
+    if COMMIT_RE.fullmatch(label):
+        return label
+    return tag if COMMIT_RE.fullmatch(tag) and not tag.isdigit() else ""
 
 
 def _list_images(definition: Json, main_container: Json, digest: str) -> tuple[ContainerImage, ...]:

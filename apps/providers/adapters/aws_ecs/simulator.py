@@ -47,9 +47,10 @@ class EcsApp(HostedApp):
 
     def find_definition(self, name: str) -> Record:
         """Return a definition by ARN or `family:revision`, or the family's latest active one."""
+        _, _, resource_name = name.rpartition("/")
         for definition in reversed(self.list_definitions()):
             is_latest = name == APP_NAME and definition["status"] == "ACTIVE"
-            if is_latest or name.rpartition("/")[2] == f"{APP_NAME}:{definition['revision']}":
+            if is_latest or resource_name == f"{APP_NAME}:{definition['revision']}":
                 return definition
         raise reject("ClientException", "Unable to describe task definition.")
 
@@ -60,9 +61,11 @@ class EcsApp(HostedApp):
     def deploy(self, definition: Record) -> None:
         """Start a rollout of the image that the definition's tag or digest names now."""
         image = definition["containerDefinitions"][0]["image"]
-        numbers = {f"{REPOSITORY}:{tag}": number for tag, number in self.get_tags().items()}
-        numbers |= {f"{REPOSITORY}@{release['digest']}": release["number"] for release in self.releases}
-        self.start_rollout({numbers[image]: 100}).update(definition=definition["taskDefinitionArn"], image=image)
+        release_by_image = {f"{REPOSITORY}:{tag}": number for tag, number in self.get_tags().items()}
+        release_by_image |= {f"{REPOSITORY}@{release['digest']}": release["number"] for release in self.releases}
+        traffic_percentages: dict[int, float] = {release_by_image[image]: 100}
+        rollout = self.start_rollout(traffic_percentages)
+        rollout.update(definition=definition["taskDefinitionArn"], image=image)
 
     @property
     def primary(self) -> Record:
@@ -98,23 +101,26 @@ class EcsApp(HostedApp):
             RolloutStatus.FAILED: "ROLLBACK_SUCCESSFUL" if self.state["reverts"] else "STOPPED",
             RolloutStatus.CANCELLED: "STOPPED",
         }
-        return {
+        deployment = {
             "serviceDeploymentArn": _build_arn("service-deployment", rollout),
             "targetServiceRevisionArn": _build_arn("service-revision", rollout),
             "createdAt": rollout["started"],
             "status": names[status],
-            **({"statusReason": FAILURE_REASON} if status is RolloutStatus.FAILED else {}),
         }
+        if status is RolloutStatus.FAILED:
+            deployment["statusReason"] = FAILURE_REASON
+        return deployment
 
     def render_service_revision(self, rollout: Record) -> Record:
         """Return the ServiceRevision shape. The digest is known only once a task has started."""
         release = self.get_release(rollout["release"])
         image = {"containerName": "web", "image": rollout.get("image", f"{REPOSITORY}:{release['version']}")}
-        has_started = self.get_status(rollout) is RolloutStatus.SUCCEEDED
+        if self.get_status(rollout) is RolloutStatus.SUCCEEDED:
+            image["imageDigest"] = release["digest"]
         return {
             "serviceRevisionArn": _build_arn("service-revision", rollout),
             "taskDefinition": self.get_definition_arn(rollout),
-            "containerImages": [{**image, **({"imageDigest": release["digest"]} if has_started else {})}],
+            "containerImages": [image],
             "createdAt": rollout["started"],
         }
 
@@ -166,8 +172,9 @@ def _get_operation(request: Request) -> str:
 
 def _describe_services(app: EcsApp, body: Record) -> Record:
     missing = [name for name in body["services"] if name not in (APP_NAME, SERVICE_ARN)]
+    is_service_requested = len(missing) < len(body["services"])
     return {
-        "services": [app.render_service()] if len(missing) < len(body["services"]) else [],
+        "services": [app.render_service()] if is_service_requested else [],
         "failures": [{"arn": f"{ARN}:service/{name}", "reason": "MISSING"} for name in missing],
     }
 
@@ -176,14 +183,19 @@ def _list_service_deployments(app: EcsApp, body: Record) -> Record:
     rollouts = [rollout for rollout in app.rollouts if rollout["started"] > app.now - app.state["history_seconds"]]
     start = int(body.get("nextToken", 0))
     end = start + body.get("maxResults", 20)
-    page = {"serviceDeployments": [app.render_service_deployment(rollout) for rollout in rollouts[start:end]]}
-    return {**page, **({"nextToken": str(end)} if end < len(rollouts) else {})}
+    page: Record = {"serviceDeployments": [app.render_service_deployment(rollout) for rollout in rollouts[start:end]]}
+    if end < len(rollouts):
+        page["nextToken"] = str(end)
+    return page
 
 
 def _describe_service_deployments(app: EcsApp, body: Record) -> Record:
-    deployments, sources = [], list[Record]()
+    """Describe the requested deployments. The source of each is the last successful rollout before it."""
+    deployments = []
+    sources: list[Record] = []
     for rollout in app.state["rollouts"]:
-        if (arn := _build_arn("service-deployment", rollout)) in body["serviceDeploymentArns"]:
+        arn = _build_arn("service-deployment", rollout)
+        if arn in body["serviceDeploymentArns"]:
             deployments.append({"serviceDeploymentArn": arn, "sourceServiceRevisions": sources})
         if app.get_status(rollout) is RolloutStatus.SUCCEEDED:
             sources = [{"arn": _build_arn("service-revision", rollout)}]
@@ -246,16 +258,22 @@ def dispatch(world: World, request: Request) -> Response:
     """Serve the operation that the X-Amz-Target header names."""
     if aws.is_sts_request(request):
         return aws.serve_sts(world, request)
-    app, operation, body = EcsApp(world, SLUG), _get_operation(request), request.json_object()
+    app = EcsApp(world, SLUG)
+    operation = _get_operation(request)
+    body = request.json_object()
     if operation not in OPERATIONS:
         raise reject("UnknownOperationException", "The operation is not simulated.")
-    if aws.get_signed_region(request) != aws.REGION or body.get("cluster", CLUSTER) not in (CLUSTER, CLUSTER_ARN):
+    is_known_cluster = body.get("cluster", CLUSTER) in (CLUSTER, CLUSTER_ARN)
+    if aws.get_signed_region(request) != aws.REGION or not is_known_cluster:
         if operation == "ListClusters":
             return json_response(200, {"clusterArns": []})
         raise reject("ClusterNotFoundException", "Cluster not found.")
-    count = len(app.rollouts) + len(app.state["copies"])
+
+    # An operation had an effect if it started a rollout or registered a copy of a task definition.
+    rollout_count = len(app.rollouts)
+    copy_count = len(app.state["copies"])
     payload = OPERATIONS[operation](app, body)
-    if len(app.rollouts) + len(app.state["copies"]) > count:
+    if len(app.rollouts) > rollout_count or len(app.state["copies"]) > copy_count:
         request.record_effect(operation)
     return json_response(200, payload, content_type="application/x-amz-json-1.1")
 

@@ -29,10 +29,14 @@ def choose_target(access: ConnectionConfig, details: ServiceDetails, goal: Goal)
     definitions = details.list_definitions(goal.reference)
     if not definitions:
         return Target({}, refusal=f"The task definition of {goal.label} has been deleted.")
-    definition = min(definitions, key=lambda candidate: candidate["status"] != "ACTIVE")
+    active_definitions = [candidate for candidate in definitions if candidate["status"] == "ACTIVE"]
+    definition = active_definitions[0] if active_definitions else definitions[0]
     image = get_container(definition["containerDefinitions"], details.container_name)["image"]
     repository, tag, pinned_digest = split_image(image)
-    tag, digest = tag or "latest", goal.release.image_digest
+    tag = tag or "latest"
+    digest = goal.release.image_digest
+
+    # The tag has moved if its latest rollout ran another digest, or if ECR no longer lists it for this image.
     observed_digests = [rollout.digest for rollout in details.rollouts if rollout.image == image and rollout.digest]
     has_moved = bool(observed_digests) and observed_digests[-1] != digest
     warning = ""
@@ -46,7 +50,11 @@ def choose_target(access: ConnectionConfig, details: ServiceDetails, goal: Goal)
         has_moved = has_moved or tag not in tags
     if not digest:
         warning = f"ECS recorded no digest for {goal.label}, so its tag may now name another image. {warning}".strip()
-    if has_moved and digest and not pinned_digest:
-        return Target(definition, f"The tag “{sanitise_text(tag)}” no longer names the image of {goal.label}.", warning)
-    is_active = definition["status"] == "ACTIVE"
-    return Target(definition, "" if is_active else f"The task definition of {goal.label} is inactive.", warning)
+
+    copy_reason = ""
+    can_pin_digest = bool(digest) and not pinned_digest
+    if has_moved and can_pin_digest:
+        copy_reason = f"The tag “{sanitise_text(tag)}” no longer names the image of {goal.label}."
+    elif not active_definitions:
+        copy_reason = f"The task definition of {goal.label} is inactive."
+    return Target(definition, copy_reason, warning)

@@ -20,9 +20,9 @@ READ_ONLY_FIELDS = frozenset(
 
 def get_container(containers: list[Json], preferred_name: str) -> Json:
     """Return the application's container: the preferred one, or else the first essential one."""
-    return min(
-        containers, key=lambda container: (container["name"] != preferred_name, not container.get("essential", True))
-    )
+    preferred = [container for container in containers if container["name"] == preferred_name]
+    candidates = preferred or containers
+    return max(candidates, key=lambda container: bool(container.get("essential", True)))  # the first one wins a tie
 
 
 def get_origin(definition: Json) -> str:
@@ -41,9 +41,12 @@ def build_copy(definition: Json, container_name: str, digest: str) -> Json:
     request = _extract_content(definition)
     container = get_container(request["containerDefinitions"], container_name)
     if digest:
-        container["image"] = f"{split_image(container['image']).repository}@{digest}"
+        repository = split_image(container["image"]).repository
+        container["image"] = f"{repository}@{digest}"
     label = f"{get_origin(definition)} {hash_content(request)}"
-    request["containerDefinitions"][0].setdefault("dockerLabels", {})[ORIGIN_LABEL] = label
+    first_container = request["containerDefinitions"][0]  # where get_origin() looks for the label
+    docker_labels = first_container.setdefault("dockerLabels", {})
+    docker_labels[ORIGIN_LABEL] = label
     return request
 
 

@@ -89,7 +89,8 @@ def list_pages(access: ConnectionConfig, path: str, key: str) -> Listing:
     for _ in range(MAX_PAGES):
         page = API.read_json(access, path, f"The {key.lower()}", {"Marker": marker, "MaxItems": PAGE_SIZE})
         records += page[key]
-        if not (marker := page.get("NextMarker")):
+        marker = page.get("NextMarker")
+        if not marker:
             break
     return Listing(records, is_complete=not marker)
 

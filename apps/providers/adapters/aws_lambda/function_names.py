@@ -26,9 +26,11 @@ class FunctionName:
 def parse_function_name(text: str) -> FunctionName:
     """Parse a function's name or ARN. Raises ValueError."""
     match = FUNCTION_RE.fullmatch(text)
-    if match is None or match["name"] in (".", "..") or (match["partition"] and not match["region"]):
-        raise ValueError("Enter the function's name, such as checkout, or its ARN.")
-    return FunctionName(**match.groupdict(default=""))
+    if match and match["name"] not in (".", ".."):
+        is_incomplete_arn = match["partition"] and not match["region"]
+        if not is_incomplete_arn:
+            return FunctionName(**match.groupdict(default=""))
+    raise ValueError("Enter the function's name, such as checkout, or its ARN.")
 
 
 def validate_function_name(text: str) -> None:

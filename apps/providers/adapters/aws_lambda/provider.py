@@ -96,21 +96,26 @@ class AwsLambda(HostingProvider[Alias]):
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
         """Identify the alias by its ARN. Without a role, only the connection check reveals the AWS account."""
-        region, function_text, alias = (access.settings.get(name, "") for name in ("region", "function", "alias"))
-        role = access.settings.get("role_arn", "").split(":")
         account = Account.from_names(self.slug, self.address_of(access))
-        if len(role) <= 4:
+        try:
+            _, partition, _, _, account_id, *_ = access.settings.get("role_arn", "").split(":")
+        except ValueError:  # no role ARN
             return (account,)
-        partition, account_id = role[1], role[4]
-        # Stored history has the setting as it was entered.
-        account = account.with_names(
-            {"id": f"arn:{partition}:lambda:{region}:{account_id}:function:{function_text}:{alias}"}
-        )
+        region = access.settings.get("region", "")
+        function_text = access.settings.get("function", "")
+        alias = access.settings.get("alias", "")
+
+        # Stored history has the function setting as it was entered, so list that spelling and the canonical ones.
+        arns = [f"arn:{partition}:lambda:{region}:{account_id}:function:{function_text}:{alias}"]
         with suppress(ValueError):  # an invalid name cannot be used for requests either
             function = parse_function_name(function_text)
-            prefix = f"arn:{partition}:lambda:{function.region or region}:{function.account or account_id}"
-            for qualifier in (alias, function.qualifier or alias):
-                account = account.with_names({"id": f"{prefix}:function:{function.name}:{qualifier}"})
+            function_region = function.region or region
+            function_account = function.account or account_id
+            qualifier = function.qualifier or alias
+            function_arn = f"arn:{partition}:lambda:{function_region}:{function_account}:function:{function.name}"
+            arns += [f"{function_arn}:{alias}", f"{function_arn}:{qualifier}"]
+        for arn in arns:
+            account = account.with_names({"id": arn})
         return (account,)
 
     def list_ambient_credentials(self, access: ConnectionConfig) -> tuple[Account, ...]:
@@ -121,7 +126,8 @@ class AwsLambda(HostingProvider[Alias]):
         """List the aliases of the most recently modified functions, skipping those that the policy excludes."""
         functions = client.list_pages(access, FUNCTIONS_PATH, "Functions").records
         functions.sort(key=lambda function: function["LastModified"], reverse=True)
-        resources, denial = [], None
+        resources = []
+        denial = None
         for function in functions[:MAX_DISCOVERED_FUNCTIONS]:
             name = quote_path_segment(function["FunctionName"], "a function name")
             try:
@@ -141,7 +147,8 @@ class AwsLambda(HostingProvider[Alias]):
         return resources[:MAX_DISCOVERED_RESOURCES]
 
     def read_state(self, access: ConnectionConfig) -> HostState[Alias]:
-        """Read the alias before the versions, so that the listing includes every version that it routes to."""
+        """Read the alias's traffic split, the published versions and the provisioned concurrency."""
+        # Read the alias first, so that the version listing includes every version that it routes to.
         alias = client.fetch_alias(access)
         primary = sanitise_text(alias["FunctionVersion"])
         serving = _get_shares(alias)
@@ -151,18 +158,30 @@ class AwsLambda(HostingProvider[Alias]):
             for index, release in enumerate(versions.build_releases(published))
             if index < MAX_RELEASES or release.reference in serving
         )
-        resource = Alias(alias["AliasArn"], alias["RevisionId"], primary, len(serving) > 1, len(published))
-        if not primary.isdecimal():
-            return HostState(releases, {}, "", resource, problem=UNPUBLISHED_MESSAGE)
+        resource = Alias(
+            arn=alias["AliasArn"],
+            revision_id=alias["RevisionId"],
+            version=primary,
+            has_weights=len(serving) > 1,
+            version_count=len(published),
+        )
+        if not primary.isdecimal():  # $LATEST
+            return HostState(releases, serving={}, desired="", resource=resource, problem=UNPUBLISHED_MESSAGE)
+
         concurrency = client.fetch_provisioned_concurrency(access)
-        if (configuration := client.fetch_version(access, primary)) is None:
+        configuration = client.fetch_version(access, primary)
+        if configuration is None:
             raise ProviderError(f"The alias points to version {primary}, which AWS Lambda did not find.")
         allocation = concurrency["Status"] if concurrency is not None else "READY"
         # Until provisioned concurrency is allocated, Lambda keeps all traffic on the previous version, as a weight.
         is_waiting = allocation != "READY" and not serving[primary]
         receiving = [version for version, percent in serving.items() if percent]
         sole_receiver = receiving[0] if len(receiving) == 1 else ""
+
         failure = _describe_allocation_failure(concurrency)
+        problem = ""
+        if serving[primary]:
+            problem = versions.describe_unavailability(configuration) or failure
         return HostState(
             releases,
             serving,
@@ -170,7 +189,7 @@ class AwsLambda(HostingProvider[Alias]):
             resource=replace(resource, has_provisioned_concurrency=concurrency is not None),
             is_rolling_out=allocation == "IN_PROGRESS" or configuration.get("State") == "Pending",
             failures={primary: failure} if failure and is_waiting else {},
-            problem=(versions.describe_unavailability(configuration) or failure) if serving[primary] else "",
+            problem=problem,
             is_complete=len(releases) == len(published),
         )
 
@@ -178,7 +197,7 @@ class AwsLambda(HostingProvider[Alias]):
         """Update the alias unless it changed since the read. Clear the weights, or a canary keeps its share."""
         alias = state.resource
         if alias.version == goal.reference and (not alias.has_weights or goal.is_requested(state)):
-            return
+            return  # the alias already sends, or is about to send, all traffic to the version
         changes.send(
             "PUT",
             client.get_alias_path(access),
@@ -197,12 +216,17 @@ class AwsLambda(HostingProvider[Alias]):
         target = client.fetch_version(access, goal.reference)
         if target is None:
             return ResolvedParameters(refusals=(f"Lambda version {goal.reference} has been deleted.",))
-        unavailability = versions.describe_unavailability(target)
-        if unavailability and not versions.is_idle(target) and target["State"] != "Pending":
-            return ResolvedParameters(refusals=(unavailability,))
-        risks, warnings = [unavailability] if unavailability else [], []
+        risks = []
+        if unavailability := versions.describe_unavailability(target):
+            is_temporary = versions.is_idle(target) or target["State"] == "Pending"
+            if not is_temporary:
+                return ResolvedParameters(refusals=(unavailability,))
+            risks.append(unavailability)
+
+        warnings = []
         shares = state.shares
-        if current := client.fetch_version(access, max(shares, key=shares.__getitem__, default="$LATEST")):
+        busiest_version = max(shares, key=lambda version: shares[version], default="$LATEST")
+        if current := client.fetch_version(access, busiest_version):
             risks += versions.list_variable_risks(current, target)
             if changed := versions.list_changed_settings(current, target):
                 warnings.append(f"These settings also change: {', '.join(changed)}.")

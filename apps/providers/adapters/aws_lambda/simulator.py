@@ -62,9 +62,11 @@ def list_versions(world: World, request: Request, function: str) -> Response:
 @ROUTES.add("GET", f"{FUNCTION_PATH}/configuration")
 def get_configuration(world: World, request: Request, function: str) -> Response:
     """GetFunctionConfiguration."""
-    app, qualifier = _get_app(world, request, function), request.query_param("Qualifier", "$LATEST")
+    app = _get_app(world, request, function)
+    qualifier = request.query_param("Qualifier", "$LATEST")
     release = app.releases[0] if qualifier == "$LATEST" else _get_release(app, qualifier)
-    return json_response(200, {**_render_version(release, qualifier), **release.get("status", {"State": "Active"})})
+    status = release.get("status", {"State": "Active"})
+    return json_response(200, _render_version(release, qualifier) | status)
 
 
 @ROUTES.add("GET", f"{FUNCTION_PATH}/aliases")
@@ -87,18 +89,22 @@ def update_alias(world: World, request: Request, function: str, alias: str) -> R
     updated = {**current, **request.json_object()}
     if updated["RevisionId"] != current["RevisionId"]:
         return render_error(ErrorDetails(412, "The Revision Id provided does not match the latest Revision Id."))
-    weights = updated.get("RoutingConfig", {}).get("AdditionalVersionWeights", {})
-    if updated["FunctionVersion"] in weights:
+    primary = updated["FunctionVersion"]
+    additional_weights = updated.get("RoutingConfig", {}).get("AdditionalVersionWeights", {})
+    if primary in additional_weights:
         return render_error(ErrorDetails(400, "The primary version cannot be in the routing configuration."))
-    weights = {updated["FunctionVersion"]: 1 - sum(weights.values()), **weights}
-    app.start_rollout({_get_release(app, version)["number"]: 100 * weight for version, weight in weights.items()})
-    request.record_effect("alias_updated", version=updated["FunctionVersion"])
+
+    primary_weight = 1 - sum(additional_weights.values())
+    weights = {primary: primary_weight, **additional_weights}
+    percentages = {_get_release(app, version)["number"]: 100 * weight for version, weight in weights.items()}
+    app.start_rollout(percentages)
+    request.record_effect("alias_updated", version=primary)
     return json_response(200, _render_alias(app))
 
 
 @ROUTES.add("GET", "/2019-09-30/functions/{function}/provisioned-concurrency")
 def get_provisioned_concurrency(world: World, request: Request, function: str) -> Response:
-    """GetProvisionedConcurrencyConfig."""
+    """GetProvisionedConcurrencyConfig. The alias has provisioned concurrency only if rollouts are slow or failed."""
     app = _get_app(world, request, function, request.query_param("Qualifier"))
     status = ALLOCATION_BY_STATUS.get(app.get_status(app.rollouts[0]), "READY")
     if status == "READY" and not app.settings["rollout_seconds"]:
@@ -119,8 +125,9 @@ def _seed(state: State) -> None:
 
 
 def _get_app(world: World, request: Request, function: str, alias: str = ALIAS) -> HostedApp:
-    is_known = function in (APP_NAME, f"{aws.ACCOUNT_ID}:function:{APP_NAME}", FUNCTION_ARN)
-    if not is_known or (aws.get_signed_region(request), alias) != (aws.REGION, ALIAS):
+    is_known_function = function in (APP_NAME, f"{aws.ACCOUNT_ID}:function:{APP_NAME}", FUNCTION_ARN)
+    is_known_alias = is_known_function and alias == ALIAS
+    if not is_known_alias or aws.get_signed_region(request) != aws.REGION:
         raise HttpError(render_error(ErrorDetails(404, f"Function not found: {function}:{alias}")))
     return HostedApp(world, SLUG)
 
@@ -149,13 +156,15 @@ def _render_version(release: Record, qualifier: str = "") -> Record:
 def _render_alias(app: HostedApp) -> Record:
     rollout = app.rollouts[0]
     weights = {str(number): percent / 100 for number, percent in app.serving.items() if number != rollout["release"]}
-    return {
+    alias: Record = {
         "AliasArn": f"{FUNCTION_ARN}:{ALIAS}",
         "Name": ALIAS,
         "FunctionVersion": str(rollout["release"]),
         "RevisionId": f"00000000-0000-4000-8000-{rollout['number']:012d}",
-        **({"RoutingConfig": {"AdditionalVersionWeights": weights}} if weights else {}),
     }
+    if weights:
+        alias["RoutingConfig"] = {"AdditionalVersionWeights": weights}
+    return alias
 
 
 SIMULATOR = HostSimulator(

@@ -75,13 +75,14 @@ def list_variable_risks(current: Record, target: Record) -> list[str]:
     """Return a statement for each way in which the environment variables change. It has names, never values."""
     if dig(current, "Environment", "Error") or dig(target, "Environment", "Error"):
         return ["The environment variables could not be decrypted for comparison. A rotated secret may be restored."]
-    before, after = (dig(version, "Environment", "Variables") or {} for version in (current, target))
+    old_values = dig(current, "Environment", "Variables") or {}
+    new_values = dig(target, "Environment", "Variables") or {}
+    common_names = old_values.keys() & new_values.keys()
+    changed_names = {name for name in common_names if old_values[name] != new_values[name]}
     names_by_statement = {
-        "Environment variables that change value, even if they are rotated secrets": {
-            name for name in before.keys() & after.keys() if before[name] != after[name]
-        },
-        "Environment variables that are removed": before.keys() - after.keys(),
-        "Environment variables that are added": after.keys() - before.keys(),
+        "Environment variables that change value, even if they are rotated secrets": changed_names,
+        "Environment variables that are removed": old_values.keys() - new_values.keys(),
+        "Environment variables that are added": new_values.keys() - old_values.keys(),
     }
     return [f"{statement}: {_join_names(sorted(names))}." for statement, names in names_by_statement.items() if names]
 

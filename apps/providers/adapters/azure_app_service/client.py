@@ -103,7 +103,8 @@ def iter_collection(
         yield from items
         if not page.get("nextLink"):
             return
-        url, request_kwargs = get_relative_url(access, str(page["nextLink"])), {}
+        url = get_relative_url(access, str(page["nextLink"]))
+        request_kwargs = {}  # later pages are plain GET requests
         if not url:
             raise InvalidResponseError(f"{subject} could not be read: the next page is on another server.")
     raise ProviderError(f"{subject} could not be read: there are more than {MAX_PAGES} pages.")

@@ -30,10 +30,10 @@ def list_blockers(access: ConnectionConfig, slots: SlotPair) -> list[str]:
             blockers.append(f"The slot “{slot.name}” is stopped. Start it in Azure first.")
         elif not slot.release:
             setting = sanitise_text(get_release_setting(access))
-            advice = f"“{setting}” must be set in both slots, and must not be a deployment slot setting."
-            blockers.append(
-                f"The release in “{slot.name}” cannot be identified. {advice if setting else IDENTIFICATION_ADVICE}"
-            )
+            advice = IDENTIFICATION_ADVICE
+            if setting:
+                advice = f"“{setting}” must be set in both slots, and must not be a deployment slot setting."
+            blockers.append(f"The release in “{slot.name}” cannot be identified. {advice}")
     if slots.is_swap_prepared and not slots.has_pending_operation:
         blockers.append("Another swap has begun, possibly with preview. Complete or cancel it in Azure first.")
     if slots.routed_percentages:
@@ -90,15 +90,17 @@ def list_setting_risks(access: ConnectionConfig, slots: SlotPair) -> list[str]:
 
 
 def _fetch_moving_settings(access: ConnectionConfig, slot_name: str) -> list[str]:
+    """Return the settings that differ between the slots and move with a swap, except those that name the release."""
     sticky_names = fetch_sticky_names(access)
-    markers = {*IMAGE_SETTINGS, get_release_setting(access).lower()}
-    path, body = f"{get_app_path(access)}/slotsdiffs", {"targetSlot": slot_name, "preserveVnet": True}
+    release_settings = {*IMAGE_SETTINGS, get_release_setting(access).lower()}
+    path = f"{get_app_path(access)}/slotsdiffs"
+    body = {"targetSlot": slot_name, "preserveVnet": True}
     names = set()
     for entry in iter_collection(access, path, "The differences between the slots", method="POST", body=body):
         difference = entry["properties"]
         name = difference["settingName"]
         is_sticky = name.lower() in sticky_names.get(difference["settingType"], ())
-        if not is_sticky and name.lower() not in markers:
+        if not is_sticky and name.lower() not in release_settings:
             names.add(sanitise_text(name))
     return sorted(names)
 
