@@ -46,9 +46,10 @@ API = ApiClient("Jira", "", _build_auth_headers)
 
 def is_cloud(access: ConnectionConfig) -> bool:
     """Return True for Jira Cloud, detected by the host name or by a configured email."""
-    return bool(
-        access.settings.get("email", "").strip() or CLOUD_HOST_RE.search(urlsplit(access.base_url).hostname or "")
-    )
+    if access.settings.get("email", "").strip():
+        return True
+    hostname = urlsplit(access.base_url).hostname or ""
+    return bool(CLOUD_HOST_RE.search(hostname))
 
 
 def normalise_config(access: ConnectionConfig) -> ConnectionConfig:
@@ -58,12 +59,15 @@ def normalise_config(access: ConnectionConfig) -> ConnectionConfig:
     missing.
     """
     project = access.settings.get("project", "").strip()
-    match = re.search(rf"/(?:projects|browse)/({PROJECT_KEY_PATTERN})(?=[-/?#]|\Z)", project)
-    settings = {**access.settings, "project": (match[1] if match else project).upper()}
+    url_match = re.search(rf"/(?:projects|browse)/(?P<key>{PROJECT_KEY_PATTERN})(?=[-/?#]|\Z)", project)
+    project_key = url_match["key"] if url_match else project
+    settings = {**access.settings, "project": project_key.upper()}
     config = replace(access, base_url=get_site_url(access), settings=settings)
     if not is_cloud(config):
         return config
-    email, token = settings.get("email", "").strip(), require_credential(config, "token", "Jira")
+
+    email = settings.get("email", "").strip()
+    token = require_credential(config, "token", "Jira")
     if not email:
         raise MisconfiguredError(
             "Jira Cloud requires the email address of the API token's owner. Nothing was sent. Add it to the "
@@ -91,21 +95,23 @@ def parse_issue_key(reference: object) -> str:
 
 def validate_issue_key(reference: object) -> str:
     """Return an error message if `reference` does not identify an issue, or ""."""
-    return (
-        ""
-        if parse_issue_key(reference)
-        else f"Invalid Jira issue “{sanitise_text(reference)}”: expected an issue key such as PP-12."
-    )
+    if parse_issue_key(reference):
+        return ""
+    return f"Invalid Jira issue “{sanitise_text(reference)}”: expected an issue key such as PP-12."
 
 
 def extract_error_text(access: ConnectionConfig, response: Response) -> str:
     """Return Jira's error messages, including field errors, redacted and truncated."""
     body = response.json_or_none()
-    messages = [message for message in dig(body, "errorMessages") or [] if isinstance(message, str)]
+    messages = list(dig(body, "errorMessages") or [])
     field_errors = dig(body, "errors")
-    messages += [f"{name}: {text}" for name, text in field_errors.items()] if isinstance(field_errors, dict) else []
-    messages += [message for message in (dig(body, "message"), dig(body, "error")) if isinstance(message, str)]
-    return sanitise_text(redact("; ".join(dict.fromkeys(messages)), extract_secrets(access.credentials)))
+    if isinstance(field_errors, dict):
+        messages += [f"{name}: {text}" for name, text in field_errors.items()]
+    messages += [dig(body, "message"), dig(body, "error")]
+
+    unique_messages = dict.fromkeys(message for message in messages if isinstance(message, str))
+    secrets = extract_secrets(access.credentials)
+    return sanitise_text(redact("; ".join(unique_messages), secrets))
 
 
 def _get_error_hint(response: Response) -> str:
@@ -123,7 +129,8 @@ def build_read_error(access: ConnectionConfig, response: Response, subject: str)
     is_permanent = 300 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES
     message = f"{subject} could not be read: Jira returned {response.status}.{detail}{_get_error_hint(response)}"
     cause = ErrorCause.from_status(response.status, error_text)
-    return (AccessDeniedError if is_permanent else ProviderError)(message, cause=cause)
+    error_class = AccessDeniedError if is_permanent else ProviderError
+    return error_class(message, cause=cause)
 
 
 def get_json(access: ConnectionConfig, endpoint: str, query: Query | None = None, subject: str = "") -> object:
@@ -139,13 +146,16 @@ def paginate(access: ConnectionConfig, endpoint: str, *list_keys: str, subject: 
     offset = 0
     while True:
         body = get_json(access, endpoint, {"startAt": offset, "maxResults": 100}, subject)
-        items = next((dig(body, key) for key in list_keys if isinstance(dig(body, key), list)), None)
+        candidates = [dig(body, key) for key in list_keys]
+        items = next((candidate for candidate in candidates if isinstance(candidate, list)), None)
         if items is None:
             raise ProviderError(f"{subject} could not be read: expected a list in Jira's response.")
         yield from items
+
         offset += len(items)
         total = dig(body, "total")
-        if not items or not isinstance(total, int) or offset >= min(total, MAX_LIST_ITEMS):
+        has_more = isinstance(total, int) and offset < min(total, MAX_LIST_ITEMS)
+        if not items or not has_more:
             return
 
 

@@ -47,35 +47,52 @@ def render_markdown(access: ConnectionConfig, markdown: str, marker: str = "") -
     """Render Markdown in the format of this Jira edition, with `marker` as the last line if given."""
     blocks = list(parse_blocks(markdown))
     if marker:
-        blocks.append(Block("text", ((Span(f"Rollback Portal {marker}", VERBATIM),),)))
-    return build_adf_document(blocks) if is_cloud(access) else "\n\n".join(map(_render_wiki_block, blocks))
+        marker_line = (Span(f"Rollback Portal {marker}", VERBATIM),)
+        blocks.append(Block("text", lines=(marker_line,)))
+    if is_cloud(access):
+        return build_adf_document(blocks)
+    return "\n\n".join(_render_wiki_block(block) for block in blocks)
 
 
 def extract_text(node: object) -> str:
     """Return the plain text of an ADF document or wiki string, for searching."""
     if isinstance(node, dict):
-        return str(node.get("text") or "") + "".join(extract_text(child) for child in node.get("content") or [])
+        text = str(node.get("text") or "")
+        children = node.get("content") or []
+        return text + "".join(extract_text(child) for child in children)
     return node if isinstance(node, str) else ""
 
 
 def parse_blocks(markdown: str) -> Iterator[Block]:
     """Split Markdown into blocks. Consecutive lines of the same kind form one block."""
-    for index, section in enumerate(re.split(r"^```.*$\n?", markdown.replace("\r\n", "\n"), flags=re.MULTILINE)):
-        if index % 2:  # odd sections are between code fences
-            yield Block("code", ((Span(section.rstrip("\n")),),))
-            continue
-        block_kind, lines = "", list[tuple[Span, ...]]()
-        for line in [*section.split("\n"), ""]:  # the extra blank line flushes the last block
-            match = BLOCK_LINE_RE.fullmatch(line.strip())
-            line_kind = _classify_line(line, match)
-            if lines and line_kind != block_kind:
-                yield Block(block_kind, tuple(lines))
-                lines = []
-            if match and match["heading"]:
-                yield Block("heading", (tuple(parse_spans(match["title"])),), len(match["heading"]))
-            elif line_kind:
-                lines.append(tuple(parse_spans(match["item"] if match else line.strip())))
-            block_kind = line_kind
+    normalised = markdown.replace("\r\n", "\n")
+    sections = re.split(r"^```.*$\n?", normalised, flags=re.MULTILINE)
+    for index, section in enumerate(sections):
+        if index % 2 == 1:  # odd sections are between code fences
+            code_spans = (Span(section.rstrip("\n")),)
+            yield Block("code", lines=(code_spans,))
+        else:
+            yield from _parse_prose_blocks(section)
+
+
+def _parse_prose_blocks(markdown: str) -> Iterator[Block]:
+    """Yield the headings, lists and paragraphs of Markdown that has no code fences."""
+    block_kind = ""
+    block_lines: list[tuple[Span, ...]] = []
+    for line in [*markdown.split("\n"), ""]:  # the extra blank line flushes the last block
+        match = BLOCK_LINE_RE.fullmatch(line.strip())
+        line_kind = _classify_line(line, match)
+        if block_lines and line_kind != block_kind:
+            yield Block(block_kind, tuple(block_lines))
+            block_lines = []
+        block_kind = line_kind
+
+        if match and match["heading"]:
+            title_spans = tuple(parse_spans(match["title"]))
+            yield Block("heading", lines=(title_spans,), level=len(match["heading"]))
+        elif line.strip():
+            text = match["item"] if match else line.strip()
+            block_lines.append(tuple(parse_spans(text)))
 
 
 def _classify_line(line: str, match: re.Match[str] | None) -> str:
@@ -94,10 +111,14 @@ def parse_spans(line: str) -> Iterator[Span]:
         if match.start() > end:
             yield Span(line[end : match.start()])
         end = match.end()
-        if url := match["to"] or match["url"]:
-            yield Span(match["title"] or url, url=url)
+        if match["to"]:  # a Markdown link: [title](to)
+            yield Span(match["title"], url=match["to"])
+        elif match["url"]:
+            yield Span(match["url"], url=match["url"])
+        elif match["code"]:
+            yield Span(match["code"], "code")
         else:
-            yield Span(match["code"] or match["strong"], "code" if match["code"] else "strong")
+            yield Span(match["strong"], "strong")
     if end < len(line):
         yield Span(line[end:])
 
@@ -112,8 +133,9 @@ def build_adf_document(blocks: list[Block]) -> dict[str, object]:
 
 
 def _build_adf_node(block: Block) -> dict[str, object]:
+    """Convert a Markdown block to an Atlassian Document Format node."""
     if block.kind == "code":
-        text = block.lines[0][0].text
+        text = block.lines[0][0].text  # a code block is stored as a single span
         return {"type": "codeBlock", "content": [{"type": "text", "text": text}] if text else []}
     if block.kind == "heading":
         return {"type": "heading", "attrs": {"level": block.level}, "content": _build_text_nodes(block.lines[0])}
@@ -126,7 +148,8 @@ def _build_adf_node(block: Block) -> dict[str, object]:
         }
     content: list[dict[str, object]] = []
     for line in block.lines:
-        content += [{"type": "hardBreak"}] if content else []
+        if content:
+            content.append({"type": "hardBreak"})
         content += _build_text_nodes(line)
     return {"type": "paragraph", "content": content}
 
@@ -149,13 +172,24 @@ def _build_adf_mark(span: Span) -> dict[str, object]:
 
 def _render_wiki_block(block: Block) -> str:
     if block.kind == "code":
-        return f"{{noformat}}\n{block.lines[0][0].text}\n{{noformat}}"
+        code = block.lines[0][0].text  # a code block is stored as a single span
+        return "{noformat}\n" + code + "\n{noformat}"
     prefixes = {"heading": f"h{block.level}. ", "bullets": "* ", "numbers": "# "}
-    return "\n".join(prefixes.get(block.kind, "") + "".join(map(_render_wiki_span, line)) for line in block.lines)
+    prefix = prefixes.get(block.kind, "")
+    rendered_lines = []
+    for line in block.lines:
+        text = "".join(_render_wiki_span(span) for span in line)
+        rendered_lines.append(prefix + text)
+    return "\n".join(rendered_lines)
 
 
 def _render_wiki_span(span: Span) -> str:
+    """Render a span as Jira wiki markup, escaping markup characters unless it is verbatim."""
     text = span.text if span.kind == VERBATIM else WIKI_SPECIAL_RE.sub(r"\\\1", span.text)
     if span.url:
         return span.url if span.text == span.url else f"[{text}|{span.url}]"
-    return {"code": f"{{{{{text}}}}}", "strong": f"*{text}*"}.get(span.kind, text)
+    if span.kind == "code":
+        return "{{" + text + "}}"
+    if span.kind == "strong":
+        return f"*{text}*"
+    return text

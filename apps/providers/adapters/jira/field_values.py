@@ -62,6 +62,7 @@ def format_label(label: str) -> str:
 
 
 def _get_values_by_id(access: ConnectionConfig, issue_type: IssueType) -> dict[str, object]:
+    """Return the connection's non-empty field values by field ID. The setting may identify a field by ID or name."""
     configured: Any = access.settings.get("fields") or {}
     ids_by_name = {str(dig(field, "name")).casefold(): field_id for field_id, field in issue_type.fields.items()}
     values = {}
@@ -80,11 +81,15 @@ def _get_values_by_id(access: ConnectionConfig, issue_type: IssueType) -> dict[s
 def _get_value_type(field: object) -> str:
     """Return the type of the field's value, or of its items if it is a list."""
     schema = dig(field, "schema")
-    key = str(dig(schema, "system") or dig(schema, "custom")).rpartition(":")[2]
-    return TYPE_OVERRIDES.get(key) or str(dig(schema, "items") or dig(schema, "type"))
+    full_key = str(dig(schema, "system") or dig(schema, "custom"))
+    key = full_key.split(":")[-1]  # a custom field's key is prefixed with its plugin
+    if key in TYPE_OVERRIDES:
+        return TYPE_OVERRIDES[key]
+    return str(dig(schema, "items") or dig(schema, "type"))
 
 
 def _convert(access: ConnectionConfig, field: object, value: object) -> object:
+    """Convert a configured value to the JSON that the Jira field expects. Only strings are converted."""
     value_type = _get_value_type(field)
 
     def convert_item(item: object) -> object:
@@ -105,8 +110,10 @@ def _convert_choice(access: ConnectionConfig, field: object, text: str) -> dict[
     if not choices:
         return {name_key: text}
     for key in (name_key, "id"):
-        if match := next((choice for choice in choices if str(dig(choice, key)).casefold() == text.casefold()), None):
-            return {"id": str(dig(match, "id"))}
+        for choice in choices:
+            if str(dig(choice, key)).casefold() == text.casefold():
+                return {"id": str(dig(choice, "id"))}
+
     names = ", ".join(sanitise_text(dig(choice, name_key)) for choice in choices[:MAX_LISTED_CHOICES])
     ending = ", …" if len(choices) > MAX_LISTED_CHOICES else "."
     raise AccessDeniedError(f"“{sanitise_text(text)}” is not one of: {names}{ending}")
@@ -138,7 +145,10 @@ def _convert_issue(access: ConnectionConfig, field: object, text: str) -> dict[s
 
 
 def _convert_team(access: ConnectionConfig, field: object, text: str) -> str:
-    team_id = text.partition("?")[0].rpartition("/team/")[2].strip("/")
+    """Extract the team ID from a bare ID or from the URL of the team's profile page."""
+    without_query, _, _ = text.partition("?")
+    _, _, team_segment = without_query.rpartition("/team/")
+    team_id = team_segment.strip("/")
     if not TEAM_ID_RE.match(team_id):
         raise AccessDeniedError("Enter the team's ID, which follows /team/ in the URL of its profile page.")
     return team_id

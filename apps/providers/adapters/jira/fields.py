@@ -57,7 +57,23 @@ def get_project_key(access: ConnectionConfig) -> str:
 
 def get_issue_type(access: ConnectionConfig) -> IssueType:
     """Return the issue type for new issues, with its fields. Raises AccessDeniedError if the project lacks it."""
-    key, configured_name = get_project_key(access), access.settings.get("issue_type", "").strip()
+    key = get_project_key(access)
+    issue_type = _select_issue_type(access, key)
+    type_id = str(dig(issue_type, "id"))
+    name = sanitise_text(dig(issue_type, "name"))
+
+    path = f"{_get_createmeta_path(key)}/{type_id}"
+    list_keys = ("fields", "values", "results")  # Jira may return the list under any of these
+    fields_by_id = {}
+    for field in paginate(access, path, *list_keys, subject=f"The fields of issue type {name}"):
+        field_id = str(dig(field, "fieldId") or dig(field, "key"))
+        fields_by_id[field_id] = field
+    return IssueType(type_id, name, fields_by_id)
+
+
+def _select_issue_type(access: ConnectionConfig, key: str) -> object:
+    """Return the configured issue type of project `key`. If none is configured, return a default or the first type."""
+    configured_name = access.settings.get("issue_type", "").strip()
     subject = f"The issue types in {key}"
     issue_types = [
         candidate
@@ -69,25 +85,16 @@ def get_issue_type(access: ConnectionConfig) -> IssueType:
         issue_type = types_by_name.get(configured_name.casefold())
     else:
         default_types = [types_by_name[name] for name in DEFAULT_ISSUE_TYPES if name in types_by_name]
-        issue_type = next(iter(default_types or issue_types), None)
+        candidates = default_types or issue_types
+        issue_type = candidates[0] if candidates else None
+
     if issue_type is None:
-        available = (
-            ", ".join(sanitise_text(dig(candidate, "name")) for candidate in issue_types)
-            or "none that this token can create"
-        )
+        names = [sanitise_text(dig(candidate, "name")) for candidate in issue_types]
+        available = ", ".join(names) or "none that this token can create"
         raise AccessDeniedError(
             f"Issue type “{sanitise_text(configured_name)}” not found in {key}. Available types: {available}."
         )
-    type_id, name = str(dig(issue_type, "id")), sanitise_text(dig(issue_type, "name"))
-    fields = paginate(
-        access,
-        f"{_get_createmeta_path(key)}/{type_id}",
-        "fields",
-        "values",
-        "results",
-        subject=f"The fields of issue type {name}",
-    )
-    return IssueType(type_id, name, {str(dig(field, "fieldId") or dig(field, "key")): field for field in fields})
+    return issue_type
 
 
 def _get_createmeta_path(key: str) -> str:
@@ -99,12 +106,16 @@ def map_priority(issue_type: IssueType, level: str) -> dict[str, str] | None:
     priorities = dig(issue_type.fields.get("priority"), "allowedValues") or []
     if level not in PRIORITY_ALIASES or not priorities:
         return None
-    name_match = next(
-        (priority for priority in priorities if str(dig(priority, "name")).casefold() in PRIORITY_ALIASES[level]), None
-    )
+    for priority in priorities:
+        if str(dig(priority, "name")).casefold() in PRIORITY_ALIASES[level]:
+            return {"id": str(dig(priority, "id"))}
+
     # Scale the level's rank to the length of the project's priority list.
-    index = round(list(PRIORITY_ALIASES).index(level) * (len(priorities) - 1) / (len(PRIORITY_ALIASES) - 1))
-    return {"id": str(dig(name_match or priorities[index], "id"))}
+    rank = list(PRIORITY_ALIASES).index(level)
+    last_rank = len(PRIORITY_ALIASES) - 1
+    last_index = len(priorities) - 1
+    index = round(rank * last_index / last_rank)
+    return {"id": str(dig(priorities[index], "id"))}
 
 
 def resolve_assignee(access: ConnectionConfig, search_term: str) -> dict[str, str]:
@@ -114,11 +125,14 @@ def resolve_assignee(access: ConnectionConfig, search_term: str) -> dict[str, st
     users = get_json(access, "/user/assignable/search", query, "The project's assignable users")
     if not isinstance(users, list):
         raise ProviderError("Jira returned an invalid user list.")
-    name_fields = ("emailAddress", "displayName", "name")
-    exact_matches = [
-        user for user in users if search_term.casefold() in {str(dig(user, key)).casefold() for key in name_fields}
-    ]
-    matches = exact_matches or users  # Cloud hides emails but searches them
+
+    exact_matches = []
+    for user in users:
+        names = {str(dig(user, field)).casefold() for field in ("emailAddress", "displayName", "name")}
+        if search_term.casefold() in names:
+            exact_matches.append(user)
+    # Jira Cloud searches emails but omits them from the results, so a valid email may have no exact match.
+    matches = exact_matches or users
     if len(matches) != 1:
         problem = "Multiple users in the project match" if matches else "No user in the project matches"
         raise AccessDeniedError(f"{problem} “{sanitise_text(search_term)}”.")

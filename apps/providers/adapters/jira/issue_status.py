@@ -64,12 +64,16 @@ def parse_webhook(payload: Mapping[str, object]) -> Sequence[IssueStatus]:
 
 
 def _parse_status(issue: object) -> IssueStatus | None:
-    key, category = dig(issue, "key"), dig(issue, "fields", "status", "statusCategory", "key")
+    key = dig(issue, "key")
+    fields = dig(issue, "fields")
+    category = dig(fields, "status", "statusCategory", "key")
     if not isinstance(key, str) or not isinstance(category, str):
         return None
-    closed_at_text = dig(issue, "fields", "resolutiondate") or dig(issue, "fields", "statuscategorychangedate")
+
+    closed_at_text = dig(fields, "resolutiondate") or dig(fields, "statuscategorychangedate")
     closed_at = parse_timestamp(closed_at_text) if isinstance(closed_at_text, str) else None
-    status = sanitise_text(dig(issue, "fields", "status", "name"))
+    status = sanitise_text(dig(fields, "status", "name"))
     is_closed = category == DONE_CATEGORY
-    is_done = is_closed and not any(is_abandoned(dig(issue, "fields", name)) for name in ("status", "resolution"))
+    was_abandoned = is_abandoned(dig(fields, "status")) or is_abandoned(dig(fields, "resolution"))
+    is_done = is_closed and not was_abandoned
     return IssueStatus(key.upper(), status, is_closed, is_done, closed_at)

@@ -38,13 +38,17 @@ from rollback_portal.sdk.shared.action_handler import ActionHandler, Prerequisit
 from rollback_portal.sdk.shared.titles import fit_title, shorten_title
 
 MAX_TITLE_LENGTH = 255
+MAX_GLOBAL_ID_LENGTH = 255
 RECENT_ISSUES_JQL = 'project = "{}" AND created >= -2d AND creator = currentUser() ORDER BY created DESC'
 
 
 def _observe_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report whether the attempt created its issue. Before any attempt, only check that one can be created."""
     if attempt is None:
         fields.get_issue_type(access)  # raises if the project or issue type is not available
-    issue = _find_issue_by_marker(access, attempt.marker) if attempt else None
+        issue = None
+    else:
+        issue = _find_issue_by_marker(access, attempt.marker)
     if issue is None:
         return Observation(ObservedState.OTHER, "The issue has not been created yet.", {"issue": "absent"})
     key = str(dig(issue, "key"))
@@ -63,7 +67,11 @@ def _find_issue_by_marker(access: ConnectionConfig, marker: str) -> object:
     issues = dig(get_json(access, endpoint, query, "Recent issues"), "issues")
     if not isinstance(issues, list):
         raise ProviderError("Jira returned an invalid issue list.")
-    return next((issue for issue in issues if marker in extract_text(dig(issue, "fields", "description"))), None)
+    for issue in issues:
+        description = extract_text(dig(issue, "fields", "description"))
+        if marker in description:
+            return issue
+    return None
 
 
 def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -76,15 +84,19 @@ def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
             f"{', '.join(missing)}."
         )
         raise AccessDeniedError(f"{missing_text} Set them under “Additional fields” in the connection.")
+
     response = API.mutate(access, attempt, "POST", build_api_path(access, "/issue"), body={"fields": issue_fields})
     operation = f"create a {issue_type.name} in {fields.get_project_key(access)}"
     if not response.ok:
         return build_failure(access, response, operation)
-    if not (key := parse_issue_key(dig(response.json(), "key"))):
+    key = parse_issue_key(dig(response.json(), "key"))
+    if not key:
         return build_unconfirmed(response, "an issue")
+
     message = f"Created {issue_type.name} {key} in Jira."
     if params.get("status"):
-        message += _set_initial_status(access, attempt, key, params["status"])
+        failure_note = _set_initial_status(access, attempt, key, params["status"])
+        message += failure_note
     return build_success(access, response, message, key)
 
 
@@ -94,32 +106,34 @@ def _build_issue_fields(
     """Return the fields of a new issue. Values that the project has no field for go into the description."""
     params = call.parameters
     title, description = fit_title(str(params["title"]), str(params.get("description") or ""), MAX_TITLE_LENGTH)
-    paragraphs = [description]
+    paragraphs = [description] if description else []
+    configured_fields = read_prerequisite(partial(field_values.get_configured_fields, access, issue_type))
     issue_fields: dict[str, Any] = {
-        **read_prerequisite(partial(field_values.get_configured_fields, access, issue_type)),
+        **configured_fields,
         "project": {"key": fields.get_project_key(access)},
         "issuetype": {"id": issue_type.id},
         "summary": title,
     }
+
     priority_name = str(params.get("priority") or "none")
     if priority := fields.map_priority(issue_type, priority_name):
         issue_fields["priority"] = priority
     elif priority_name != "none":
         paragraphs.append(f"Priority: {priority_name}")
+
     labels = [field_values.format_label(str(label)) for label in params.get("labels") or []]
     if labels and "labels" in issue_type.fields:
         configured_labels = issue_fields.get("labels", [])
-        issue_fields["labels"] = [*configured_labels, *(label for label in labels if label not in configured_labels)]
+        new_labels = [label for label in labels if label not in configured_labels]
+        issue_fields["labels"] = [*configured_labels, *new_labels]
     elif labels:
         paragraphs.append(f"Labels: {', '.join(labels)}")
+
     if params.get("assignee"):
-        issue_fields["assignee"] = read_prerequisite(
-            partial(fields.resolve_assignee, access, str(params["assignee"]).strip())
-        )
-    return {
-        **issue_fields,
-        "description": render_markdown(access, "\n\n".join(filter(None, paragraphs)), attempt.marker),
-    }
+        assignee = str(params["assignee"]).strip()
+        issue_fields["assignee"] = read_prerequisite(partial(fields.resolve_assignee, access, assignee))
+    issue_fields["description"] = render_markdown(access, "\n\n".join(paragraphs), attempt.marker)
+    return issue_fields
 
 
 def _set_initial_status(access: ConnectionConfig, attempt: AttemptContext, key: str, status: str) -> str:
@@ -136,14 +150,17 @@ def _set_initial_status(access: ConnectionConfig, attempt: AttemptContext, key: 
 
 
 def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report whether one of the issue's latest comments contains the attempt's marker."""
     key = parse_issue_key(call.parameters["issue"])
     query: Query = {"orderBy": "-created", "maxResults": 50}
-    comments = dig(get_json(access, f"/issue/{key}/comment", query, f"The comments on {key}"), "comments")
+    page = get_json(access, f"/issue/{key}/comment", query, f"The comments on {key}")
+    comments = dig(page, "comments")
     if not isinstance(comments, list):
         raise ProviderError("Jira returned an invalid comment list.")
-    if attempt is None or not any(attempt.marker in extract_text(dig(comment, "body")) for comment in comments):
-        return Observation(ObservedState.OTHER, f"The comment has not been added to {key} yet.", {"comment": "absent"})
-    return Observation(ObservedState.DESIRED, f"The comment was added to {key}.", {"comment": "made"})
+    comment_texts = (extract_text(dig(comment, "body")) for comment in comments)
+    if attempt is not None and any(attempt.marker in text for text in comment_texts):
+        return Observation(ObservedState.DESIRED, f"The comment was added to {key}.", {"comment": "made"})
+    return Observation(ObservedState.OTHER, f"The comment has not been added to {key} yet.", {"comment": "absent"})
 
 
 def _apply_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -152,13 +169,15 @@ def _apply_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     response = API.mutate(access, attempt, "POST", build_api_path(access, f"/issue/{key}/comment"), body=body)
     if not response.ok:
         return build_failure(access, response, f"comment on {key}")
-    if not isinstance(comment_id := dig(response.json(), "id"), str):
+    comment_id = dig(response.json(), "id")
+    if not isinstance(comment_id, str):
         return build_unconfirmed(response, "a comment")
     return build_success(access, response, f"Added a comment to {key} in Jira.", key, comment=comment_id)
 
 
 def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    key, url = parse_issue_key(call.parameters["issue"]), call.parameters["url"]
+    key = parse_issue_key(call.parameters["issue"])
+    url = call.parameters["url"]
     links = get_json(access, f"/issue/{key}/remotelink", subject=f"The links on {key}")
     if not isinstance(links, list):
         raise ProviderError("Jira returned an invalid link list.")
@@ -169,13 +188,16 @@ def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 
 def _apply_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Add a remote link. Idempotent: Jira updates an existing link with the same `globalId`."""
-    key, url = parse_issue_key(call.parameters["issue"]), call.parameters["url"]
+    key = parse_issue_key(call.parameters["issue"])
+    url = call.parameters["url"]
     title = shorten_title(call.parameters["title"], MAX_TITLE_LENGTH)
-    body = {"globalId": f"rollback-portal={url}"[:255], "object": {"url": url, "title": title}}
+    global_id = f"rollback-portal={url}"[:MAX_GLOBAL_ID_LENGTH]
+    body = {"globalId": global_id, "object": {"url": url, "title": title}}
     response = API.mutate(access, attempt, "POST", build_api_path(access, f"/issue/{key}/remotelink"), body=body)
     if not response.ok:
         return build_failure(access, response, f"add a link to {key}")
-    if not isinstance(link_id := dig(response.json(), "id"), int):
+    link_id = dig(response.json(), "id")
+    if not isinstance(link_id, int):
         return build_unconfirmed(response, "a link")
     return build_success(access, response, f"Added a link to {key} in Jira.", key, link=link_id)
 

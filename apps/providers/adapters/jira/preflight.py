@@ -26,30 +26,26 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
             if is_cloud(access)
             else "For Jira Cloud, enter an email address"
         )
-        return [
-            Finding(
-                "error",
-                f"{error} The request was sent using {edition} authentication. {hint}.",
-                "sign-in",
-                category=error.category,
-            )
-        ]
-    findings = [Finding("ok", f"Authenticated with {edition} as {sanitise_text(dig(user, 'displayName'))}.", "sign-in")]
+        message = f"{error} The request was sent using {edition} authentication. {hint}."
+        return [Finding("error", message, "sign-in", category=error.category)]
+    user_name = sanitise_text(dig(user, "displayName"))
+    sign_in_finding = Finding("ok", f"Authenticated with {edition} as {user_name}.", "sign-in")
+
     try:
         key = fields.get_project_key(access)
         project = get_json(access, f"/project/{key}", subject=f"Project {key}")
-        identifiers = {"id": str(dig(project, "id") or ""), "project": str(dig(project, "key") or "")}
-        findings.append(
-            Finding("ok", f"Found project {sanitise_text(dig(project, 'name'))} ({key}).", "project", identifiers)
-        )
     except ProviderError as error:
-        return [*findings, Finding.from_error(error, "project")]
-    return [*findings, *_check_permissions(access, key), *_check_issue_type(access, key)]
+        return [sign_in_finding, Finding.from_error(error, "project")]
+    identifiers = {"id": str(dig(project, "id") or ""), "project": str(dig(project, "key") or "")}
+    project_name = sanitise_text(dig(project, "name"))
+    project_finding = Finding("ok", f"Found project {project_name} ({key}).", "project", identifiers)
+    return [sign_in_finding, project_finding, *_check_permissions(access, key), *_check_issue_type(access, key)]
 
 
 def _check_permissions(access: ConnectionConfig, key: str) -> list[Finding]:
+    permission_names = ",".join(REQUIRED_PERMISSIONS) if is_cloud(access) else None  # only Cloud requires the list
+    query = {"projectKey": key, "permissions": permission_names}
     try:
-        query = {"projectKey": key, "permissions": ",".join(REQUIRED_PERMISSIONS) if is_cloud(access) else None}
         permissions = dig(get_json(access, "/mypermissions", query, "Project permissions"), "permissions")
     except ProviderError as error:
         return [Finding("warning", str(error), "rights")]
@@ -82,8 +78,10 @@ def _check_fields(access: ConnectionConfig, key: str, issue_type: fields.IssueTy
             f"Missing required fields for issue type {issue_type.name} in {key}: {', '.join(missing)}. Set "
             "them under “Additional fields” in the connection."
         )
-        only_labels_missing = not issue_type.list_missing_fields({**values, "labels": []})  # a step can set these
-        findings.append(Finding("warning" if only_labels_missing else "error", message, "fields"))
+        # A step can supply labels, so it is only a warning if nothing else is missing.
+        missing_besides_labels = issue_type.list_missing_fields({**values, "labels": []})
+        level = "error" if missing_besides_labels else "warning"
+        findings.append(Finding(level, message, "fields"))
     if unconverted := field_values.list_unconverted_fields(access, issue_type):
         message = (
             f"The format of these fields is unknown, so their values are sent as text: {', '.join(unconverted)}. If "

@@ -92,12 +92,15 @@ class Jira(Provider):
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
         """Add validation of the issue key and the link URL."""
-        errors = list(super().validate_action(call))
-        if not errors and "issue" in call.parameters and (error := validate_issue_key(call.parameters["issue"])):
-            errors.append(error)
-        if not errors and call.action == "link" and not trackers.is_http_url(call.parameters["url"]):
-            errors.append("“url” must be an HTTP or HTTPS URL.")
-        return errors
+        if errors := super().validate_action(call):
+            return list(errors)
+        if "issue" in call.parameters:
+            key_error = validate_issue_key(call.parameters["issue"])
+            if key_error:
+                return [key_error]
+        if call.action == "link" and not trackers.is_http_url(call.parameters["url"]):
+            return ["“url” must be an HTTP or HTTPS URL."]
+        return []
 
     def validate_check(self, call: ActionCall) -> Sequence[str]:
         """Add validation of the issue key."""

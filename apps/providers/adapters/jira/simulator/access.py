@@ -35,7 +35,9 @@ def get_token_owner(world: World, request: Request) -> dict[str, Any] | None:
     except (binascii.Error, UnicodeDecodeError):
         return None
     owner = tokens.get(token)
-    return owner if scheme == "Basic" and owner and owner["email"] == email else None
+    if scheme != "Basic" or not owner:
+        return None
+    return owner if owner["email"] == email else None
 
 
 def authenticate(world: World, request: Request) -> Response | None:
@@ -51,7 +53,8 @@ def authenticate(world: World, request: Request) -> Response | None:
 
 def require_project(world: World, request: Request, key: str = "") -> Project:
     """Return the caller's project. Raises JiraApiError (404) if `key` identifies a different one."""
-    project: Project = world.state("jira")["projects"][(get_token_owner(world, request) or {})["project"]]
+    owner = get_token_owner(world, request) or {}
+    project: Project = world.state("jira")["projects"][owner["project"]]
     if key and key.upper() not in (project["key"], project["id"]):
         raise JiraApiError(404, f"No project could be found with key '{key}'.")
     return project

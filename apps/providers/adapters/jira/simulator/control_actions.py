@@ -10,8 +10,9 @@ def move_issue(world: World, params: dict[str, object]) -> dict[str, object]:
     key, _, number = str(params["issue"]).rpartition("-")
     (status_id,) = (id_ for id_, names, _ in seed.STATUSES if names["en"] == params["status"])
     resolution = params.get("resolution")
-    resolution_id = str(seed.RESOLUTIONS.index(resolution) + 1) if resolution else None
-    routes.set_issue_status(world, world.state("jira")["projects"][key]["issues"][number], status_id, resolution_id)
+    resolution_id = str(seed.RESOLUTIONS.index(resolution) + 1) if resolution else None  # IDs start at 1
+    issue = world.state("jira")["projects"][key]["issues"][number]
+    routes.set_issue_status(world, issue, status_id, resolution_id)
     return {"status": status_id}
 
 

@@ -16,9 +16,11 @@ REFERENCE_KEYS = {"issuelink": {"id", "key"}, "project": {"id", "key"}, "issuety
 
 
 def _build_field(field_id: str, name: str, schema: dict[str, str], choices: Sequence[object] | None = None) -> Field:
-    schema = schema if "custom" in schema else {**schema, "system": field_id}
-    metadata = {"fieldId": field_id, "key": field_id, "name": name, "hasDefaultValue": False, "operations": ["set"]}
-    return {**metadata, "schema": schema, **({"allowedValues": choices} if choices else {})}
+    field: Field = {"fieldId": field_id, "key": field_id, "name": name, "hasDefaultValue": False, "operations": ["set"]}
+    field["schema"] = schema if "custom" in schema else {**schema, "system": field_id}
+    if choices:
+        field["allowedValues"] = choices
+    return field
 
 
 def _build_choices(key: str, *names: str) -> list[dict[str, str]]:
@@ -58,8 +60,10 @@ def serialize_fields(world: World) -> list[Field]:
     """Return the metadata of the fields that can be set on a new issue."""
     settings = world.settings("jira")
     required = {"summary", "issuetype", "project", *settings.get("required_fields", ())}
-    required |= {"customfield_10001"} if settings["wants_team"] else set()
-    fields = [*STANDARD_FIELDS, *(field for field in EXTRA_FIELDS if field["fieldId"] in required)]
+    if settings["wants_team"]:
+        required.add("customfield_10001")  # the Team field
+    required_extras = [field for field in EXTRA_FIELDS if field["fieldId"] in required]
+    fields = [*STANDARD_FIELDS, *required_extras]
     return [{**field, "required": field["fieldId"] in required} for field in fields]
 
 
@@ -71,14 +75,16 @@ def find_errors(world: World, request: Request, values: dict[str, object]) -> di
         for field_id in values.keys() - fields.keys()
     }
     for field_id, field in fields.items():
-        value, schema = values.get(field_id), field["schema"]
+        value = values.get(field_id)
         if value in (None, "", []):
             if field["required"]:
                 errors[field_id] = f"{field['name']} is required."
             continue
-        items = value if isinstance(value, list) else [value]
-        has_right_shape = (schema["type"] == "array") == isinstance(value, list)
-        if not has_right_shape or not all(_is_valid(request, field, item) for item in items):
+        if field["schema"]["type"] == "array":
+            is_valid = isinstance(value, list) and all(_is_valid(request, field, element) for element in value)
+        else:
+            is_valid = not isinstance(value, list) and _is_valid(request, field, value)
+        if not is_valid:
             errors[field_id] = f"Specify a valid value for {field['name']}."
     return errors
 
@@ -91,6 +97,7 @@ def is_valid_rich_text(request: Request, text: object) -> bool:
 
 
 def _is_valid(request: Request, field: Field, value: object) -> bool:
+    """Return True if a value, or one element of an array value, has the format that the field requires."""
     schema = field["schema"]
     value_type = schema.get("items", schema["type"])
     if field["fieldId"] in ("description", "environment") or schema.get("custom") == f"{CUSTOM_TYPE}:textarea":
@@ -102,10 +109,13 @@ def _is_valid(request: Request, field: Field, value: object) -> bool:
         return bool(value == TEAM_ID)
     if value_type == "number":
         return isinstance(value, int | float)
-    if not isinstance(value, dict) or not value:
+    if not isinstance(value, dict) or not value:  # all remaining types are objects
         return False
-    if "allowedValues" in field:
+    if "allowedValues" in field:  # any subset of a choice's members identifies it
         return any(value.items() <= choice.items() for choice in field["allowedValues"])
     if value_type == "user":
-        return ("accountId" if is_cloud_request(request) else "name") in value
-    return value_type not in REFERENCE_KEYS or bool(REFERENCE_KEYS[value_type] & value.keys())
+        user_key = "accountId" if is_cloud_request(request) else "name"
+        return user_key in value
+    if value_type in REFERENCE_KEYS:
+        return any(key in value for key in REFERENCE_KEYS[value_type])
+    return True

@@ -50,24 +50,32 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
     """Add an organisation's token and project to the state."""
     key = organisation.id_fragment[:3]
     state["tokens"][get_token(organisation)] = {"project": key, "email": get_email(organisation)}
-    project: dict[str, object] = {
-        "id": str(10_000 + len(state["projects"])),
-        "key": key,
-        "name": organisation.project_name,
-    }
-    state["projects"][key] = {**project, "last": 0, "issues": {}}
+    project_id = str(10_000 + len(state["projects"]))
+    issues: dict[str, dict[str, object]] = {}
     seed_issues = (("Compensate the migration of share links", "2"), ("Share links fail after the release", "1"))
-    for number, (title, status) in enumerate(seed_issues, start=FIRST_ISSUE_NUMBER):
-        core_fields = {"number": number, "id": f"{project['id']}{number}", "summary": title, "status": status}
-        details: dict[str, object] = {
+    for number, (title, status_id) in enumerate(seed_issues, start=FIRST_ISSUE_NUMBER):
+        issues[str(number)] = {
+            "number": number,
+            "id": f"{project_id}{number}",
+            "summary": title,
+            "status": status_id,
             "description": None,
-            "priority": "3",
+            "priority": "3",  # Medium
             "labels": [],
             "assignee": None,
             "ended": None,
+            "resolution": None,
+            "comments": [],
+            "links": [],
+            "at": epoch - DAY,
         }
-        activity: dict[str, object] = {"resolution": None, "comments": [], "links": [], "at": epoch - DAY}
-        state["projects"][key]["issues"][str(number)] = {**core_fields, **details, **activity}
+    state["projects"][key] = {
+        "id": project_id,
+        "key": key,
+        "name": organisation.project_name,
+        "last": 0,
+        "issues": issues,
+    }
 
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:

@@ -13,39 +13,33 @@ CATEGORY_IDS_AND_COLOURS = {"new": ("2", "blue-gray"), "indeterminate": ("4", "y
 
 def serialize_status(world: World, id_: str) -> dict[str, Any]:
     """Serialize a status with its category, named in the configured language."""
-    status_id, names, category = next(entry for entry in STATUSES if entry[0] == id_)
-    id_and_colour = CATEGORY_IDS_AND_COLOURS[category]
-    status_category = {
-        "id": int(id_and_colour[0]),
-        "key": category,
-        "colorName": id_and_colour[1],
-        "name": category.capitalize(),
-    }
-    return {"id": status_id, "name": names[world.settings("jira")["language"]], "statusCategory": status_category}
+    names, category = next((names, category) for status_id, names, category in STATUSES if status_id == id_)
+    category_id, colour = CATEGORY_IDS_AND_COLOURS[category]
+    status_category = {"id": int(category_id), "key": category, "colorName": colour, "name": category.capitalize()}
+    language = world.settings("jira")["language"]
+    return {"id": id_, "name": names[language], "statusCategory": status_category}
 
 
 def serialize_issue(world: World, request: Request, project: Project, issue: dict[str, Any]) -> dict[str, object]:
     """Serialize an issue with the requested fields, or with all of them."""
     assignee = {"accountId": issue["assignee"], "displayName": "Technical Lead"} if issue["assignee"] else None
-    all_fields = {
+    resolution = _serialize_choice(issue["resolution"], RESOLUTIONS) if issue["resolution"] else None
+    fields = {
         "summary": issue["summary"],
         "description": issue["description"],
         "status": serialize_status(world, issue["status"]),
         "project": {"id": project["id"], "key": project["key"], "name": project["name"]},
         "issuetype": {"id": "12", "name": "Task", "subtask": False},
-        "priority": {"id": issue["priority"], "name": PRIORITIES[int(issue["priority"]) - 1]},
+        "priority": _serialize_choice(issue["priority"], PRIORITIES),
         "labels": issue["labels"],
         "assignee": assignee,
         "created": format_timestamp(issue["at"]),
-        "resolution": {"id": issue["resolution"], "name": RESOLUTIONS[int(issue["resolution"]) - 1]}
-        if issue["resolution"]
-        else None,
+        "resolution": resolution,
         "resolutiondate": format_timestamp(issue["ended"]),
     }
     requested = [name for name in request.query_param("fields").split(",") if name]
-    fields = {
-        name: value for name, value in all_fields.items() if not requested or name in requested or "*all" in requested
-    }
+    if requested and "*all" not in requested:
+        fields = {name: value for name, value in fields.items() if name in requested}
     key = f"{project['key']}-{issue['number']}"
     return {
         "id": issue["id"],
@@ -53,6 +47,11 @@ def serialize_issue(world: World, request: Request, project: Project, issue: dic
         "self": f"{request.base_url}/rest/api/3/issue/{issue['id']}",
         "fields": fields,
     }
+
+
+def _serialize_choice(choice_id: str, names: tuple[str, ...]) -> dict[str, str]:
+    """Serialize a priority or resolution, whose ID is its 1-based position in `names`."""
+    return {"id": choice_id, "name": names[int(choice_id) - 1]}
 
 
 def serialize_issue_types(request: Request) -> list[dict[str, object]]:
