@@ -107,7 +107,7 @@ class ConnectionResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, connection: Connection, remarks: Mapping[UUID, list[str]] | None = None) -> Self:
-        """For a list, pass the organisation's `remarks` by connection ID."""
+        """Serialize a connection. For a list, pass the organisation's `remarks` to avoid loading them per row."""
         remarks_by_id = collect_remarks(connection.organisation_id) if remarks is None else remarks
         withheld_reason = credentials.get_withheld_reason(connection)
         return cls(
@@ -167,16 +167,14 @@ def create_connection(request: Request, body: NewConnection) -> Status[Connectio
 def get_connection(request: Request, id: str) -> ConnectionResponse:
     """Includes the findings of the latest connection check."""
     permissions.may_see(request.actor).raise_if_denied()
-    return ConnectionResponse.from_model(
-        rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
-    )
+    return ConnectionResponse.from_model(_get_active_connection(request, id))
 
 
 @router.get("/connections/{id}/manifest", response=AppManifestResponse, summary="Get a connection's app manifest")
 def get_app_manifest(request: Request, id: str) -> AppManifestResponse:
     """Includes this installation's URLs. All fields are empty if the provider has no app manifest."""
     permissions.may_see(request.actor).raise_if_denied()
-    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    connection = _get_active_connection(request, id)
     manifest = app_manifests.build_manifest(connection) or AppManifest(content="", instructions="", create_url="")
     return AppManifestResponse.model_validate(manifest)
 
@@ -190,10 +188,10 @@ def change_connection(request: Request, id: str, body: ConnectionChange) -> Conn
     second user approves; see `withheld_reason` and `waits_for`.
     """
     rest_api.require_scope(request, rest_api.ADMIN)
-    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    connection = _get_active_connection(request, id)
     changes = body.model_dump(exclude_none=True, exclude={"credentials_expire_on"})
     if "runner" in body.model_fields_set:
-        changes["runner"] = body.runner or ""
+        changes["runner"] = body.runner or ""  # "" removes the runner, whereas None would leave it unchanged
     actor = rest_api.get_actor(request)
     connection = lifecycle.update(connection, by=actor, **changes)
     if "credentials_expire_on" in body.model_fields_set:
@@ -205,7 +203,7 @@ def change_connection(request: Request, id: str, body: ConnectionChange) -> Conn
 def delete_connection(request: Request, id: str) -> Status:
     """Erases the credentials. Returns 409 `in_use` while an environment uses the connection."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    connection = _get_active_connection(request, id)
     lifecycle.remove(connection, by=rest_api.get_actor(request))
     return Status(204, None)
 
@@ -214,8 +212,9 @@ def delete_connection(request: Request, id: str) -> Status:
 def create_check(request: Request, id: str) -> ConnectionCheckResponse:
     """Authenticates and verifies every permission that the actions need. Changes nothing at the provider."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
-    return ConnectionCheckResponse.from_model(lifecycle.check(connection, by=rest_api.get_actor(request)))
+    connection = _get_active_connection(request, id)
+    checked_connection = lifecycle.check(connection, by=rest_api.get_actor(request))
+    return ConnectionCheckResponse.from_model(checked_connection)
 
 
 @router.post("/connections/{id}/credentials", response={201: ConnectionResponse}, summary="Replace credentials")
@@ -223,7 +222,7 @@ def create_check(request: Request, id: str) -> ConnectionCheckResponse:
 def create_credentials(request: Request, id: str, body: NewCredentials) -> Status[ConnectionResponse]:
     """Requires the `admin` scope. Earlier findings no longer apply, so check the connection again."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    connection = _get_active_connection(request, id)
     actor = rest_api.get_actor(request)
     updated_connection = lifecycle.replace_credentials(connection, by=actor, credentials=body.credentials)
     return Status(201, ConnectionResponse.from_model(updated_connection))
@@ -234,15 +233,19 @@ def create_credentials(request: Request, id: str, body: NewCredentials) -> Statu
 )
 @rest_api.idempotent
 def create_credential_release(request: Request, id: str) -> Status[ConnectionResponse]:
-    """Requests a second user's approval (see `waits_for`), or releases them if no one else can approve.
+    """Requests a second user's approval (see `waits_for`), or releases the credentials if no one else can approve.
 
     Requires the `admin` scope. Returns 409 `not_withheld` if the credentials are not withheld.
     """
     rest_api.require_scope(request, rest_api.ADMIN)
-    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    connection = _get_active_connection(request, id)
     credential_release.request_release(connection, by=rest_api.get_actor(request))
     connection.refresh_from_db()
     return Status(201, ConnectionResponse.from_model(connection))
+
+
+def _get_active_connection(request: Request, connection_id: str) -> Connection:
+    return rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=connection_id)
 
 
 def _get_aliased_settings(connection: Connection) -> dict[str, str]:

@@ -100,15 +100,13 @@ class ProviderResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_provider(cls, provider: Provider) -> Self:
+        documented_settings = [replace(field, name=field.alias or field.name) for field in provider.settings]
         return cls(
             slug=provider.slug,
             name=provider.name,
             default_base_url=provider.default_base_url,
             roles=list(provider.roles),
-            settings=[
-                ProviderField.model_validate(replace(field, name=field.alias or field.name))
-                for field in provider.settings
-            ],
+            settings=[ProviderField.model_validate(field) for field in documented_settings],
             credentials=[ProviderField.model_validate(field) for field in provider.credentials],
             actions=[ProviderAction.from_declaration(action) for action in provider.actions],
             checks=[ProviderCheck.from_declaration(check) for check in provider.checks],

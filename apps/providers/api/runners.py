@@ -76,7 +76,7 @@ class RunnerResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, runner: Runner, viewer: Principal) -> Self:
-        """Needs the active connections to be prefetched."""
+        """Serialize a runner for the viewer. Its active connections must be prefetched."""
         sees_all = permissions.sees_all_services(viewer)
         targets = [RunnerTarget.model_validate(target) for target in summaries.list_targets(runner)]
         return cls(
@@ -191,7 +191,8 @@ def get_runner(request: Request, id: str) -> RunnerResponse:
 def change_runner(request: Request, id: str, body: RunnerChange) -> ChangedRunnerResponse:
     """Adding environments to an enrolled runner may need a second user's approval; see `waits_for`."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    runner = lifecycle.update_runner(_find_runner(request, id), by=rest_api.get_actor(request), **body.model_dump())
+    runner = _find_runner(request, id)
+    runner = lifecycle.update_runner(runner, by=rest_api.get_actor(request), **body.model_dump())
     fields = dict(_load_runner(request, id))
     return ChangedRunnerResponse(**fields, waits_for=rest_api.PendingChangeSummary.list_for(runner))
 
@@ -200,7 +201,8 @@ def change_runner(request: Request, id: str, body: RunnerChange) -> ChangedRunne
 def list_runner_jobs(request: Request, id: str, listing: Query[rest_api.Listing]) -> rest_api.Page[RunnerJobResponse]:
     """Newest first, without reads or output. Empty for a user who cannot see every service."""
     permissions.may_see(request.actor).raise_if_denied()
-    jobs = summaries.get_visible_jobs().filter(runner=_find_runner(request, id)).select_related("runner")
+    runner = _find_runner(request, id)
+    jobs = summaries.get_visible_jobs().filter(runner=runner).select_related("runner")
     jobs = jobs.defer("output") if permissions.sees_all_services(request.actor) else jobs.none()
     now = timezone.now()
     return rest_api.paginate(
@@ -241,5 +243,6 @@ def _load_runner(request: Request, runner_id: str) -> RunnerResponse:
 
 
 def _build_enrolment_response(request: Request, runner: Runner, token: str) -> HttpResponse:
-    response = RunnerEnrolmentResponse(**dict(_load_runner(request, str(runner.pk))), enrolment_token=token)
+    fields = dict(_load_runner(request, str(runner.pk)))
+    response = RunnerEnrolmentResponse(**fields, enrolment_token=token)
     return rest_api.created_with_secret(response, one_time_field="enrolment_token")

@@ -30,18 +30,25 @@ class LegacyModuleImporter(MetaPathFinder, Loader):
     def find_spec(
         self, fullname: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        return ModuleSpec(fullname, self, is_package=fullname in LEGACY_PACKAGES) if fullname in MODULES else None
+        if fullname not in MODULES:
+            return None
+        return ModuleSpec(fullname, self, is_package=fullname in LEGACY_PACKAGES)
 
     def exec_module(self, module: ModuleType) -> None:
+        """Fill a legacy module with its successor's public members, under both their current and old names."""
         if module.__name__ in LEGACY_PACKAGES:
             return  # its only attributes are the legacy submodules, which the import system sets
         _patch_classes()
         successor = import_module(MODULES[module.__name__])
         namespace = {name: value for name, value in vars(successor).items() if not name.startswith("_")}
         for name, value in namespace.items():
-            if keywords := KEYWORDS.get(f"{successor.__name__}:{name}"):
-                namespace[name] = value if inspect.isclass(value) else _accept_old_keywords(value, keywords)
-        vars(module).update(namespace, **{old: namespace[new] for old, new in NAMES.get(module.__name__, {}).items()})
+            keywords = KEYWORDS.get(f"{successor.__name__}:{name}")
+            if keywords and not inspect.isclass(value):  # classes were patched in place above
+                namespace[name] = _accept_old_keywords(value, keywords)
+        vars(module).update(namespace)
+
+        for old_name, new_name in NAMES.get(module.__name__, {}).items():
+            setattr(module, old_name, namespace[new_name])
 
 
 def install() -> None:
@@ -56,35 +63,53 @@ def _patch_classes() -> None:
     Instances cross between the portal and a plugin in both directions, so subclasses or proxies would not do.
     """
     for target, keywords in KEYWORDS.items():
-        module_name, _, qualified_name = target.partition(":")
-        class_name, _, method = qualified_name.partition(".")
-        owner = getattr(import_module(module_name), class_name)
-        if inspect.isclass(owner):
-            method = method or "__init__"
-            original = inspect.getattr_static(owner, method)
-            if isinstance(original, classmethod | staticmethod):
-                setattr(owner, method, type(original)(_accept_old_keywords(original.__func__, keywords)))
-            else:
-                setattr(owner, method, _accept_old_keywords(original, keywords))
+        _patch_method_keywords(target, keywords)
     for target, members in MEMBERS.items():
         owner = resolve_name(target)
         for old, new in members.items():
             setattr(owner, old, _build_member_alias(owner, old, new))
-        _honour_old_overrides(owner, members | CAPABILITY_METHODS if owner.__name__ == "Provider" else members)
+        overridable_members = dict(members)
+        if owner.__name__ == "Provider":  # its subclasses also implement the capability protocols
+            overridable_members.update(CAPABILITY_METHODS)
+        _honour_old_overrides(owner, overridable_members)
+
+
+def _patch_method_keywords(target: str, keywords: Mapping[str, str]) -> None:
+    """Make `module:Class.method`, or the constructor of `module:Class`, accept its old keyword names."""
+    module_name, _, qualified_name = target.partition(":")
+    class_name, _, method_name = qualified_name.partition(".")
+    owner = getattr(import_module(module_name), class_name)
+    if not inspect.isclass(owner):
+        return  # plain functions are wrapped when their legacy module is built
+
+    method_name = method_name or "__init__"
+    original = inspect.getattr_static(owner, method_name)
+    if isinstance(original, classmethod | staticmethod):
+        decorator = type(original)
+        wrapper = _accept_old_keywords(original.__func__, keywords)
+        setattr(owner, method_name, decorator(wrapper))
+    else:
+        setattr(owner, method_name, _accept_old_keywords(original, keywords))
 
 
 def _build_member_alias(owner: type, old: str, new: str) -> object:
+    """Return a class attribute that makes the member `new` available under the name `old`."""
     member = inspect.getattr_static(owner, new, None)
     if isinstance(member, classmethod | staticmethod):
         return member
-    if not inspect.isfunction(member) or new in getattr(owner, "__dataclass_fields__", ()):
+    is_dataclass_field = new in getattr(owner, "__dataclass_fields__", ())
+    if not inspect.isfunction(member) or is_dataclass_field:
         return property(attrgetter(new))
 
     @functools.wraps(member)
     def forward(self: object, *args: object, **kwargs: object) -> object:
-        # Dispatch to the portal's own subclasses, but skip a plugin's override: that is the caller, through super().
-        overrides = (vars(cls)[new] for cls in type(self).__mro__ if new in vars(cls) and old not in vars(cls))
-        return next(overrides, member)(self, *args, **kwargs)
+        # Call the nearest override of the new name. Skip a class that also defines the old name: that is a plugin's
+        # override calling this alias through super(), and calling it again would recurse.
+        for cls in type(self).__mro__:
+            attributes = vars(cls)
+            if new in attributes and old not in attributes:
+                return attributes[new](self, *args, **kwargs)
+        return member(self, *args, **kwargs)
 
     return forward
 
@@ -92,14 +117,14 @@ def _build_member_alias(owner: type, old: str, new: str) -> object:
 def _honour_old_overrides(owner: Any, members: Mapping[str, str]) -> None:
     """Make a method that a subclass defines under its old name available under the new name, which the portal calls."""
 
-    own_hook = vars(owner).get("__init_subclass__")
+    original_hook = vars(owner).get("__init_subclass__")
 
     def init_subclass(cls: type, **kwargs: object) -> None:
         for old, new in members.items():
             if old in vars(cls) and new not in vars(cls):
                 setattr(cls, new, vars(cls)[old])
-        if own_hook:
-            own_hook.__func__(cls, **kwargs)
+        if original_hook:
+            original_hook.__func__(cls, **kwargs)  # unwrap the classmethod to call it for the subclass
         else:
             super(owner, cls).__init_subclass__(**kwargs)
 

@@ -30,8 +30,11 @@ class RequestsResponse:
     """The subset of the `requests.Response` interface that allauth uses."""
 
     def __init__(self, response: http_client.Response) -> None:
-        self.status_code, self.headers, self.content = response.status, response.headers, response.body
-        self.json, self._name = response.json, response.name
+        self.status_code = response.status
+        self.headers = response.headers
+        self.content = response.body
+        self.json = response.json
+        self._name = response.name
 
     @property
     def text(self) -> str:
@@ -70,9 +73,9 @@ class RequestsSession:
         if auth is not None:
             client_credentials = f"{auth.username}:{auth.password}".encode()
             request_headers["Authorization"] = "Basic " + base64.b64encode(client_credentials).decode()
-        return self._send(
-            method, f"{url}?{urlencode(params)}" if params else url, request_headers, urlencode(data or {}).encode()
-        )
+        full_url = f"{url}?{urlencode(params)}" if params else url
+        body = urlencode(data or {}).encode()
+        return self._send(method, full_url, request_headers, body)
 
     def _send(self, method: str, url: str, headers: dict[str, str], body: bytes = b"") -> RequestsResponse:
         secrets = (single_sign_on.get_config().client_secret,)

@@ -23,31 +23,41 @@ RUNNER_CREDENTIAL_KIND = "runner token"
 
 
 def list_ambient_credentials(connection: Connection) -> tuple[Account, ...]:
-    """Return the connection's ambient credentials. Makes no network calls."""
+    """Return the credentials that the connection can use without a stored secret, such as roles and runner tokens.
+
+    Makes no network calls.
+    """
     provider = registry.get_provider(connection.provider)
     access = credentials.build_config(connection, credentials.read_credentials_or_empty(connection))
     runner = connection.runner if provider.runner_kind == JobKind.HTTP else None
     try:
         identities = provider.list_ambient_credentials(access)
         urls = provider.list_runner_token_urls(access) if runner else ()
-    except Exception:  # approval rules rely on this and must hold for any user input
+    except Exception:  # approval rules need a conservative answer even if user input breaks the adapter
         logger.exception("Could not determine the credentials of connection %s; assuming shared ones.", connection.pk)
-        identities, urls = (Account.from_names(f"{provider.name} credential"),), (connection.base_url,)
-    return (*identities, *_list_runner_tokens(runner, urls)) if runner and urls else identities
+        identities = (Account.from_names(f"{provider.name} credential"),)
+        urls = (connection.base_url,)
+    if runner and urls:
+        return (*identities, *_list_runner_tokens(runner, urls))
+    return identities
 
 
 def _list_runner_tokens(runner: Runner, urls: Sequence[str]) -> list[Account]:
-    """Return the token of each `[http.NAME]` table that lists one of the URLs' hosts."""
+    """Return the token of each `[http.NAME]` table in the runner's configuration that lists a host of the URLs."""
     if runner.last_seen_at is None:  # it has not reported its tables since it enrolled, so any may have a token
         return [Account.from_names(RUNNER_CREDENTIAL_KIND, table=str(runner.pk))]
     endpoints = []
     for url in urls:
-        origin = "/".join(url.split("/")[:3]).lower()
+        origin = "/".join(url.split("/")[:3]).lower()  # scheme://host:port
         with suppress(InvalidMessageError):  # the runner is never sent such a URL
             endpoints.append(str(parse_url(origin).endpoint))
-    return [
-        Account.from_names(RUNNER_CREDENTIAL_KIND, table=f"{runner.pk} {name}")
-        for name, table in sorted(runner.inventory.get(JobKind.HTTP, {}).items())
-        if table.get("has_token") and isinstance(table.get("hosts"), list)
-        if any(endpoint in table["hosts"] for endpoint in endpoints)
-    ]
+
+    tokens = []
+    http_tables = runner.inventory.get(JobKind.HTTP, {})
+    for name, table in sorted(http_tables.items()):
+        hosts = table.get("hosts")
+        if not table.get("has_token") or not isinstance(hosts, list):
+            continue
+        if any(endpoint in hosts for endpoint in endpoints):
+            tokens.append(Account.from_names(RUNNER_CREDENTIAL_KIND, table=f"{runner.pk} {name}"))
+    return tokens

@@ -20,6 +20,7 @@ def _post_anchor(url: str, body: bytes) -> None:
     """Post one anchor. Raises unless the response is 2xx; the error names only the host, not the full URL."""
     parts = urlsplit(url)
     name = f"Webhook {parts.hostname}"
+    # The path and query may contain a token, so redact them unless they are trivial, such as "/".
     secrets = tuple(url_part for url_part in (parts.path, parts.query) if len(url_part) > 1)
     headers = {"Content-Type": "application/json"}
     try:

@@ -21,4 +21,5 @@ def build_manifest(connection: Connection) -> AppManifest | None:
     if not isinstance(provider, SupportsAppManifest):
         return None
     uses_socket = isinstance(provider, SupportsSocketEvents) and listeners.is_socket_configured(connection)
-    return provider.build_app_manifest("" if uses_socket else webhooks.get_webhook_url(connection))
+    webhook_url = "" if uses_socket else webhooks.get_webhook_url(connection)
+    return provider.build_app_manifest(webhook_url)

@@ -73,7 +73,7 @@ def ensure_checked(connection: Connection, *, since: datetime) -> Connection:
         connection = _reload(connection)
         if _is_checked_since(connection, since):
             return connection
-        release_connection()
+        release_connection()  # do not hold a database connection while waiting for the provider
         try:
             findings = run_provider_check(connection)
         except Exception as error:  # a bug in one adapter must not hide the state of the other connections
@@ -93,18 +93,24 @@ def save_findings(
     A routine check that confirms the previous one records no event.
     """
     stored = serialize_findings(findings, previous=connection.findings)
+    # Findings can change which account the connection targets, unless a routine check reports the same names.
     has_same_target = is_routine and list_names(stored) == list_names(connection.findings)
-    with nullcontext() if has_same_target else track_change(connection):
+    change_tracking = nullcontext() if has_same_target else track_change(connection)
+    with change_tracking:
         locked_connection = Connection.objects.select_for_update(no_key=True).get(pk=connection.pk)
-        is_overtaken = is_routine and locked_connection.checked_at != connection.checked_at
-        if locked_connection.version != connection.version or is_overtaken:
+        if locked_connection.version != connection.version:
             return None
+        if is_routine and locked_connection.checked_at != connection.checked_at:
+            return None  # another check finished in the meantime
+
         has_same_errors = _get_error_kinds(stored) == _get_error_kinds(locked_connection.findings)
         locked_connection.findings = stored
         locked_connection.check_ok = not any(finding.level == "error" for finding in findings)
         locked_connection.checked_at = timezone.now()
         locked_connection.save(update_fields=["findings", "check_ok", "checked_at"])
-        if not (is_routine and has_same_errors):
+
+        confirms_previous_check = is_routine and has_same_errors
+        if not confirms_previous_check:
             result = _summarize_findings(findings)
             record_event(events.CHECKED, locked_connection, by=by, name=locked_connection.name, result=result)
         return locked_connection
@@ -126,7 +132,8 @@ def _summarize_findings(findings: Sequence[Finding]) -> str:
     errors = [finding.message for finding in findings if finding.level == "error"]
     if errors:
         return f"failed ({errors[0].rstrip('.')})"
-    warning_count = sum(finding.level == "warning" for finding in findings)
-    if not warning_count:
+    warnings = [finding for finding in findings if finding.level == "warning"]
+    if not warnings:
         return "passed"
-    return f"passed with {warning_count} {'warning' if warning_count == 1 else 'warnings'}"
+    noun = "warning" if len(warnings) == 1 else "warnings"
+    return f"passed with {len(warnings)} {noun}"

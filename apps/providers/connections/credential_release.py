@@ -81,13 +81,16 @@ def handle_move(connection: Connection, *, by: Actor) -> None:
     differences = destinations.list_differences(connection, credentials)
     if not differences:
         return
+
+    is_released = False
     try:
         with transaction.atomic():
             permissions.may_connect(by).raise_if_denied()  # the issuer of an enrolment token may have left since
-            is_released = request_second_approval(_build_change(connection, credentials), by=by) is None
-    except ApplicationError as error:  # the page offers `request_release`, which shows this error
+            pending_change = request_second_approval(_build_change(connection, credentials), by=by)
+        is_released = pending_change is None  # there is no second user to ask
+    except ApplicationError as error:  # the user sees this error if they request the release on the connection's page
         logger.info("Could not request the release of the credentials of connection %s: %s", connection.pk, error.code)
-        is_released = False
+
     if is_released:
         bind(connection, destinations.get_current(connection, credentials))
     else:
@@ -96,17 +99,20 @@ def handle_move(connection: Connection, *, by: Actor) -> None:
 
 
 def handle_enrolment(connection: Connection, *, by: Actor) -> None:
-    """React to the enrolment of the connection's runner with a token that `by` issued."""
+    """Rebind or withhold the connection's secrets after its runner enrolled with a token that `by` issued."""
     credentials = read_credentials_or_empty(connection)
     bound = destinations.get_bound(connection)
     current = destinations.get_current(connection, credentials)
     is_first_enrolment = bound.runner_id == current.runner_id and bound.enrolled_at is None
-    if is_first_enrolment and bound.token_issuer_id == (str(by.pk) if by.pk else None):
+    actor_id = str(by.pk) if by.pk else None
+    if is_first_enrolment and bound.token_issuer_id == actor_id:
         # The secrets were entered for the machine that this user was about to enrol.
         bind(connection, replace(bound, enrolled_at=current.enrolled_at, token_issuer_id=None))
-    if all(difference.is_enrolment for difference in destinations.list_differences(connection, credentials)):
+
+    differences = destinations.list_differences(connection, credentials)
+    if all(difference.is_enrolment for difference in differences):
         handle_move(connection, by=by)
-    else:  # issuing a token must not count as consent to someone else's move
+    else:  # the destination also changed otherwise, and issuing a token must not count as consent to that
         withdraw_requests(connection, by=by, reason="the connection's runner was enrolled")
 
 
@@ -118,18 +124,23 @@ def exposes_portal_identity(
     Anyone can enter such credentials, as they contain no secret. Only cluster tokens are affected: other adapters
     refuse to use the portal's identity with a custom URL or a runner.
     """
+    if not access.may_use_portal_identity or not access.credentials:
+        return False
     has_custom_destination = bool(access.base_url or runner_id)
-    if not (access.may_use_portal_identity and access.credentials and has_custom_destination):
+    if not has_custom_destination:
         return False
     if provider.signs_in_as_portal(access) or not provider.list_ambient_credentials(access):
         return False
+
+    # The destination is approved if a connection may already send the same credentials to it.
     same_destination = Connection.objects.filter(
         organisation_id=organisation_id, provider=provider.slug, base_url=access.base_url, runner_id=runner_id
     )
-    return not any(
+    is_approved = any(
         read_credentials_or_empty(other) == access.credentials and not get_withheld_reason(other)
         for other in same_destination
     )
+    return not is_approved
 
 
 def withhold(connection: Connection, credentials: Mapping[str, object], *, by: Actor) -> None:
@@ -151,26 +162,31 @@ def withdraw_requests(connection: Connection, *, by: Actor, reason: str) -> None
 
 
 def _release(connection: Connection, credentials: Mapping[str, object], by: Actor) -> None:
+    """Bind withheld credentials to the current destination, and clear the outdated connection check."""
     differences = destinations.list_differences(connection, credentials)
     if not differences:
         return
     bind(connection, destinations.get_current(connection, credentials))
-    connection.checked_at, connection.check_ok, connection.findings = None, None, []
+    connection.checked_at = None
+    connection.check_ok = None
+    connection.findings = []
     connection.save(update_fields=["checked_at", "check_ok", "findings"])
     changes = destinations.join_labels(differences)
     record_event(events.CREDENTIALS_RELEASED, connection, by=by, name=connection.name, changes=changes)
 
 
 def _build_change(connection: Connection, credentials: Mapping[str, object]) -> SensitiveChange:
+    """Describe the release of the credentials for a second user to approve."""
     differences = destinations.list_differences(connection, credentials)
     # Each difference gets an equal share, so that a long one cannot push another out of the approver's view.
     max_length = MAX_DETAIL_LENGTH // len(differences) - len("; ")
     lines = [Truncator(f"{difference.label}: {difference.value}").chars(max_length) for difference in differences]
+    destination = destinations.get_current(connection, credentials)
     return SensitiveChange(
         RELEASE_ACTION,
         connection,
         f"Send the stored credentials for “{connection}” to a new destination",
-        {"connection": str(connection.pk), "destination": destinations.get_current(connection, credentials).as_json()},
+        {"connection": str(connection.pk), "destination": destination.as_json()},
         frozenset({APPROVE}),
         detail="; ".join(lines),
     )

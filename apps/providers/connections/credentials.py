@@ -96,7 +96,7 @@ def load_config(connection: Connection) -> ConnectionConfig:
     _require_bound_destination(connection, credentials)
     config = build_config(connection, credentials)
     if config.runner and destinations.list_secret_names(connection, credentials):
-        # The caller may keep the configuration while another machine enrols as the runner.
+        # Mark the channel as carrying secrets, because another machine may enrol as the runner while it is in use.
         return replace(config, runner=DatabaseChannel(connection, has_secrets=True))
     return config
 

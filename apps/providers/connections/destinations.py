@@ -68,8 +68,11 @@ def list_secret_names(connection: Connection, credentials: Mapping[str, object])
 
 def get_current(connection: Connection, credentials: Mapping[str, object]) -> Destination:
     """Return the destination that the connection's configuration points to. Loads its runner."""
-    provider, runner = registry.get_provider(connection.provider), connection.runner
-    issuer_id = runner.token_issued_by_id if runner and runner.enrolled_at is None else None
+    provider = registry.get_provider(connection.provider)
+    runner = connection.runner
+    issuer_id = None
+    if runner and runner.enrolled_at is None:  # the token's issuer matters only until the runner enrols
+        issuer_id = runner.token_issued_by_id
     return Destination(
         url=_resolve_url(provider, connection.base_url, connection.settings),
         settings=_select_settings(provider, connection.settings),
@@ -84,7 +87,8 @@ def get_bound(connection: Connection) -> Destination:
     """Return the destination that the stored credentials were entered or approved for."""
     provider = registry.get_provider(connection.provider)
     stored = connection.credentials_destination or {}
-    settings, enrolled_at = stored.get("settings", {}), stored.get("enrolled_at")
+    settings = stored.get("settings", {})
+    enrolled_at = stored.get("enrolled_at")
     return Destination(
         url=_resolve_url(provider, stored.get("base_url", ""), settings),
         settings=_select_settings(provider, settings),
@@ -96,11 +100,16 @@ def get_bound(connection: Connection) -> Destination:
 
 
 def list_differences(connection: Connection, credentials: Mapping[str, object]) -> list[Difference]:
-    """Return why the connection's secrets must be withheld. Empty if it has none, or has not moved."""
+    """Return how the current destination differs from the one that the secrets were entered for.
+
+    Any difference means that the secrets must be withheld. The list is empty if the connection has no secrets.
+    """
     if not list_secret_names(connection, credentials):
         return []
     provider = registry.get_provider(connection.provider)
-    bound, current = get_bound(connection), get_current(connection, credentials)
+    bound = get_bound(connection)
+    current = get_current(connection, credentials)
+
     differences = []
     if bound.url != current.url:
         differences.append(Difference("URL", current.url or "default", bound.url or "default"))
@@ -109,13 +118,18 @@ def list_differences(connection: Connection, credentials: Mapping[str, object]) 
     elif connection.runner and bound.enrolled_at != current.enrolled_at:
         host = f"{connection.runner.hostname} (enrolled as “{connection.runner}”)"
         differences.append(Difference("Runner host", host, is_enrolment=True))
+
     for field in provider.settings:
-        value, previous_value = current.settings.get(field.name), bound.settings.get(field.name)
+        value = current.settings.get(field.name)
+        previous_value = bound.settings.get(field.name)
         if value != previous_value:
             differences.append(Difference(field.label, str(value or "not set"), str(previous_value or "not set")))
+
+    if bound.fingerprints is None:  # none were recorded, so there is nothing to compare
+        return differences
     fingerprints = _fingerprint_credentials(provider, credentials)
     for field in provider.credentials:
-        if bound.fingerprints is not None and bound.fingerprints.get(field.name) != fingerprints.get(field.name):
+        if bound.fingerprints.get(field.name) != fingerprints.get(field.name):
             differences.append(Difference(field.label, "replaced" if field.name in credentials else "removed"))
     return differences
 
@@ -132,7 +146,8 @@ def _resolve_url(provider: Provider, base_url: str, settings: Mapping[str, Any])
         parts = urlsplit(url.rstrip("/"))
     except ValueError:  # a setting in the default URL can contain anything
         return url
-    netloc = parts.netloc.lower().removesuffix(DEFAULT_PORT_SUFFIXES.get(parts.scheme, ""))
+    default_port = DEFAULT_PORT_SUFFIXES.get(parts.scheme, "")
+    netloc = parts.netloc.lower().removesuffix(default_port)
     return parts._replace(netloc=netloc).geturl()
 
 
@@ -142,8 +157,10 @@ def _select_settings(provider: Provider, settings: Mapping[str, object]) -> dict
 
 
 def _fingerprint_credentials(provider: Provider, credentials: Mapping[str, object]) -> dict[str, str]:
-    return {
-        field.name: hashlib.sha256(json.dumps(credentials[field.name], sort_keys=True).encode()).hexdigest()
-        for field in provider.credentials
-        if field.is_destination and field.name in credentials
-    }
+    """Return a digest of each credential that is part of the destination, such as a CA certificate."""
+    fingerprints = {}
+    for field in provider.credentials:
+        if field.is_destination and field.name in credentials:
+            canonical_json = json.dumps(credentials[field.name], sort_keys=True)
+            fingerprints[field.name] = hashlib.sha256(canonical_json.encode()).hexdigest()
+    return fingerprints

@@ -49,15 +49,17 @@ def preview(
     permissions.may_connect(by).raise_if_denied()
     mapper = require_field_mapping(connection)
     declared_settings = registry.get_provider(connection.provider).settings
-    settings = validate.clean_fields(
-        declared_settings, connection.settings if settings is None else settings, "settings"
-    )
+    raw_settings = connection.settings if settings is None else settings
+    settings = validate.clean_fields(declared_settings, raw_settings, "settings")
+
     if sample is None:
-        if (receipt := find_last_delivery(connection)) is None:
+        receipt = find_last_delivery(connection)
+        if receipt is None:
             raise InvalidInputError("This connection has no delivery yet. Provide a sample.", field="sample")
         sample = bytes(receipt.body)
+    scheme = webhooks.get_scheme_or_fallback(connection.provider)
     try:
-        payload = webhooks.parse_payload(webhooks.get_scheme_or_fallback(connection.provider), {}, sample)
+        payload = webhooks.parse_payload(scheme, {}, sample)
     except webhooks.InvalidPayloadError as error:
         raise InvalidInputError(str(error), field="sample") from None
     return MappingPreview(mapper.map_payload(payload, settings), mapper.list_fields(payload))

@@ -35,10 +35,13 @@ def serialize_findings(findings: Sequence[Finding], *, previous: StoredFindings)
     first_error = next((finding for finding in stored if finding["level"] == "error"), None)
     if first_error is None:
         return stored
-    if not list_names(stored) and (names := list_names(previous)):
-        first_error["previous_names"] = names
-    if not get_expiry(stored) and (expires_at := get_expiry(previous)):
-        first_error["expires_at"] = expires_at.isoformat()
+    previous_names = list_names(previous)
+    if previous_names and not list_names(stored):
+        first_error["previous_names"] = previous_names
+    if not get_expiry(stored):
+        previous_expiry = get_expiry(previous)
+        if previous_expiry:
+            first_error["expires_at"] = previous_expiry.isoformat()
     return stored
 
 
@@ -59,7 +62,7 @@ def parse_findings(stored: StoredFindings) -> list[Finding]:
 
 
 def list_names(stored: StoredFindings) -> list[Mapping[str, str]]:
-    """Return the provider's identifications of the target account."""
+    """Return the provider's identifications of the target account, falling back to those of an earlier check."""
     current_names: list[Mapping[str, str]] = [finding["names"] for finding in stored if finding.get("names")]
     return current_names or [names for finding in stored for names in finding.get("previous_names", ())]
 
