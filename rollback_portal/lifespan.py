@@ -42,10 +42,12 @@ async def handle_lifespan(
     await receive()  # lifespan.startup
     key_check = loop.run_in_executor(None, _get_startup_error)
     await asyncio.wait([key_check], timeout=KEY_CHECK_TIMEOUT_SECONDS)
-    if key_check.done() and (error_message := key_check.result()):
+    # Start anyway if the check times out, so that a hung Postgres does not block the liveness probe.
+    error_message = key_check.result() if key_check.done() else ""
+    if error_message:
         await send({"type": "lifespan.startup.failed", "message": error_message})
         return
-    if threading.current_thread() is threading.main_thread():
+    if threading.current_thread() is threading.main_thread():  # only the main thread can set signal handlers
         _install_signal_handlers(loop)
     await send({"type": "lifespan.startup.complete"})
     await receive()  # lifespan.shutdown
@@ -79,8 +81,10 @@ def _handle_shutdown_signal(
     number: int,
     frame: FrameType | None,
 ) -> None:
+    """Mark the process as stopping, schedule the end of open streams and long polls, then call the server's handler."""
     if not _shutting_down.is_set():
         _shutting_down.set()
+        # The process keeps serving for this long, so that a load balancer can notice that it is stopping.
         lame_duck_seconds = float(os.environ.get("UVICORN_TIMEOUT_LAME_DUCK") or 0)
         loop.call_soon_threadsafe(loop.call_later, lame_duck_seconds, close_all_streams)
         loop.call_soon_threadsafe(loop.call_later, lame_duck_seconds, end_long_polls)

@@ -86,9 +86,11 @@ def build_menu(person: Person, path: str) -> list[NavLink]:
     current_section = find_section(path)
     menu: list[NavLink] = []
     for title, pages in SECTIONS.items():
+        # A section's keyboard shortcut is the first letter of its title that is still free.
         used_keys = {section.key for section in menu}
         key = next(letter for letter in title.lower() if letter not in used_keys)
-        menu.append(NavLink(title, with_base_path(pages[0].url), current=title == current_section, key=key))
+        landing_url = with_base_path(pages[0].url)
+        menu.append(NavLink(title, landing_url, current=title == current_section, key=key))
     return menu
 
 
@@ -114,11 +116,14 @@ def may_open(viewer: Principal, page: MenuItem) -> bool:
 
 def find_section(path: str) -> str:
     """Return the title of the section that has the longest prefix of `path`, or an empty string."""
-    matches = [
-        (len(prefix), title)
-        for title, pages in SECTIONS.items()
-        for page in pages
-        for prefix in (page.url, *page.other_prefixes)
-        if path == prefix or (prefix != "/" and path.startswith(prefix))
-    ]
-    return max(matches, default=(0, ""))[1]
+    section_by_prefix = {}
+    for title, pages in SECTIONS.items():
+        for page in pages:
+            for prefix in (page.url, *page.other_prefixes):
+                is_subpage = prefix != "/" and path.startswith(prefix)
+                if path == prefix or is_subpage:
+                    section_by_prefix[prefix] = title
+    if not section_by_prefix:
+        return ""
+    longest_prefix = max(section_by_prefix, key=len)
+    return section_by_prefix[longest_prefix]

@@ -70,17 +70,22 @@ class PortalCollector(Collector):
     def collect(self) -> Iterator[Metric]:
         """Yield the metrics. Runs about twenty queries, each over open or active rows only."""
         yield _build_labelled_gauge("portal_info", "Running portal version.", ["version"], {VERSION: 1})
-        if (free_space := disk.get_free_bytes()) is not None:
+        free_space = disk.get_free_bytes()
+        if free_space is not None:
             yield GaugeMetricFamily(
                 "portal_disk_free_bytes", "Free disk space in this machine's data directory.", free_space
             )
         yield from server_errors.SERVER_ERRORS.collect()
         yield from server_errors.WRITE_ERRORS.collect()
+
         report = check_health()
-        blockers = dict.fromkeys(report.list_blockers(), 1.0)
-        yield GaugeMetricFamily("portal_ready", "Whether an approved rollback could run.", int(not blockers))
-        yield _build_labelled_gauge("portal_blocker", "A reason why rollbacks cannot run.", ["reason"], blockers)
-        is_database_up, database_metrics = report.database != "down", []
+        blockers = report.list_blockers()
+        yield GaugeMetricFamily("portal_ready", "Whether an approved rollback could run.", 0 if blockers else 1)
+        blocker_samples = dict.fromkeys(blockers, 1.0)
+        yield _build_labelled_gauge("portal_blocker", "A reason why rollbacks cannot run.", ["reason"], blocker_samples)
+
+        is_database_up = report.database != "down"
+        database_metrics: list[Metric] = []
         if report.engine:
             yield from _collect_engine_gauges(report.engine)
             try:
@@ -99,12 +104,14 @@ class PortalCollector(Collector):
 def _collect_engine_gauges(engine: EngineStatus) -> Iterator[Metric]:
     yield GaugeMetricFamily("portal_workers", "Number of live workers.", len(engine.workers))
     yield GaugeMetricFamily("portal_healthy_workers", "Workers that pass the self-test.", engine.healthy_worker_count)
-    if (age_seconds := engine.self_test_age_seconds) is not None:
+    age_seconds = engine.self_test_age_seconds
+    if age_seconds is not None:
         yield GaugeMetricFamily("portal_self_test_age_seconds", "Age of the latest passed self-test.", age_seconds)
     freeze_counts: dict[str, float] = {"restore": engine.restore_freeze_count, "user": engine.user_freeze_count}
     yield _build_labelled_gauge("portal_rollback_freezes", "Active rollback freezes.", ["cause"], freeze_counts)
     failure_counts: dict[str, float] = {task.name: 0 for task in PERIODIC_TASKS}
-    failure_counts |= {task.name: task.failure_count for task in task_health.list_failing_tasks(engine.workers)}
+    for failing_task in task_health.list_failing_tasks(engine.workers):
+        failure_counts[failing_task.name] = failing_task.failure_count
     failures_help = "Items that a periodic task keeps failing on. A failure of the whole task counts as one."
     yield _build_labelled_gauge("portal_periodic_task_failures", failures_help, ["task"], failure_counts)
 
@@ -117,12 +124,29 @@ def _collect_database_metrics() -> Iterator[Metric]:
     yield from _collect_readiness_gauges(now)
     open_requests = ApprovalRequest.objects.filter(state=ApprovalState.OPEN)
     yield from _collect_backlog_gauges(
-        "portal_approval_requests", "Open approval requests", open_requests, "kind", "requested_at", now, "joint_id"
+        "portal_approval_requests",
+        "Open approval requests",
+        open_requests,
+        label="kind",
+        since="requested_at",
+        now=now,
+        parent_field="joint_id",
     )
-    notices = Notification.objects.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now)
+    due_notifications = Notification.objects.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now)
     yield from _collect_backlog_gauges(
-        "portal_messages", "Notifications due for delivery", notices, "state", "next_attempt_at", now
+        "portal_messages",
+        "Notifications due for delivery",
+        due_notifications,
+        label="state",
+        since="next_attempt_at",
+        now=now,
     )
+    yield from _collect_probe_gauges(now)
+    yield from _collect_audit_log_and_backup_gauges(now)
+
+
+def _collect_probe_gauges(now: datetime) -> Iterator[Metric]:
+    """Yield gauges for how far the synthetic checks are behind schedule."""
     oldest_probe_due_at = Probe.objects.filter(next_at__lt=now).aggregate(at=Min("next_at"))["at"]
     yield _build_age_gauge(
         "portal_probe_late_seconds", "Delay of the most overdue synthetic check.", oldest_probe_due_at, now
@@ -137,7 +161,10 @@ def _collect_database_metrics() -> Iterator[Metric]:
     )
     slowdown_help = "Highest ratio of actual to configured synthetic check interval (1 if all are on schedule)."
     yield GaugeMetricFamily("portal_probe_slowdown", slowdown_help, max(slowdowns, default=1.0))
-    with suppress(OSError):  # `doctor` reports it; omit the unknown metric
+
+
+def _collect_audit_log_and_backup_gauges(now: datetime) -> Iterator[Metric]:
+    with suppress(OSError):  # omit the metric if the anchor file is unreadable; `doctor` reports that
         unanchored_since = writer.find_oldest_unanchored_at()
         yield _build_age_gauge(
             "portal_record_unanchored_seconds", "Age of the oldest unanchored audit log entry.", unanchored_since, now
@@ -148,13 +175,13 @@ def _collect_database_metrics() -> Iterator[Metric]:
             "portal_backup_age_seconds", "Age of the latest backup created by the `backup` command.", backed_up_at, now
         )
     if report := daily_check.load_latest_report():
-        is_intact = int(not report.faults)
+        is_intact = 0 if report.faults else 1
         yield GaugeMetricFamily("portal_record_whole", "Whether the audit log passed its last verification.", is_intact)
 
 
 def _build_runner_gauge(now: datetime) -> Metric:
-    """The ID is a label because a revoked runner's name can be reused."""
-    labels = ["organisation", "runner", "runner_id"]
+    """Return a gauge that is 1 for each online runner in use, and 0 for the others in use."""
+    labels = ["organisation", "runner", "runner_id"]  # the ID too, because a revoked runner's name can be reused
     metric = GaugeMetricFamily("portal_runner_up", "Whether a runner that a connection uses is online.", labels=labels)
     for runner in get_runners_in_use().select_related("organisation").defer("inventory"):
         is_online = runner.get_state(now) == RunnerState.ONLINE
@@ -163,7 +190,10 @@ def _build_runner_gauge(now: datetime) -> Metric:
 
 
 def _collect_readiness_gauges(now: datetime) -> Iterator[Metric]:
-    """Every state has a series, so that a query can select one state without handling absent series."""
+    """Yield each active environment's readiness state and the age of its last check.
+
+    Every state has a series, so that a query can select one state without handling absent series.
+    """
     labels = ["organisation", "service", "environment", "production"]
     states = GaugeMetricFamily(
         "portal_rollback_readiness", "1 for the environment's current readiness state.", labels=[*labels, "state"]
@@ -179,23 +209,34 @@ def _collect_readiness_gauges(now: datetime) -> Iterator[Metric]:
         for state in ReadinessState.values:
             states.add_metric([*label_values, state], int(state == readiness.state))
         if readiness.checked_at:
-            ages.add_metric(label_values, max(0.0, (now - readiness.checked_at).total_seconds()))
+            age = now - readiness.checked_at
+            ages.add_metric(label_values, max(0.0, age.total_seconds()))
     yield states
     yield ages
 
 
 def _collect_rollback_gauges(now: datetime) -> Iterator[Metric]:
-    """A coordinated rollback counts once per state. Members that wait for an earlier stage are not a backlog."""
+    """Return the count and oldest age of unfinished rollbacks by state. A coordinated one counts once per state."""
     runs = Rollback.objects.filter(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL])
+    # Members of a started coordinated rollback that wait for an earlier stage are not a backlog.
     runs = runs.exclude(group__current_stage__gt=0, group__current_stage__lt=F("group_stage"))
     stage_starts = Event.objects.filter(
         incident=OuterRef("incident"),
         kind=group_events.STAGE_STARTED.name,
         subject_id=Cast(OuterRef("group_id"), CharField()),
     )
-    stage_started_at = Subquery(stage_starts.order_by("-pk").values("occurred_at")[:1])
-    since = Coalesce(stage_started_at, "approved_at", "proposed_at")  # exclude the time spent awaiting approval
-    return _collect_backlog_gauges("portal_rollbacks", "Unfinished rollbacks", runs, "state", since, now, "group_id")
+    latest_stage_started_at = Subquery(stage_starts.order_by("-pk").values("occurred_at")[:1])
+    # The age of an approved run excludes the time spent awaiting approval and earlier stages.
+    waiting_since = Coalesce(latest_stage_started_at, "approved_at", "proposed_at")
+    return _collect_backlog_gauges(
+        "portal_rollbacks",
+        "Unfinished rollbacks",
+        runs,
+        label="state",
+        since=waiting_since,
+        now=now,
+        parent_field="group_id",
+    )
 
 
 def _collect_backlog_gauges(
@@ -209,16 +250,21 @@ def _collect_backlog_gauges(
 ) -> Iterator[Metric]:
     """Yield the row count and the age of the oldest row, both grouped by `label`.
 
-    Rows that have the same `parent_field` count once.
+    `since` is the field or expression that a row's age is measured from. Rows with the same `parent_field` count once.
     """
-    count = (
-        Count(Coalesce(parent_field, "pk", output_field=UUIDField()), distinct=True) if parent_field else Count("pk")
-    )
-    groups = list(rows.order_by().values_list(label).annotate(count=count, oldest=Min(since)))
-    yield _build_labelled_gauge(
-        name, f"{help_text}.", [label], {label_value: count for label_value, count, _ in groups}
-    )
-    ages = {label_value: max(0.0, (now - oldest).total_seconds()) for label_value, _, oldest in groups}
+    if parent_field:
+        parent_or_own_id = Coalesce(parent_field, "pk", output_field=UUIDField())
+        count_expression = Count(parent_or_own_id, distinct=True)
+    else:
+        count_expression = Count("pk")
+    groups = rows.order_by().values_list(label).annotate(count=count_expression, oldest=Min(since))
+
+    counts: dict[str, float] = {}
+    ages: dict[str, float] = {}
+    for label_value, count, oldest_at in groups:
+        counts[label_value] = count
+        ages[label_value] = max(0.0, (now - oldest_at).total_seconds())
+    yield _build_labelled_gauge(name, f"{help_text}.", [label], counts)
     yield _build_labelled_gauge(f"{name}_oldest_seconds", f"{help_text}: age of the oldest in seconds.", [label], ages)
 
 

@@ -43,8 +43,10 @@ class LazyStateApps(StateApps):
         if model_name is None:
             app_label, model_name = app_label.split(".")
         self._render([(app_label, model_name.lower())])
+        if model := self.all_models[app_label].get(model_name.lower()):
+            return model
         # The fallback finds automatic many-to-many tables, which have no state of their own, or raises LookupError.
-        return self.all_models[app_label].get(model_name.lower()) or super().get_model(app_label, model_name)
+        return super().get_model(app_label, model_name)
 
     def get_app_config(self, app_label: str) -> AppConfig:
         """Render an app's models and return its config."""
@@ -64,9 +66,15 @@ class LazyStateApps(StateApps):
 
     def _render(self, keys: Iterable[ModelKey]) -> None:
         """Render these models, then the targets of their unresolved references."""
-        while states := [self._unrendered.pop(key) for key in list(keys) if key in self._unrendered]:
+        while True:
+            states = []
+            for key in list(keys):  # a copy, because `keys` may iterate over `_unrendered`
+                if key in self._unrendered:
+                    states.append(self._unrendered.pop(key))
+            if not states:
+                return
             super().render_multiple(states)
-            keys = self._pending_operations
+            keys = self._pending_operations  # Django keys this by the models that are referenced but not yet loaded
 
 
 class LazyProjectState(ProjectState):
@@ -79,8 +87,9 @@ class LazyProjectState(ProjectState):
 
     def clone(self) -> LazyProjectState:
         """Return a copy that shares the registry until either state changes."""
-        clone = LazyProjectState({key: state.clone() for key, state in self.models.items()}, self.real_apps)
-        if "apps" in vars(self):
+        model_states = {key: state.clone() for key, state in self.models.items()}
+        clone = LazyProjectState(model_states, self.real_apps)
+        if "apps" in vars(self):  # the cached registry has been built
             clone.apps = self.apps
         return clone
 

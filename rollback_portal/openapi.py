@@ -39,7 +39,9 @@ ERROR_RESPONSES = {
 
 def add_shared_definitions(document: dict[str, Any], api: NinjaAPI) -> None:
     """Add the error responses to every operation, and the Idempotency-Key header to those that accept it."""
-    document.setdefault("components", {}).setdefault("schemas", {})["Problem"] = PROBLEM_SCHEMA
+    components = document.setdefault("components", {})
+    schemas = components.setdefault("schemas", {})
+    schemas["Problem"] = PROBLEM_SCHEMA
     idempotent_ids = set(_list_idempotent_operation_ids(api))
     for methods in document["paths"].values():
         for operation in methods.values():

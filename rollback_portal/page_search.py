@@ -42,28 +42,41 @@ ACTIONS = (
 
 def search_actions(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
     """Find the actions that the viewer may perform."""
-    return [
-        SearchResult(action.title, with_base_path(action.url))
-        for action in (ACTIONS if query.terms else MAIN_ACTIONS)
-        if query.matches_text(f"{action.title} {action.keywords}") and action.permission_check(viewer)
-    ][:limit]
+    candidates = ACTIONS if query.terms else MAIN_ACTIONS
+    results = []
+    for action in candidates:
+        if query.matches_text(f"{action.title} {action.keywords}") and action.permission_check(viewer):
+            results.append(SearchResult(action.title, with_base_path(action.url)))
+    return results[:limit]
 
 
 def search_pages(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
     """Find the viewer's menu pages and personal pages. Matches in the title come first."""
-    pages = [
-        SearchResult(page.heading, with_base_path(page.url), detail="" if section == page.heading else section)
-        for section, section_pages in SECTIONS.items()
-        for page in section_pages
-        if may_open(viewer, page)
-    ]
+    title_matches = []
+    other_matches = []
+    for page in _list_pages(viewer):
+        if not query.matches_text(f"{page.title} {page.detail} {without_base_path(page.url)}"):
+            continue
+        if query.matches_text(page.title):
+            title_matches.append(page)
+        else:
+            other_matches.append(page)
+    matches = title_matches + other_matches
+    return matches[:limit]
+
+
+def _list_pages(viewer: Principal) -> list[SearchResult]:
+    """Return the menu pages that the viewer may open, followed by their personal pages."""
+    pages = []
+    for section, section_pages in SECTIONS.items():
+        for page in section_pages:
+            if may_open(viewer, page):
+                detail = "" if section == page.heading else section
+                pages.append(SearchResult(page.heading, with_base_path(page.url), detail=detail))
     if not can_see_internal(viewer):
         pages.append(SearchResult("Status", with_base_path("/")))
     pages.append(
         SearchResult("Profile", with_base_path("/profile/"), detail="Password, two-factor authentication and tokens")
     )
     pages.append(SearchResult("Notification settings", with_base_path("/profile/notifications/"), detail="Profile"))
-    matches = [
-        page for page in pages if query.matches_text(f"{page.title} {page.detail} {without_base_path(page.url)}")
-    ]
-    return sorted(matches, key=lambda page: not query.matches_text(page.title))[:limit]
+    return pages

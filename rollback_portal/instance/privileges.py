@@ -37,6 +37,7 @@ class DatabaseUser:
         if self.uid is None:
             return True
         try:
+            # Run the test in a subprocess as that user. The path is passed as $1, so it needs no quoting.
             process = subprocess.run(
                 ["/bin/sh", "-c", 'test -x "$1/."', "sh", str(path)], cwd="/", **self.get_popen_kwargs()
             )
@@ -53,8 +54,10 @@ def get_database_user(databases: Path) -> DatabaseUser:
     if os.geteuid() != 0:
         return DatabaseUser()
     cluster = databases / "postgres"
-    if cluster.exists() and (owner := cluster.stat()).st_uid != 0:
-        return DatabaseUser(owner.st_uid, owner.st_gid)
+    if cluster.exists():
+        cluster_stat = cluster.stat()
+        if cluster_stat.st_uid != 0:
+            return DatabaseUser(cluster_stat.st_uid, cluster_stat.st_gid)
     try:
         nobody = pwd.getpwnam("nobody")
     except KeyError:
@@ -79,14 +82,19 @@ def ensure_database_dir(databases: Path, user: DatabaseUser) -> Path:
         )
     if user.can_reach(databases.parent):
         databases.mkdir()
-        databases.chmod(0o711 if user.uid is not None else 0o700)
+        is_other_user = user.uid is not None
+        databases.chmod(0o711 if is_other_user else 0o700)  # another user must be able to traverse it
         return databases
+    return _create_external_database_dir(databases)
+
+
+def _create_external_database_dir(databases: Path) -> Path:
+    """Create and return a directory that any user can traverse, and make `databases` a symlink to it."""
+    data_dir_name = databases.parent.name.strip(".")
     try:
         EXTERNAL_DATABASES_ROOT.mkdir(parents=True, exist_ok=True)
         EXTERNAL_DATABASES_ROOT.chmod(0o711)
-        external_dir = Path(
-            tempfile.mkdtemp(prefix=f"{databases.parent.name.strip('.')}-", dir=EXTERNAL_DATABASES_ROOT)
-        )
+        external_dir = Path(tempfile.mkdtemp(prefix=f"{data_dir_name}-", dir=EXTERNAL_DATABASES_ROOT))
     except OSError:
         raise LauncherError(
             f"the database user cannot access {databases}, and {EXTERNAL_DATABASES_ROOT} is not writable. "
@@ -100,12 +108,14 @@ def ensure_database_dir(databases: Path, user: DatabaseUser) -> Path:
 
 def _claim_symlink_target(databases: Path) -> None:
     """Record this symlink as the owner of its target. Raises LauncherError if it is dangling or a copy."""
+    backlink = databases / BACKLINK_FILE  # holds the path of the owning symlink
     if not databases.exists():
         problem = f"points to {databases.readlink()}, which does not exist"
     elif is_copied_link(databases):
-        problem = f"points to the databases of {Path((databases / BACKLINK_FILE).read_text()).parent}"
+        original_link = Path(backlink.read_text())
+        problem = f"points to the databases of {original_link.parent}"
     else:
-        (databases / BACKLINK_FILE).write_text(str(databases))
+        backlink.write_text(str(databases))
         return
     raise LauncherError(
         f"the symlink {databases} {problem}. Nothing was started. If this data directory is a copy, copy it "
@@ -115,15 +125,15 @@ def _claim_symlink_target(databases: Path) -> None:
 
 def is_copied_link(databases: Path) -> bool:
     """Return True if `databases` links to a directory that another data directory's symlink already owns."""
-    backlink = databases / BACKLINK_FILE
+    backlink = databases / BACKLINK_FILE  # holds the path of the owning symlink
     if not databases.is_symlink() or not backlink.exists():
         return False
     original_link = Path(backlink.read_text())
-    return (
-        original_link.exists()
-        and original_link.samefile(databases)
-        and not original_link.parent.samefile(databases.parent)
-    )
+    has_same_target = original_link.exists() and original_link.samefile(databases)
+    if not has_same_target:
+        return False
+    is_same_data_dir = original_link.parent.samefile(databases.parent)
+    return not is_same_data_dir
 
 
 def make_private_dir(path: Path, user: DatabaseUser) -> None:

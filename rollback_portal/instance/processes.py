@@ -21,15 +21,28 @@ GRACE_SECONDS = 3.0  # for an orphan to exit after each signal
 def get_start_token(pid: int) -> str | None:
     """Return a start-time token that identifies the process despite PID reuse, or None if it has exited."""
     if IS_LINUX:
-        try:
-            fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        except OSError:
-            return None
-        # Field 3 of proc(5) is the state, field 22 the start time in ticks since boot.
-        return None if fields[0] in "ZX" else f"{_get_boot_id()} {fields[19]}"
+        return _read_linux_start_token(pid)
     ps_result = subprocess.run(["/bin/ps", "-o", "stat=,lstart=", "-p", str(pid)], capture_output=True, text=True)
     state, _, started_at = ps_result.stdout.strip().partition(" ")
-    return None if not state or state.startswith("Z") else started_at.strip()
+    if not state or state.startswith("Z"):  # gone, or a zombie
+        return None
+    return started_at.strip()
+
+
+def _read_linux_start_token(pid: int) -> str | None:
+    """Return the boot ID and the process's start time from /proc, or None if the process has exited."""
+    try:
+        stat_line = Path(f"/proc/{pid}/stat").read_text()
+    except OSError:
+        return None
+    # Skip the first two fields, the PID and the name in parentheses, because the name may contain spaces.
+    _, _, after_name = stat_line.rpartition(")")
+    fields = after_name.split()
+    state = fields[0]  # field 3 in proc(5)
+    if state in ("Z", "X"):  # zombie or dead
+        return None
+    start_ticks = fields[19]  # field 22, counted from boot
+    return f"{_get_boot_id()} {start_ticks}"
 
 
 def get_name(pid: int) -> str:
@@ -67,7 +80,8 @@ def build_parent_death_hook(death_signal: signal.Signals) -> Callable[[], None] 
     """
     if not IS_LINUX:
         return None
-    libc, parent_pid = ctypes.CDLL(None, use_errno=True), os.getpid()
+    libc = ctypes.CDLL(None, use_errno=True)
+    parent_pid = os.getpid()
 
     def set_death_signal() -> None:
         libc.prctl(PR_SET_PDEATHSIG, int(death_signal), 0, 0, 0)
@@ -105,8 +119,11 @@ def kill_orphans(run_dir: Path) -> list[str]:
         with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
             process_info = json.loads(pid_file.read_text())
             is_ours = ownership.was_written_here(run_dir, process_info.get("written_in"))
-            pid, start_token = process_info["pid"], process_info["birth"]
-            if is_ours and start_token and get_start_token(pid) == start_token:
+            pid = process_info["pid"]
+            start_token = process_info["birth"]
+            is_known_child = is_ours and bool(start_token)
+            # The start token differs if the process has exited or its PID has been reused.
+            if is_known_child and get_start_token(pid) == start_token:
                 stop_signals = [signal.Signals(signum) for signum in process_info["ways_to_end"]]
                 _kill_with_escalation(pid, start_token, stop_signals)
                 killed_names.append(pid_file.stem)
@@ -127,10 +144,14 @@ def _kill_with_escalation(pid: int, start_token: str, stop_signals: list[signal.
 
 def kill_by_working_directory(directory: Path) -> None:
     """Kill every process whose working directory is `directory`. Does nothing except on Linux."""
-    for cwd_link in Path("/proc").glob("[0-9]*/cwd") if IS_LINUX else ():
+    if not IS_LINUX:
+        return
+    for cwd_link in Path("/proc").glob("[0-9]*/cwd"):
         with contextlib.suppress(OSError):
             pid = int(cwd_link.parent.name)
-            if cwd_link.readlink() == directory.resolve() and (start_token := get_start_token(pid)):
+            if cwd_link.readlink() != directory.resolve():
+                continue
+            if start_token := get_start_token(pid):
                 _kill_with_escalation(pid, start_token, [signal.SIGQUIT, signal.SIGKILL])
 
 

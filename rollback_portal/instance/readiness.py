@@ -15,12 +15,15 @@ def is_ready(listen_address: ListenAddress) -> bool:
     Other blockers do not delay the start: a freeze after a restore, for example, is lifted in the running portal.
     """
     status, body = _get_readyz(listen_address)
-    return status == 200 and STARTUP_BLOCKERS.isdisjoint(_parse_blockers(body))
+    if status != 200:
+        return False
+    return not any(blocker in STARTUP_BLOCKERS for blocker in _parse_blockers(body))
 
 
 def list_blockers(listen_address: ListenAddress) -> list[str]:
     """Return the codes of the reasons why rollbacks cannot run."""
-    return _parse_blockers(_get_readyz(listen_address)[1])
+    _status, body = _get_readyz(listen_address)
+    return _parse_blockers(body)
 
 
 def _parse_blockers(body: bytes) -> list[str]:

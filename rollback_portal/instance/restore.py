@@ -27,20 +27,23 @@ TRIAL_VARIABLES = {
 
 
 def import_secrets(data_dir: DataDir, arguments: Sequence[str]) -> None:
-    """Copy the backup's secrets and anchors into a new data directory."""
+    """Copy the backup's mode, secrets and audit log anchors into a new data directory."""
     if data_dir.keys.exists() or data_dir.databases.exists():
         return  # an existing instance keeps its secrets
-    path, anchor_file = _get_backup_path(arguments), _get_anchor_file(data_dir)
+    path = _get_backup_path(arguments)
+    destination_by_member = {"anchors": _get_anchor_file(data_dir), "anchor-key": data_dir.root / "anchor-key"}
     try:
         with tarfile.open(path, "r:") as archive:
-            mode = json.loads(_read_member(archive, "about.json"))["mode"]
-            environment.save_listen_address(
-                data_dir.listen_address, replace(environment.load_listen_address(data_dir.listen_address), mode=mode)
-            )
+            manifest = json.loads(_read_member(archive, "about.json"))
+            listen_address = environment.load_listen_address(data_dir.listen_address)
+            environment.save_listen_address(data_dir.listen_address, replace(listen_address, mode=manifest["mode"]))
             keys.import_from_backup(data_dir.keys, _read_member(archive, "secrets").decode())
-            for name, destination in (("anchors", anchor_file), ("anchor-key", data_dir.root / "anchor-key")):
-                # Anchors that survived on another disk are newer than the backup's, and show which entries were lost.
-                if name in archive.getnames() and not (destination.exists() and destination.stat().st_size):
+            for name, destination in destination_by_member.items():
+                if name not in archive.getnames():
+                    continue
+                # Keep anchors that survived on another disk: they are newer, and show which entries were lost.
+                has_content = destination.exists() and destination.stat().st_size > 0
+                if not has_content:
                     _append_to_private_file(destination, _read_member(archive, name))
     except (OSError, tarfile.TarError, KeyError, ValueError) as error:
         raise LauncherError(f"could not read the backup {path} ({error}). Nothing was restored.") from None
@@ -59,7 +62,10 @@ def run_trial_restore(arguments: Sequence[str], run: CommandRunner) -> int:
     try:
         data_dir.create()
         with data_dir.locked("portal"):
-            return run(data_dir, list(arguments)) or run(data_dir, ["audit", "verify"])
+            exit_code = run(data_dir, list(arguments))
+            if exit_code != 0:
+                return exit_code
+            return run(data_dir, ["audit", "verify"])
     except LauncherError as error:
         exit_with_error("portal", error)
     finally:
@@ -77,16 +83,21 @@ def _read_member(archive: tarfile.TarFile, name: str) -> bytes:
 def _append_to_private_file(path: Path, content: bytes) -> None:
     """Append instead of overwriting, because the anchor file may be append-only."""
     path.parent.mkdir(mode=0o700, exist_ok=True)
-    with os.fdopen(os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600), "wb") as file:
+    descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
+    with os.fdopen(descriptor, "wb") as file:
         file.write(content)
 
 
 def _get_anchor_file(data_dir: DataDir) -> Path:
     """Return the file that the instance will read its anchors from. Raises LauncherError if it cannot be written."""
     default_path = data_dir.root / "anchors" / "record.jsonl"
-    path = ROOT / (os.environ.get("ANCHOR_FILE", "").strip() or default_path)  # the portal's processes run in ROOT
-    # An operator's directory is never created: it may be the mount point of a missing disk.
-    if path.parent != default_path.parent and not os.access(path if path.exists() else path.parent, os.W_OK):
+    configured_path = os.environ.get("ANCHOR_FILE", "").strip()
+    path = ROOT / (configured_path or default_path)  # the portal's processes resolve relative paths against ROOT
+    if path.parent == default_path.parent:
+        return path
+    # Any other directory must already exist, because it may be the mount point of a missing disk.
+    write_target = path if path.exists() else path.parent
+    if not os.access(write_target, os.W_OK):
         raise LauncherError(
             f"cannot write ANCHOR_FILE ({path}). Nothing was restored. Check that its directory exists and is writable."
         )
@@ -94,7 +105,10 @@ def _get_anchor_file(data_dir: DataDir) -> Path:
 
 
 def _get_backup_path(arguments: Sequence[str]) -> Path:
-    file_name = next((argument for argument in arguments[1:] if not argument.startswith("-")), "")
+    """Return the absolute path of FILE in `restore FILE [options]`. Raises LauncherError if it is missing."""
+    positionals = [argument for argument in arguments[1:] if not argument.startswith("-")]
+    file_name = positionals[0] if positionals else ""
     if not file_name:
         raise LauncherError("a backup file is required: restore FILE.")
-    return (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / Path(file_name).expanduser()).resolve()
+    caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))
+    return (caller_dir / Path(file_name).expanduser()).resolve()

@@ -17,13 +17,16 @@ def detect_mode(data_dir: DataDir) -> str:
         return DEMO
     if data_dir.was_set_up.exists():
         return UP
-    return environment.load_listen_address(data_dir.listen_address).mode if data_dir.listen_address.exists() else ""
+    if data_dir.listen_address.exists():
+        return environment.load_listen_address(data_dir.listen_address).mode
+    return ""
 
 
 def require_mode(data_dir: DataDir, expected_mode: str) -> None:
     """Raise LauncherError if the directory was created in the other mode."""
     actual_mode = detect_mode(data_dir)
-    if actual_mode in ("", expected_mode):
+    is_new_directory = not actual_mode
+    if is_new_directory or actual_mode == expected_mode:
         return
     if actual_mode == DEMO:
         raise LauncherError(

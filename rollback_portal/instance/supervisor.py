@@ -22,6 +22,7 @@ STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 SHUTDOWN_TIMEOUT_SECONDS = 4.6  # in total; the documented limit is five seconds
 STAGE_TIMEOUTS_SECONDS = (3.5, 1.0, 0.7)  # the last stage gets the remaining time
 FORCED_STAGE_TIMEOUT_SECONDS = 0.3  # after a second Ctrl-C
+MIN_LAST_STAGE_TIMEOUT_SECONDS = 0.3
 MIN_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 0.2, 30.0  # before a restart; doubles each time
 IDLE_POLL_SECONDS = 3600.0
 BACKOFF_RESET_SECONDS = 30.0  # uptime after which the backoff starts over
@@ -31,7 +32,8 @@ class SupervisedChild:
     """A child's specification, log and current process."""
 
     def __init__(self, child: ChildSpec, log: LogFile) -> None:
-        self.child, self.log = child, log
+        self.child = child
+        self.log = log
         self.process: subprocess.Popen[bytes] | None = None
         self.started_at = 0.0
         self.backoff = MIN_BACKOFF_SECONDS
@@ -45,7 +47,9 @@ class SupervisedChild:
     @property
     def next_action_at(self) -> float | None:
         """The monotonic time of the scheduled restart, or else of the next liveness check."""
-        return self.restart_at or (self.liveness.next_check_at if self.liveness else None)
+        if self.restart_at:
+            return self.restart_at
+        return self.liveness.next_check_at if self.liveness else None
 
     def schedule_restart(self) -> None:
         """Schedule a restart after the current backoff, then double the backoff."""
@@ -64,14 +68,16 @@ class Supervisor:
         self._previous_handlers: dict[int, object] = {}
 
     def __enter__(self) -> "Supervisor":
+        """Install the signal handlers, and a socket pair on which every signal wakes the supervisor."""
         self._wakeup_reader, self._wakeup_writer = socket.socketpair()
         for wakeup_socket in (self._wakeup_reader, self._wakeup_writer):
             wakeup_socket.setblocking(False)
         self._previous_wakeup_fd = signal.set_wakeup_fd(self._wakeup_writer.fileno(), warn_on_full_buffer=False)
         for signum in STOP_SIGNALS:
             # Respect nohup, which sets SIGHUP to be ignored.
-            if signum != signal.SIGHUP or signal.getsignal(signum) != signal.SIG_IGN:
-                self._previous_handlers[signum] = signal.signal(signum, self._handle_stop_signal)
+            if signum == signal.SIGHUP and signal.getsignal(signum) == signal.SIG_IGN:
+                continue
+            self._previous_handlers[signum] = signal.signal(signum, self._handle_stop_signal)
         # The handler does nothing: installing it is what makes SIGCHLD write to the wakeup fd.
         self._previous_handlers[signal.SIGCHLD] = signal.signal(signal.SIGCHLD, lambda *_: None)
         return self
@@ -94,17 +100,20 @@ class Supervisor:
 
     def start(self, child: ChildSpec) -> None:
         """Start a child and supervise it from now on."""
-        self._children[child.name] = supervised = SupervisedChild(child, LogFile(self._data_dir.log, child.name))
+        supervised = SupervisedChild(child, LogFile(self._data_dir.log, child.name))
+        self._children[child.name] = supervised
         self._spawn(supervised)
 
     def _spawn(self, supervised: SupervisedChild) -> None:
         child = supervised.child
         if child.sockets and not child.sockets.exists():  # many systems clean up their temp directory
             privileges.make_private_dir(child.sockets, child.runner)
+        runs_as_other_user = child.runner.uid is not None
+        working_dir = "/" if runs_as_other_user else ROOT  # another user may have no access to ROOT
         with supervised.log.open() as log, self._open_stdout(child) as output:
             supervised.process = subprocess.Popen(
                 child.command,
-                cwd="/" if child.runner.uid is not None else ROOT,
+                cwd=working_dir,
                 env=dict(child.env),
                 stdin=subprocess.DEVNULL,
                 stdout=output or log,
@@ -113,7 +122,8 @@ class Supervisor:
                 preexec_fn=processes.build_parent_death_hook(child.parent_death_signal),
                 **child.runner.get_popen_kwargs(),
             )
-        supervised.started_at, supervised.restart_at = time.monotonic(), None
+        supervised.started_at = time.monotonic()
+        supervised.restart_at = None
         supervised.liveness = LivenessMonitor(child.liveness_file) if child.liveness_file else None
         processes.write_pid_file(self._data_dir.run, child.name, supervised.process.pid, child.stop_signals)
 
@@ -141,9 +151,12 @@ class Supervisor:
         del self._children[child.name]
         processes.delete_pid_file(self._data_dir.run, child.name)
         if supervised.process and supervised.process.returncode:
-            if os.strerror(errno.ENOSPC) in supervised.log.tail():
-                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-            raise LauncherError(supervised.log.get_command_error() or self._format_exit_report(supervised))
+            # Raise a child's full disk as an OSError, so that it is reported like one in this process.
+            disk_full_message = os.strerror(errno.ENOSPC)
+            if disk_full_message in supervised.log.tail():
+                raise OSError(errno.ENOSPC, disk_full_message)
+            message = supervised.log.get_command_error() or self._format_exit_report(supervised)
+            raise LauncherError(message)
 
     def wait_for(
         self, description: str, is_ready: Callable[[], bool], *, timeout: float, required_children: tuple[str, ...]
@@ -178,8 +191,9 @@ class Supervisor:
         """Wait up to `timeout` seconds for a signal, including SIGCHLD. Raises StopRequestedError on a stop signal."""
         with selectors.DefaultSelector() as selector:
             selector.register(self._wakeup_reader, selectors.EVENT_READ)
-            if selector.select(max(timeout, 0.0)):
-                self._wakeup_reader.recv(4096)
+            ready_sockets = selector.select(max(timeout, 0.0))
+            if ready_sockets:
+                self._wakeup_reader.recv(4096)  # drain the pending wakeups
         if self._stop_requests:
             raise StopRequestedError
 
@@ -193,12 +207,17 @@ class Supervisor:
                 self._restart_dead_children()
                 self._rotate_logs()
                 due_times = [child.next_action_at for child in self._children.values() if child.next_action_at]
-                self._wait_for_signal(min(due_times) - time.monotonic() if due_times else IDLE_POLL_SECONDS)
+                timeout = IDLE_POLL_SECONDS
+                if due_times:
+                    timeout = min(due_times) - time.monotonic()
+                self._wait_for_signal(timeout)
 
     def _kill_frozen_children(self) -> None:
-        """Use SIGKILL, because a frozen process handles no signal. It is then restarted like any dead child."""
+        """Kill unresponsive children so that they are restarted. Uses SIGKILL, as they cannot handle a signal."""
         for supervised in self._children.values():
-            if supervised.process and supervised.is_alive and supervised.liveness and supervised.liveness.is_frozen():
+            if not supervised.process or not supervised.is_alive:
+                continue
+            if supervised.liveness and supervised.liveness.is_frozen():
                 print_message(f"{supervised.child.name} is not responding. Killing it.")
                 processes.send_signal(supervised.process.pid, signal.SIGKILL)
 
@@ -234,7 +253,8 @@ class Supervisor:
             print_message(f"Could not start {supervised.child.name} ({error.strerror}). Retrying.")
 
     def _format_exit_report(self, supervised: SupervisedChild) -> str:
-        summary, log = f"{supervised.child.name} {_describe_exit(supervised)}", supervised.log
+        summary = f"{supervised.child.name} {_describe_exit(supervised)}"
+        log = supervised.log
         return f"{summary}. All processes were stopped. Last lines of {log.path}:\n{log.tail()}"
 
     # --- stopping ---
@@ -244,13 +264,14 @@ class Supervisor:
         deadline = time.monotonic() + SHUTDOWN_TIMEOUT_SECONDS
         for stage in range(len(children.SHUTDOWN_STAGES)):
             members = [member for member in self._children.values() if member.is_alive and _get_stage(member) == stage]
+            # A child may keep serving for a while after its stop signal. That time extends the deadline.
             lame_duck_seconds = max((member.child.lame_duck_seconds for member in members), default=0.0)
             deadline += lame_duck_seconds
             remaining = deadline - time.monotonic()
             if stage < len(STAGE_TIMEOUTS_SECONDS):
                 timeout = min(STAGE_TIMEOUTS_SECONDS[stage] + lame_duck_seconds, remaining)
-            else:  # the last stage gets the remaining time, but never none at all
-                timeout = max(remaining, 0.3)
+            else:  # the last stage gets the remaining time
+                timeout = max(remaining, MIN_LAST_STAGE_TIMEOUT_SECONDS)
             self._stop_stage(members, timeout)
         for name in self._children:
             processes.delete_pid_file(self._data_dir.run, name)
@@ -260,17 +281,20 @@ class Supervisor:
         signal_count = max((len(member.child.stop_signals) for member in members), default=0)
         for attempt in range(signal_count):
             for member in members:
-                stop_signal = member.child.stop_signals[min(attempt, len(member.child.stop_signals) - 1)]
+                stop_signals = member.child.stop_signals
+                stop_signal = stop_signals[attempt] if attempt < len(stop_signals) else stop_signals[-1]
                 if member.is_alive and member.process:
                     processes.send_signal(member.process.pid, stop_signal)
-            self._wait_for_stage_exit(members, timeout if attempt == 0 else 1.0)
+            wait_seconds = timeout if attempt == 0 else 1.0
+            self._wait_for_stage_exit(members, wait_seconds)
 
     def _wait_for_stage_exit(self, members: list[SupervisedChild], timeout: float) -> None:
         """Wait up to `timeout` seconds for the members to exit. A second stop signal shortens the wait."""
         started_at = time.monotonic()
         while any(member.is_alive for member in members):
-            effective_timeout = min(timeout, FORCED_STAGE_TIMEOUT_SECONDS) if self._stop_requests > 1 else timeout
-            remaining = started_at + effective_timeout - time.monotonic()
+            if self._stop_requests > 1:
+                timeout = min(timeout, FORCED_STAGE_TIMEOUT_SECONDS)
+            remaining = started_at + timeout - time.monotonic()
             if remaining <= 0:
                 return
             with contextlib.suppress(StopRequestedError):

@@ -11,11 +11,15 @@ class PortalUtility(ManagementUtility):
     """Runs `warm_up()` before the project's own commands, but not for their help text."""
 
     def fetch_command(self, subcommand: str) -> BaseCommand:
-        """Return the command, with everything loaded that it could otherwise load inside a transaction."""
+        """Return the command, after preloading what it would otherwise load lazily inside a transaction."""
         command = super().fetch_command(subcommand)
-        is_project_command = get_commands()[subcommand].startswith(("apps.", "rollback_portal"))
-        wants_help = self.argv[1] != subcommand or not {"--help", "-h"}.isdisjoint(self.argv)
-        if is_project_command and subcommand not in SKIP_WARM_UP and not wants_help:
+        app_name = get_commands()[subcommand]
+        is_project_command = app_name.startswith(("apps.", "rollback_portal"))
+        needs_warm_up = is_project_command and subcommand not in SKIP_WARM_UP
+        is_help_command = self.argv[1] != subcommand  # as in `manage.py help SUBCOMMAND`
+        has_help_option = "--help" in self.argv or "-h" in self.argv
+        wants_help = is_help_command or has_help_option
+        if needs_warm_up and not wants_help:
             from rollback_portal.warm_up import warm_up  # imports models, so it needs django.setup()
 
             warm_up()

@@ -23,10 +23,12 @@ class Command(BaseCommand):
 
     def handle(self, *args: str, file: Path, **options: object) -> None:
         """Write the backup and print how to test restoring it."""
-        path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / file.expanduser()).resolve()
+        caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))
+        path = (caller_dir / file.expanduser()).resolve()
         backup.create(path)
+        size_megabytes = path.stat().st_size / 1e6
         self.stderr.write(
-            f"Backup written to {path} ({path.stat().st_size / 1e6:.1f} MB). The file contains the encryption "
+            f"Backup written to {path} ({size_megabytes:.1f} MB). The file contains the encryption "
             f"keys, so store it encrypted. To test a restore, run: {format_command('portal restore')} --dry-run "
             f"{file}"
         )

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import sys
 from argparse import ArgumentParser
+from collections.abc import Iterable
 from typing import Any
 
 from django.core.management.base import BaseCommand
 
 from rollback_portal.dependency_audit import audit_packages
-from rollback_portal.doctor import ERROR, check_workers, run_checks
+from rollback_portal.doctor import ERROR, Finding, check_workers, run_checks
 from rollback_portal.engine_status import load_engine_status
 
 
@@ -32,14 +33,16 @@ class Command(BaseCommand):
 
     def handle(self, *args: str, **options: Any) -> None:
         if options["audit"]:
-            self._audit()
-        findings = list(check_workers(load_engine_status()) if options["worker"] else run_checks())
+            report = audit_packages()
+            self._print_findings(report.findings)
+            sys.exit(report.exit_code)
+
+        checks = check_workers(load_engine_status()) if options["worker"] else run_checks()
+        findings = list(checks)
+        self._print_findings(findings)
+        has_errors = any(finding.level == ERROR for finding in findings)
+        sys.exit(1 if has_errors else 0)
+
+    def _print_findings(self, findings: Iterable[Finding]) -> None:
         for finding in findings:
             self.stdout.write(f"{finding.level:8} {finding.text}")
-        sys.exit(any(finding.level == ERROR for finding in findings))
-
-    def _audit(self) -> None:
-        report = audit_packages()
-        for finding in report.findings:
-            self.stdout.write(f"{finding.level:8} {finding.text}")
-        sys.exit(report.exit_code)

@@ -30,7 +30,9 @@ class Command(migrate.Command):
         """Check the server version, load the baseline into an empty database, then apply the remaining migrations."""
         require_supported_version(options["database"])
         use_baseline = not any(options[name] for name in SKIP_BASELINE_OPTIONS)
-        if use_baseline and load_baseline(options["database"]) and options["verbosity"]:
-            self.stdout.write("Loaded the schema baseline.")
+        if use_baseline:
+            was_loaded = load_baseline(options["database"])
+            if was_loaded and options["verbosity"]:
+                self.stdout.write("Loaded the schema baseline.")
         with patch.object(migrate, "MigrationExecutor", LazyMigrationExecutor):  # the command has no hook for this
             super().handle(*args, **options)

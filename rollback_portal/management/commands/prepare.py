@@ -49,7 +49,8 @@ class Command(BaseCommand):
     def handle(self, *args: str, **options: Any) -> None:
         """Check the preconditions and prepare the database, under an advisory lock."""
         owner_alias = "owner" if "owner" in settings.DATABASES else "default"
-        single_node, new_keys = options["single_node"], options["single_node"] or options["new_keys"]
+        single_node = options["single_node"]
+        new_keys = single_node or options["new_keys"]  # with a single machine, changed keys are intentional
         require_direct_connection()
         require_supported_version(owner_alias)
         with hold_prepare_lock(owner_alias):
@@ -59,18 +60,24 @@ class Command(BaseCommand):
             self._prepare(owner_alias, demo=options["demo"], new_keys=new_keys, single_node=single_node)
 
     def _prepare(self, owner_alias: str, *, demo: bool, new_keys: bool, single_node: bool) -> None:
+        """Migrate the schema, register this machine's keys, and install the default playbooks and rules."""
         call_command("migrate", database=owner_alias, interactive=False, verbosity=0)
         call_command("createcachetable", database=owner_alias, verbosity=0)
         if owner_alias == "owner":
             grant_privileges(owner_alias)
-        if demo or Organisation.objects.exists():  # otherwise nothing below records an event
+
+        # Warm up only if the steps below can record audit events, which requires an organisation.
+        if demo or Organisation.objects.exists():
             warm_up()
         if single_node and known_keys.get_instance_name() != settings.INSTANCE:
-            restore_guard.halt_as_copy("another data directory")  # the original may be ahead, or still running
+            # The data directory was moved or copied. Freeze rollbacks: the original may be ahead, or still running.
+            restore_guard.halt_as_copy("another data directory")
             known_keys.set_instance_name(settings.INSTANCE)
         if new_keys:
             known_keys.accept_new_keys()
-        self.stdout.write(f"PORTAL_INSTANCE={known_keys.register_keys()}")  # a second machine adopts this name
+        instance_name = known_keys.register_keys()
+        self.stdout.write(f"PORTAL_INSTANCE={instance_name}")  # the launcher on a second machine adopts this name
+
         for organisation in Organisation.objects.all():
             publish_applicable(organisation)
             create_missing_rules(organisation)
@@ -93,7 +100,9 @@ def hold_prepare_lock(owner_alias: str) -> Iterator[None]:
 def require_direct_connection() -> None:
     """Reject a connection pooler, behind which row-level security could hide rows or expose other tenants'."""
     for alias, variable in (("default", "DATABASE_URL"), ("owner", "DATABASE_OWNER_URL")):
-        if alias in settings.DATABASES and (reason := detect_pooler(alias)):
+        if alias not in settings.DATABASES:
+            continue
+        if reason := detect_pooler(alias):
             raise CommandError(f"{variable} cannot be used. {reason} Nothing was changed.")
 
 
@@ -104,7 +113,8 @@ def require_matching_mode(owner_alias: str, *, demo: bool) -> None:
             "This database contains a regular installation, which the demo's public credentials would "
             "expose. Nothing was changed. Use a separate database for the demo."
         )
-    if not demo and settings.MODE != "demo" and people.is_demo(owner_alias):
+    expects_demo = demo or settings.MODE == "demo"
+    if not expects_demo and people.is_demo(owner_alias):
         raise CommandError(
             "This database contains a demo with public sign-in credentials, which would expose any real "
             "data. Nothing was changed. Use a separate database, or run `retire-demo` first."
@@ -116,21 +126,28 @@ def require_known_keys(owner_alias: str, *, keys_changed: bool) -> None:
 
     Reads as the owner role, because after an interrupted run the application role may have no privileges yet.
     """
-    if not keys_changed and KnownKeys._meta.db_table in connections[owner_alias].introspection.table_names():
-        try:
-            known_keys.require_matching_keys(using=owner_alias)
-        except known_keys.KeyMismatchError as error:
-            raise CommandError(f"{error} Nothing was changed.") from None
+    if keys_changed:
+        return  # the operator has accepted the new keys
+    table_names = connections[owner_alias].introspection.table_names()
+    if KnownKeys._meta.db_table not in table_names:
+        return  # not migrated yet, so no keys are registered
+    try:
+        known_keys.require_matching_keys(using=owner_alias)
+    except known_keys.KeyMismatchError as error:
+        raise CommandError(f"{error} Nothing was changed.") from None
 
 
 def require_upgradable_schema(owner_alias: str) -> None:
     """Reject a database that has applied only some of the migrations that a squashed migration replaces.
 
-    Each of an app's two squashed migrations replaces both early and late ones, so one of them always detects this.
+    An app's two squashed migrations both replace early and late migrations, so an old schema has applied at least one
+    of them only in part.
     """
     loader = MigrationLoader(connections[owner_alias], replace_migrations=False)
     for migration in loader.replacements.values():
-        if len({replaced in loader.applied_migrations for replaced in migration.replaces}) > 1:
+        applied = [replaced for replaced in migration.replaces if replaced in loader.applied_migrations]
+        is_partly_applied = 0 < len(applied) < len(migration.replaces)
+        if is_partly_applied:
             raise CommandError(
                 f"The database schema is too old to upgrade directly (see {migration}). Nothing was changed. "
                 "Start the previous version first, then upgrade to this one."

@@ -47,16 +47,19 @@ class Command(BaseCommand):
                 "--dry-run requires a temporary PostgreSQL server, which this command cannot start. Nothing "
                 "was changed. Run `rollback-portal restore --dry-run FILE` on any machine instead."
             )
-        path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / options["file"].expanduser()).resolve()
+        caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))
+        path = (caller_dir / options["file"].expanduser()).resolve()
         require_supported_version()
         if organisation_names := _list_organisation_names():
             self._confirm_overwrite(organisation_names, options["yes"])
         with hold_restore_lock():
-            erased_ids, instance_name = erasure.list_erased_ids(), known_keys.get_instance_name()
+            # Read these first, because the restore overwrites them.
+            erased_ids = erasure.list_erased_ids()
+            instance_name = known_keys.get_instance_name()
             manifest = backup.restore(path)
             call_command("prepare", new_keys=True, stdout=StringIO())  # the keys may have changed since the backup
             known_keys.set_instance_name(instance_name)  # web processes here would not start under another name
-            halt_as_copy(f"a backup from {manifest.made_at}")
+            halt_as_copy(f"a backup from {manifest.made_at}")  # freezes rollbacks
             erasure_messages = self._erase_again(erased_ids)  # before any output, as stdout may be closed
         self.stdout.write(
             f"Restored the backup from {manifest.made_at}: {Organisation.objects.count()} organisations, "
@@ -67,8 +70,9 @@ class Command(BaseCommand):
             self.stdout.write(message)
 
     def _erase_again(self, erased_ids: list[UUID]) -> list[str]:
-        """Erase again the people known to be erased whom the backup restored, and return messages to print."""
+        """Repeat the erasures that the restore undid, and return messages to print."""
         if not erased_ids:
+            # No erasure is on record here, as in a new database, so leave it to the operator.
             return [
                 "Any users erased after the backup was created have been restored. Erase them again with: person "
                 "erase EMAIL."
@@ -76,9 +80,8 @@ class Command(BaseCommand):
         messages = []
         for person in Person.objects.filter(pk__in=erased_ids, erased_at=None).select_related("organisation"):
             try:
-                messages.append(
-                    f"{erasure.erase(person, by=SYSTEM).name} was restored from the backup and erased again."
-                )
+                erased_person = erasure.erase(person, by=SYSTEM)
+                messages.append(f"{erased_person.name} was restored from the backup and erased again.")
             except ApplicationError as error:
                 self.stderr.write(f"Could not erase restored user {person.email}. {error.message}")
         return messages
