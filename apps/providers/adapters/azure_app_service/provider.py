@@ -105,9 +105,10 @@ class AzureAppService(HostingProvider[SlotPair]):
     )
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Also identify the app at any endpoint, because a subscription ID is globally unique."""
+        """Return the usual accounts, plus one that ignores the endpoint because subscription IDs are global."""
         subscription, group, app = (access.settings.get(name, "").strip() for name in self.account_settings)
-        resource = f"{subscription.replace('-', '')} {group} {app}"
+        normalised_subscription = subscription.replace("-", "")
+        resource = f"{normalised_subscription} {group} {app}"
         return (*super().accounts(access), Account.from_names(f"{self.slug} app", resource=resource))
 
     def list_ambient_credentials(self, access: ConnectionConfig) -> tuple[Account, ...]:
@@ -158,8 +159,9 @@ class AzureAppService(HostingProvider[SlotPair]):
             f"{state.get_label(slots.production.reference)} keeps running in “{slots.staging.name}” after the swap, "
             "with its background jobs. Stop that slot in Azure if it does harm.",
             *preflight.list_auto_swap_warnings(slots),
-            *([permission.message] if permission.level == "warning" else []),
         ]
+        if permission.level == "warning":
+            warnings.append(permission.message)
         notes = [("warning", message) for message in warnings]
         return ResolvedParameters(notes=notes, risks=preflight.list_setting_risks(access, slots))
 
@@ -172,20 +174,24 @@ class AzureAppService(HostingProvider[SlotPair]):
             raise ChangeFailedError(
                 Outcome(OutcomeKind.RETRY_LATER, message, retry_after_seconds=delay, retryable=True)
             )
-        if blockers := [] if goal.is_reached(state) else preflight.list_blockers(access, slots):
-            raise ChangeFailedError(rejected_outcome(f"{' '.join(blockers)} Nothing was changed.", needs_operator=True))
+        blockers = [] if goal.is_reached(state) else preflight.list_blockers(access, slots)
+        if blockers:
+            message = " ".join([*blockers, "Nothing was changed."])
+            raise ChangeFailedError(rejected_outcome(message, needs_operator=True))
         if slots.production.reference == goal.reference:
             return
+
         # As in the Azure CLI: `targetSlot` names the slot that is warmed up and swapped into production.
         response = changes.send(
             "POST",
             f"{client.get_app_path(access)}/slotsswap?api-version={client.WEB_API_VERSION}",
             operation=f"swap “{slots.staging.name}” with production",
-            done="",
+            done="",  # the response is checked and the change recorded below
             confirms=None,
             body={"targetSlot": slots.staging.name, "preserveVnet": True},
             base_url=client.get_base_url(access),
         )
+        # Azure confirms a swap with an empty response.
         if response.status not in (200, 202) or (response.body.strip() and response.json()):
             raise InvalidResponseError(f"{self.name} did not confirm the swap.")
         changes.completed.append(f"Azure accepted the swap that brings {goal.label} into production.")
@@ -205,8 +211,9 @@ class AzureAppService(HostingProvider[SlotPair]):
         operation_url = attempt.accepted_evidence.get(OPERATION_URL_KEY)
         if verification.status is not VerificationStatus.NOT_YET or not operation_url:
             return verification
+        url_without_query, _, _ = operation_url.partition("?")
         try:
-            response = client.send_read(access, operation_url, shown=operation_url.partition("?")[0])
+            response = client.send_read(access, operation_url, shown=url_without_query)
         except ProviderError as error:
             return replace(verification, message=f"{verification.message} The swap's status is unknown. {error}")
         if response.status not in FAILED_OPERATION_STATUSES:
@@ -215,14 +222,17 @@ class AzureAppService(HostingProvider[SlotPair]):
         return Verification(VerificationStatus.VIOLATED, failure, (("failed", failure),))
 
     def _get_goal(self, state: State, call: ActionCall) -> Goal:
-        """Explain a missing release in terms of the slot that should hold it."""
-        reference, staging = call.parameters["deployment"], state.resource.staging
+        """Return the release to switch to. If neither slot has it, raise an error that says what the slot holds."""
+        reference = call.parameters["deployment"]
         if state.find(reference):
             return super()._get_goal(state, call)
+        staging = state.resource.staging
         if staging.release:
             content = f"holds {state.get_label(staging.reference)}"
+        elif staging.is_running:
+            content = "holds a release that cannot be identified"
         else:
-            content = "holds a release that cannot be identified" if staging.is_running else "is stopped"
+            content = "is stopped"
         raise UnavailableReleaseError(
             f"A swap cannot restore {sanitise_text(reference)}, because the slot “{staging.name}” {content}. The slot "
             "must be running that release, and the connection check must be able to identify it."
@@ -235,15 +245,15 @@ class AzureAppService(HostingProvider[SlotPair]):
 
 
 def _iter_apps(access: ConnectionConfig) -> Iterator[DiscoveredResource]:
-    for subscription in client.iter_collection(
-        access, "/subscriptions", "The subscriptions", SUBSCRIPTIONS_API_VERSION
-    ):
+    subscriptions = client.iter_collection(access, "/subscriptions", "The subscriptions", SUBSCRIPTIONS_API_VERSION)
+    for subscription in subscriptions:
         if subscription.get("state") in ("Disabled", "Deleted"):
             continue
         subscription_id = quote_path_segment(subscription["subscriptionId"], "a subscription ID")
         path = f"/subscriptions/{subscription_id}/providers/Microsoft.Web/sites"
         for site in client.iter_collection(access, path, "The apps"):
-            group, host_name = site["properties"]["resourceGroup"], site["properties"].get("defaultHostName")
+            group = site["properties"]["resourceGroup"]
+            host_name = site["properties"].get("defaultHostName")
             yield DiscoveredResource(
                 site["name"],
                 {"subscription_id": subscription_id, "resource_group": group, "app": site["name"]},

@@ -72,7 +72,8 @@ def authorize(world: World, request: Request) -> Response | None:
 def issue_token(world: World, request: Request, tenant: str) -> Response:
     form = request.form()
     is_authenticated = form.get("client_secret") == CLIENT_SECRET or form.get("client_assertion") == CLIENT_ASSERTION
-    if not is_authenticated or (tenant, form.get("client_id")) != (TENANT_ID, CLIENT_ID):
+    is_known_client = tenant == TENANT_ID and form.get("client_id") == CLIENT_ID
+    if not is_authenticated or not is_known_client:
         description = "AADSTS7000215: Invalid client secret provided."
         return json_response(401, {"error": "invalid_client", "error_description": description})
     return json_response(200, {"token_type": "Bearer", "expires_in": 3599, "access_token": ACCESS_TOKEN})
@@ -101,15 +102,21 @@ def get_site(world: World, request: Request) -> Response:
 
 @routes.add("GET", f"{APP_PATH}/config/web", f"{SLOT_PATH}/config/web")
 def get_config(world: World, request: Request) -> Response:
-    app, is_slot = HostedApp(world, SLUG), _is_slot(request)
+    """Return the runtime, traffic routing and auto swap settings of production or the staging slot."""
+    app = HostedApp(world, SLUG)
+    is_slot = _is_slot(request)
     release = _get_release(app, is_slot=is_slot)
     runtimes = {"latest": f"DOCKER|shop.azurecr.example/{APP_NAME}:latest", "code": "PYTHON|3.12"}
     runtime = runtimes.get(app.settings["runtime"], f"DOCKER|{get_image(app, release)}") if release else ""
-    percent = 0 if is_slot else app.settings["routed_percent"]
-    rule = {"name": SLOT, "actionHostName": _get_host_name(is_slot=True), "reroutePercentage": percent}
-    properties = {"linuxFxVersion": runtime, "experiments": {"rampUpRules": [rule] if percent else []}}
-    auto_swap = {"autoSwapSlotName": "production"} if is_slot and app.settings["auto_swap"] else {}
-    return json_response(200, {"properties": {**properties, **auto_swap}})
+
+    rules = []
+    percent = app.settings["routed_percent"]
+    if percent and not is_slot:
+        rules.append({"name": SLOT, "actionHostName": _get_host_name(is_slot=True), "reroutePercentage": percent})
+    properties = {"linuxFxVersion": runtime, "experiments": {"rampUpRules": rules}}
+    if is_slot and app.settings["auto_swap"]:
+        properties["autoSwapSlotName"] = "production"
+    return json_response(200, {"properties": properties})
 
 
 @routes.add("GET", f"{APP_PATH}/config/slotConfigNames")
@@ -119,10 +126,12 @@ def get_sticky_names(world: World, request: Request) -> Response:
 
 @routes.add("POST", f"{APP_PATH}/config/appsettings/list", f"{SLOT_PATH}/config/appsettings/list", mutates=False)
 def list_app_settings(world: World, request: Request) -> Response:
-    app, is_slot = HostedApp(world, SLUG), _is_slot(request)
-    release = _get_release(app, is_slot=is_slot)
-    version = {"APP_VERSION": release["version"]} if release else {}
-    return json_response(200, {"properties": {**_get_variables(app, is_slot=is_slot), **version}})
+    app = HostedApp(world, SLUG)
+    is_slot = _is_slot(request)
+    variables = _get_variables(app, is_slot=is_slot)
+    if release := _get_release(app, is_slot=is_slot):
+        variables["APP_VERSION"] = release["version"]
+    return json_response(200, {"properties": variables})
 
 
 @routes.add("GET", f"{APP_PATH}/deployments", f"{SLOT_PATH}/deployments")
@@ -131,6 +140,7 @@ def list_deployments(world: World, request: Request) -> Response:
     release = _get_release(app, is_slot=_is_slot(request))
     if not release or not app.settings["lists_deployments"]:
         return _render_list()
+    # Status 4 is Kudu's DeployStatus.Success.
     properties = {"active": True, "status": 4, "author": "CI", "end_time": format_iso_millis(release["created"])}
     return _render_list({"id": f"{request.path}/{release['commit']}", "properties": properties})
 
@@ -145,18 +155,20 @@ def list_permissions(world: World, request: Request) -> Response:
 def list_differences(world: World, request: Request) -> Response:
     _require_slot(request)
     app = HostedApp(world, SLUG)
-    current, target = _get_variables(app, is_slot=False), _get_variables(app, is_slot=True)
-    differences = (
-        {
+    current = _get_variables(app, is_slot=False)
+    target = _get_variables(app, is_slot=True)
+    differences = []
+    for name in sorted({*current, *target}):
+        if current.get(name) == target.get(name):
+            continue
+        properties = {
             "settingType": "AppSetting",
             "settingName": name,
             "valueInCurrentSlot": current.get(name, ""),
             "valueInTargetSlot": target.get(name, ""),
         }
-        for name in sorted({*current, *target})
-        if current.get(name) != target.get(name)
-    )
-    return _render_list(*({"properties": difference} for difference in differences))
+        differences.append({"properties": properties})
+    return _render_list(*differences)
 
 
 @routes.add("POST", f"{APP_PATH}/slotsswap")
@@ -214,14 +226,19 @@ def _require_slot(request: Request) -> None:
 
 
 def _get_release(app: HostedApp, *, is_slot: bool) -> Record:
-    """Return a slot's release, or {} if it is empty. A swap that succeeds leaves the replaced release in the slot."""
+    """Return the release in production, or with `is_slot` in the staging slot. Return {} if the slot is empty."""
     if not is_slot:
         return app.get_release(app.serving_rollout["release"])
     succeeded = [rollout for rollout in app.rollouts if app.get_status(rollout) is RolloutStatus.SUCCEEDED]
-    if app.state["staged"]["after_rollout"] == len(app.rollouts):
-        release = app.get_release(app.state["staged"]["release"])
-    else:
-        release = app.get_release((succeeded[1] if succeeded[0] is app.rollouts[0] else app.rollouts[0])["release"])
+    latest_rollout = app.rollouts[0]
+    staged = app.state["staged"]
+    if staged["after_rollout"] == len(app.rollouts):  # deployed to the slot since the last swap
+        number = staged["release"]
+    elif succeeded[0] is latest_rollout:  # a successful swap leaves the replaced release in the slot
+        number = succeeded[1]["release"]
+    else:  # the swap is in progress or has failed, so its release is still in the slot
+        number = latest_rollout["release"]
+    release = app.get_release(number)
     return release if release["available"] else {}
 
 
@@ -231,7 +248,8 @@ def _get_variables(app: HostedApp, *, is_slot: bool) -> dict[str, str]:
 
 
 def _get_host_name(*, is_slot: bool) -> str:
-    return f"{APP_NAME}{f'-{SLOT}' if is_slot else ''}.azurewebsites.example"
+    name = f"{APP_NAME}-{SLOT}" if is_slot else APP_NAME
+    return f"{name}.azurewebsites.example"
 
 
 def _get_operation_id(rollout: Record) -> str:
@@ -257,7 +275,8 @@ def _render_site(app: HostedApp, *, is_slot: bool) -> dict[str, object]:
         properties["inProgressOperationId"] = _get_operation_id(app.rollouts[0])
     if app.settings["swap_preview"]:
         properties["targetSwapSlot"] = "production" if is_slot else SLOT
-    path, name = (SLOT_PATH, f"{APP_NAME}/{SLOT}") if is_slot else (APP_PATH, APP_NAME)
+    path = SLOT_PATH if is_slot else APP_PATH
+    name = f"{APP_NAME}/{SLOT}" if is_slot else APP_NAME
     return {"id": path, "name": name, "location": "West Europe", "properties": properties}
 
 

@@ -98,7 +98,11 @@ def fetch_sticky_names(access: ConnectionConfig) -> dict[str, set[str]]:
     """Return the lower-case names of the settings that stay with their slot, by setting type."""
     names = fetch_properties(access, f"{get_app_path(access)}/config/slotConfigNames", "The slot settings")
     keys = {"AppSetting": "appSettingNames", "ConnectionString": "connectionStringNames"}
-    return {setting_type: {name.lower() for name in names.get(key) or []} for setting_type, key in keys.items()}
+    sticky_names = {}
+    for setting_type, key in keys.items():
+        listed_names = names.get(key) or []
+        sticky_names[setting_type] = {name.lower() for name in listed_names}
+    return sticky_names
 
 
 def get_release_setting(access: ConnectionConfig) -> str:
@@ -108,7 +112,7 @@ def get_release_setting(access: ConnectionConfig) -> str:
 
 def _choose_slot(access: ConnectionConfig, app_path: str) -> str:
     slots = iter_collection(access, f"{app_path}/slots", "The app's slots")
-    names: list[str] = [slot["name"].rpartition("/")[2] for slot in slots]
+    names: list[str] = [slot["name"].split("/")[-1] for slot in slots]  # Azure names them "app/slot"
     if len(names) == 1:
         return names[0]
     if DEFAULT_SLOT in names:
@@ -131,57 +135,72 @@ def _read_slot(access: ConnectionConfig, name: str, path: str, site: Mapping[str
 
 
 def _identify_by_setting(access: ConnectionConfig, path: str) -> HostedDeployment | None:
+    """Identify a slot's release by the configured app setting. Return None if it is empty or stays with the slot."""
     name = get_release_setting(access)
     if name.lower() in fetch_sticky_names(access)["AppSetting"]:
         return None  # it would show the same value after a swap
     app_settings = fetch_properties(access, f"{path}/config/appsettings/list", "The app settings", method="POST")
     version = sanitise_text(app_settings.get(name))
-    return HostedDeployment(version, None, True, None, version=version) if version else None
+    if not version:
+        return None
+    return HostedDeployment(version, created_at=None, ready=True, served_production=None, version=version)
 
 
 def _identify_by_image(image: str) -> HostedDeployment | None:
     name, _, digest = image.partition("@")
-    tag = name.rpartition("/")[2].partition(":")[2]
-    if not digest and tag in ("", "latest"):
+    _, _, last_segment = name.rpartition("/")
+    _, _, tag = last_segment.partition(":")
+    has_unique_tag = tag not in ("", "latest")
+    if not digest and not has_unique_tag:
         return None  # the name says nothing about the content
-    version = tag if tag not in ("", "latest") else digest[: len("sha256:") + 12]
-    return HostedDeployment(image, None, True, None, version=version, image_digest=digest)
+    short_digest = digest[: len("sha256:") + 12]
+    version = tag if has_unique_tag else short_digest
+    return HostedDeployment(
+        image, created_at=None, ready=True, served_production=None, version=version, image_digest=digest
+    )
 
 
 def _identify_by_deployment(access: ConnectionConfig, path: str) -> HostedDeployment | None:
     for deployment in iter_collection(access, f"{path}/deployments", "The deployments"):
         properties = deployment["properties"]
         if properties.get("active") and properties.get("status") == DEPLOYMENT_SUCCEEDED:
-            deployment_id = deployment["id"].rpartition("/")[2]
+            _, _, deployment_id = deployment["id"].rpartition("/")
             deployed_at = parse_timestamp(properties.get("end_time"), default_zone=UTC)
-            return HostedDeployment(
-                deployment_id, deployed_at, True, None, author=sanitise_text(properties.get("author"))
-            )
+            author = sanitise_text(properties.get("author"))
+            return HostedDeployment(deployment_id, deployed_at, ready=True, served_production=None, author=author)
     return None
 
 
 def _list_releases(slots: SlotPair) -> tuple[HostedDeployment, ...]:
     """List the releases, newest first. Images are undated, so a slot that changed since the last swap comes first."""
-    production, staging = slots.production.release, slots.staging.release
+    production = slots.production.release
+    staging = slots.staging.release
     releases = [replace(production, served_production=True)] if production else []
-    if staging and staging.reference != slots.production.reference:
-        swapped_at = parse_timestamp(dig(slots.production.site, "slotSwapStatus", "timestampUtc"), default_zone=UTC)
-        changed_at = staging.created_at or parse_timestamp(
-            slots.staging.site.get("lastModifiedTimeUtc"), default_zone=UTC
-        )
-        is_newer = not swapped_at or (changed_at and changed_at > swapped_at + SWAP_CLEANUP_TIME)
-        releases.insert(0 if is_newer else len(releases), staging)
-    return tuple(releases)
+    if not staging or staging.reference == slots.production.reference:
+        return tuple(releases)
+
+    swapped_at = parse_timestamp(dig(slots.production.site, "slotSwapStatus", "timestampUtc"), default_zone=UTC)
+    changed_at = staging.created_at or parse_timestamp(slots.staging.site.get("lastModifiedTimeUtc"), default_zone=UTC)
+    if swapped_at is None:
+        is_staging_newer = True
+    else:
+        is_staging_newer = changed_at is not None and changed_at > swapped_at + SWAP_CLEANUP_TIME
+    return (staging, *releases) if is_staging_newer else (*releases, staging)
 
 
 def _get_traffic(slots: SlotPair) -> Traffic:
-    production, staging, routed = slots.production, slots.staging, slots.routed_percentages
+    """Return each release's percentage of the production traffic, or the reason why that is unknown."""
+    production = slots.production
+    staging = slots.staging
+    routed = slots.routed_percentages
     if not production.is_running:
         return Traffic({}, "The production slot is stopped.")
     if not production.reference:
         return Traffic({}, "The release in production cannot be identified.")
-    if routed and (not staging.reference or set(routed) != {staging.site.get("defaultHostName")}):
-        return Traffic({}, "Some production traffic is routed to a slot with an unknown release.")
+    if routed:
+        routes_only_to_staging = list(routed) == [staging.site.get("defaultHostName")]
+        if not staging.reference or not routes_only_to_staging:
+            return Traffic({}, "Some production traffic is routed to a slot with an unknown release.")
     percent = sum(routed.values()) if staging.reference != production.reference else 0
     shares = {production.reference: 100 - percent}
     if percent:

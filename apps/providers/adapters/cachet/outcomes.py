@@ -34,10 +34,10 @@ def classify_response(
     if not response.ok:
         return classify_error_response(response, operation, error_text)
     body = response.json()
-    resource_id, attributes = dig(body, "data", "id"), dig(body, "data", "attributes")
-    if not str(resource_id or "") or any(
-        _unwrap_attribute(dig(attributes, name)) != value for name, value in expected.items()
-    ):
+    resource_id = dig(body, "data", "id")
+    attributes = dig(body, "data", "attributes")
+    shows_change = all(_unwrap_attribute(dig(attributes, name)) == value for name, value in expected.items())
+    if not resource_id or not shows_change:
         return ambiguous_outcome(
             f"Cachet returned {response.status}, but the response does not show the requested change. "
             f"{UNKNOWN_EFFECT_MESSAGE}",

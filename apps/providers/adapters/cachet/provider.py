@@ -153,9 +153,11 @@ class Cachet(StatusPageProvider):
 
     def _set_component_status(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         page_component = read_status_page_prerequisite(lambda: get_component(access, call.parameters["component"]))
-        name, state = sanitise_text(get_name(page_component)), call.parameters["status"]
+        name = sanitise_text(get_name(page_component))
+        state = call.parameters["status"]
         body = {"status": COMPONENT_STATES[state]}
-        response = API.mutate(access, attempt, "PUT", f"/api/components/{int(str(page_component['id']))}", body=body)
+        component_id = int(str(page_component["id"]))
+        response = API.mutate(access, attempt, "PUT", f"/api/components/{component_id}", body=body)
         operation = f"set {name} to {outcomes.format_state(state)}"
         success_message = f"Set {name} to {outcomes.format_state(state)} in Cachet."
         return outcomes.classify_response(
@@ -163,7 +165,7 @@ class Cachet(StatusPageProvider):
             API.extract_error_text(access, response),
             operation,
             success_message,
-            {"id": dig(page_component, "attributes", "id"), **body},
+            expected={"id": dig(page_component, "attributes", "id"), **body},
         )
 
 

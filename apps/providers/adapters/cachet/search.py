@@ -31,24 +31,16 @@ def get_name(resource: object) -> str:
 
 def find_incident_by_marker(access: ConnectionConfig, marker: str) -> dict[str, object] | None:
     """Return the incident that contains the marker, or None. Raises ProviderError."""
-    return next(
-        (
-            incident
-            for incident in paginate(access, "/incidents", INCIDENT_LIST_SUBJECT)
-            if has_marker(incident, marker)
-        ),
-        None,
-    )
+    incidents = paginate(access, "/incidents", INCIDENT_LIST_SUBJECT)
+    return next((incident for incident in incidents if has_marker(incident, marker)), None)
 
 
 def find_update_by_marker(
     access: ConnectionConfig, incident: dict[str, object], marker: str
 ) -> dict[str, object] | None:
     """Return the incident's update that contains the marker, or None. Raises ProviderError."""
-    path = f"/incidents/{incident['id']}/updates"
-    return next(
-        (update for update in paginate(access, path, "The incident's updates") if has_marker(update, marker)), None
-    )
+    updates = paginate(access, f"/incidents/{incident['id']}/updates", "The incident's updates")
+    return next((update for update in updates if has_marker(update, marker)), None)
 
 
 def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, object] | None:

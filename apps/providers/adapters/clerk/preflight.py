@@ -31,8 +31,9 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
 
 def get_instance_mismatch(access: ConnectionConfig) -> str:
     """Return an error message if the key is not for the configured instance, otherwise an empty string."""
-    expected, actual = access.settings.get("instance") or "", get_instance_type(access)
-    if expected in ("", actual) or not actual:
+    expected = access.settings.get("instance")
+    actual = get_instance_type(access)
+    if not expected or not actual or expected == actual:
         return ""
     return (
         f"This key is for the {actual} Clerk instance, but the connection is set to {expected}. Enter the "

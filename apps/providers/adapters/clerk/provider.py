@@ -65,11 +65,13 @@ class Clerk(ReadOnlyProvider):
 
 
 def _check_user_count(access: ConnectionConfig, call: ActionCall) -> CheckResult:
-    user_count, minimum = count_users(access), call.parameters.get("at_least")
+    user_count = count_users(access)
+    minimum = call.parameters.get("at_least")
     passed = minimum is None or user_count >= minimum
     expectation = "" if minimum is None else f"; expected at least {minimum:g}"
     message = f"Clerk reports {user_count} users{expectation}."
-    return CheckResult(passed, message, (("done" if passed else "failed", message),), value=float(user_count))
+    status = "done" if passed else "failed"
+    return CheckResult(passed, message, ((status, message),), value=float(user_count))
 
 
 def _check_signing_keys(access: ConnectionConfig) -> CheckResult:
@@ -78,7 +80,8 @@ def _check_signing_keys(access: ConnectionConfig) -> CheckResult:
         message = "Clerk returned an invalid key set."
         return CheckResult(None, message, (("unknown", message),))
     if keys:
-        message = f"Clerk returned {len(keys)} signing key{'' if len(keys) == 1 else 's'}."
+        noun = "signing key" if len(keys) == 1 else "signing keys"
+        message = f"Clerk returned {len(keys)} {noun}."
         return CheckResult.from_message(True, message)
     message = "Clerk has no signing keys, so sessions cannot be verified."
     return CheckResult.from_message(False, message)

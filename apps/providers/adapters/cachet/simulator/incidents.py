@@ -5,7 +5,7 @@ from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import World
+from apps.providers.simulation.world import State, World
 
 from .account import (
     INCIDENT_LABELS,
@@ -26,7 +26,8 @@ ROUTES = Routes()
 @ROUTES.add("POST", "/api/incidents")
 def create_incident(world: World, request: Request) -> Response:
     """Create an incident. Without `visible`, only authenticated users can see it."""
-    page, payload = require_ability(world, request, "incidents.manage"), request.json_object()
+    page = require_ability(world, request, "incidents.manage")
+    payload = request.json_object()
     if not str(payload.get("name") or ""):
         raise validation_error("name", "The name field is required.")
     if len(payload["name"]) > 255:
@@ -37,6 +38,7 @@ def create_incident(world: World, request: Request) -> Response:
         if str(component.get("id")) not in page["components"]:
             raise validation_error("components.0.id", "The selected components.0.id is invalid.")
         component_states[str(component["id"])] = validate_component_status(component.get("status"))
+
     incident_id = len(page["incidents"]) + 1
     incident = {
         "id": incident_id,
@@ -53,7 +55,8 @@ def create_incident(world: World, request: Request) -> Response:
         "updates": [],
     }
     page["incidents"][str(incident_id)] = incident
-    page["mails"] += incident["notifications"]
+    if incident["notifications"]:
+        page["mails"] += 1
     request.record_effect("incident", incident=incident_id, name=incident["name"])
     return json_response(201, {"data": _serialize_incident(incident)})
 
@@ -62,7 +65,8 @@ def create_incident(world: World, request: Request) -> Response:
 @ROUTES.add("PATCH", "/api/incidents/{key}")
 def update_incident(world: World, request: Request, key: str) -> Response:
     """Update an incident's own fields. `meta` is replaced, not merged."""
-    page, payload = require_ability(world, request, "incidents.manage"), request.json_object()
+    page = require_ability(world, request, "incidents.manage")
+    payload = request.json_object()
     incident = _get_incident_or_404(page, key)
     for name in ("name", "message", "visible", "stickied", "notifications", "meta"):
         if name in payload:
@@ -84,11 +88,7 @@ def list_incidents(world: World, request: Request) -> Response:
 def get_incident(world: World, request: Request, key: str) -> Response:
     """Return an incident with the relations named in `include`."""
     page = get_page(world, request)
-    incident = next(
-        (candidate for candidate in _list_visible_incidents(world, request) if str(candidate["id"]) == key), None
-    )
-    if incident is None:
-        raise not_found_error()
+    incident = _get_visible_incident_or_404(world, request, key)
     body: dict[str, object] = {"data": _serialize_incident(incident, request)}
     if "components" in request.query_param("include"):
         body["included"] = [
@@ -100,23 +100,20 @@ def get_incident(world: World, request: Request, key: str) -> Response:
 @ROUTES.add("GET", "/api/incidents/{key}/updates")
 def list_incident_updates(world: World, request: Request, key: str) -> Response:
     """List an incident's updates, oldest first."""
-    incident = next(
-        (candidate for candidate in _list_visible_incidents(world, request) if str(candidate["id"]) == key), None
-    )
-    if incident is None:
-        raise not_found_error()
+    incident = _get_visible_incident_or_404(world, request, key)
     return paginated_response(request, [_serialize_update(incident_update) for incident_update in incident["updates"]])
 
 
 @ROUTES.add("POST", "/api/incidents/{key}/updates")
 def create_incident_update(world: World, request: Request, key: str) -> Response:
     """Add an update, which also sets the incident's status."""
-    page, payload = require_ability(world, request, "incident-updates.manage"), request.json_object()
+    page = require_ability(world, request, "incident-updates.manage")
+    payload = request.json_object()
     incident = _get_incident_or_404(page, key)
     if "status" not in payload:
         raise validation_error("status", "The status field is required.")
     new_update = {
-        "id": int(key) * 1000 + len(incident["updates"]) + 1,
+        "id": int(key) * 1000 + len(incident["updates"]) + 1,  # each incident has its own block of 1000 IDs
         "updateable_id": incident["id"],
         "updateable_type": "incident",
         "status": _validate_status(payload),
@@ -125,7 +122,8 @@ def create_incident_update(world: World, request: Request, key: str) -> Response
     }
     incident["updates"].append(new_update)
     incident["status"] = new_update["status"]
-    page["mails"] += bool(incident["notifications"])
+    if incident["notifications"]:
+        page["mails"] += 1
     request.record_effect("update", incident=incident["id"], status=new_update["status"])
     return json_response(201, {"data": _serialize_update(new_update)})
 
@@ -148,19 +146,31 @@ def _get_incident_or_404(page: dict[str, Any], incident_id: str) -> dict[str, An
     return page["incidents"][incident_id]
 
 
+def _get_visible_incident_or_404(world: World, request: Request, incident_id: str) -> State:
+    for incident in _list_visible_incidents(world, request):
+        if str(incident["id"]) == incident_id:
+            return incident
+    raise not_found_error()
+
+
 def _list_visible_incidents(world: World, request: Request) -> list[dict[str, Any]]:
     incidents = list(get_page(world, request)["incidents"].values())[::-1]
     return [incident for incident in incidents if incident["visible"] or is_authenticated(world, request)]
 
 
 def _matches_filters(incident: dict[str, Any], request: Request) -> bool:
-    state, name = request.query_param("filter[status]"), request.query_param("filter[name]")
-    meta = {param[13:-1]: values[0] for param, values in request.query.items() if param.startswith("filter[meta][")}
-    return (
-        state in ("", str(incident["status"]))
-        and name.lower() in incident["name"].lower()
-        and all(str(incident["meta"].get(meta_key)) == value for meta_key, value in meta.items())
-    )
+    status = request.query_param("filter[status]")
+    if status and status != str(incident["status"]):
+        return False
+    name = request.query_param("filter[name]")
+    if name.lower() not in incident["name"].lower():
+        return False
+    for param, values in request.query.items():
+        if param.startswith("filter[meta]["):
+            meta_key = param.removeprefix("filter[meta][").removesuffix("]")
+            if str(incident["meta"].get(meta_key)) != values[0]:
+                return False
+    return True
 
 
 def _serialize_incident(incident: dict[str, Any], request: Request | None = None) -> dict[str, object]:

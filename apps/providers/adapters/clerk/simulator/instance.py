@@ -19,7 +19,8 @@ def build_error_response(details: ErrorDetails) -> Response:
     """Return an error in Clerk's format. A 429 includes Retry-After."""
     code = ERROR_CODES.get(details.status, "internal_clerk_error")
     error = {"message": details.message, "long_message": details.message, "code": code}
-    retry_after = details.retry_after or ("10" if details.status == 429 else None)
+    default_retry_after = "10" if details.status == 429 else None
+    retry_after = details.retry_after or default_retry_after
     extra = {"retry_after": retry_after} if retry_after else {}
     return json_response(details.status, {"errors": [error], "clerk_trace_id": TRACE_ID}, **extra)
 
