@@ -5,8 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import dropwhile
 
 MAX_NESTING = 8  # of wrappers and quoted scripts, as in ssh HOST "sudo sh -c '...'"
+MAX_LEAD_IN_LENGTH = 80  # how much of the text before a command is searched for a prohibition
+CONTINUATION_MARKER = "\\\0"  # stands for a backslash and a line break while a text is split into lines
 EXECUTABLE_RE = re.compile(
     r"alembic|ansible(?:-playbook)?|apt(?:-get)?|argocd|aws|az|bash|bosh|brew|bun|bundle|cap|cargo|cat|cd|cf|chmod"
     r"|chown|composer|consul|convex|copilot|cp|createdb|crontab|curl|dc|deno|dig|dnf|docker(?:-compose)?|dokku|dotnet"
@@ -51,6 +54,7 @@ CONTINUATION_RE = re.compile(
 )
 LINE_RE = re.compile(r"""(?:\\.|"(?:\\.|[^"\\])*+"|(?<![\w'])'[^']*+'|(?<!\S)\#[^\n]*+|[^\n])++""", re.DOTALL)
 HEREDOC_RE = re.compile(r"(?<!<)<<-? ?['\"]?(\w+)")
+SHELL_OR_DATABASE_RE = re.compile(r"\b(?:\w{0,4}sql\w{0,4}|mongo\w*|redis|\w{0,2}sh)\b")
 SUBSTITUTION_RE = re.compile(r"[$<]\(((?:[^()]|\([^()]*+\))*+)\)")
 # Neither the blank <host> nor the array in NAMES=(a b) is shell syntax that matters here.
 OPAQUE_RE = re.compile(r"(?<!<)<[A-Za-z][\w ./-]{0,90}(?<! )(?<! \d)>|(?<==)\([^()]*+\)")
@@ -123,20 +127,26 @@ class Command:
 
     @property
     def is_read_only(self) -> bool:
-        if self.is_sql:
-            return bool(QUERY_RE.search(self.text)) and not (self.input or WRITE_RE.search(self.text))
-        return bool(READ_ONLY_RE.match(self.text))
+        if not self.is_sql:
+            return bool(READ_ONLY_RE.match(self.text))
+        may_write = self.input or WRITE_RE.search(self.text)  # piped or redirected input may contain anything
+        return bool(QUERY_RE.search(self.text)) and not may_write
 
 
 def is_command(line: str) -> bool:
     """Return whether a line is a shell command or an SQL statement rather than a sentence."""
     line = PROMPT_RE.sub("", line).strip()
-    program = line.partition(" ")[0]
+    first_word, _, _ = line.partition(" ")
     if SQL_RE.match(line):
-        return program.isupper() or (program.islower() and line.endswith(";"))
-    if ASSIGNMENT_RE.match(program):
-        return program.partition("=")[0].isupper() and ("$(" in line or any(map(EXECUTABLE_RE.fullmatch, line.split())))
-    return bool(EXECUTABLE_RE.fullmatch(program)) and not PROSE_RE.match(line)
+        # A sentence can start with “Select” too, so require uppercase, or lowercase with a semicolon.
+        is_lowercase_statement = first_word.islower() and line.endswith(";")
+        return first_word.isupper() or is_lowercase_statement
+    if ASSIGNMENT_RE.match(first_word):
+        variable, _, _ = first_word.partition("=")
+        if not variable.isupper():
+            return False
+        return "$(" in line or any(EXECUTABLE_RE.fullmatch(word) for word in line.split())
+    return bool(EXECUTABLE_RE.fullmatch(first_word)) and not PROSE_RE.match(line)
 
 
 def is_read_only(command: str) -> bool:
@@ -151,132 +161,212 @@ def changes_something(markdown: str) -> bool:
 
 def find_commands(markdown: str) -> list[str]:
     """Return the logical command lines to run, in order, without prompts, comments, output or prohibited commands."""
+    # Mask backslash continuations, so that a continued command stays on one line.
+    text = markdown.replace("\r\n", "\n").replace("\\\n", CONTINUATION_MARKER)
+    lines = iter(text.split("\n"))
     commands: list[str] = []
-    lines, intro = iter(re.sub(r"\\\n", "\\\\\0", markdown.replace("\r\n", "\n")).split("\n")), ""
+    intro = ""  # the end of the prose before a code block, which may say not to run it
     for line in lines:
         if fence := FENCE_RE.fullmatch(line):
-            body = []
-            for code in lines:
-                if code.lstrip(" \t>").startswith(fence[2]):
-                    break
-                body.append(code.lstrip(" \t>") if ">" in fence[1] else code)
+            prefix, marker, language = fence.groups()
+            body = _read_block(lines, marker, is_quoted=">" in prefix)
             if not PROHIBITION_RE.search(intro):
-                commands += _find_in_block("\n".join(body).replace("\0", "\n"), fence[3].lower(), intro)
+                commands += _find_in_block(body, language.lower(), intro)
             intro = ""
         elif line.strip():
-            commands += _find_in_prose(line.replace("\\\0", " "))
-            intro = line.rstrip()[-80:]
+            commands += _find_in_prose(line.replace(CONTINUATION_MARKER, " "))
+            intro = line.rstrip()[-MAX_LEAD_IN_LENGTH:]
     return commands
 
 
+def _read_block(lines: Iterator[str], marker: str, *, is_quoted: bool) -> str:
+    """Consume lines up to the closing fence `marker`, and return the code without blockquote prefixes."""
+    body = []
+    for line in lines:
+        unquoted = line.lstrip(" \t>")
+        if unquoted.startswith(marker):
+            break
+        body.append(unquoted if is_quoted else line)
+    return "\n".join(body).replace("\0", "\n")  # restores the line break of each CONTINUATION_MARKER
+
+
 def _find_in_prose(line: str) -> Iterator[str]:
-    bare = INSTRUCTION_PREFIX_RE.sub("", line).strip()
-    if "`" not in line and is_command(bare) and (re.search(r" -|[/<|=;$]", bare) or line.startswith("    ")):
-        yield PROMPT_RE.sub("", bare)
-    yield from _find_in_code_spans(line)
+    """Yield the commands in a line's inline code, or the line itself if it is a command without markup."""
+    if "`" in line:
+        yield from _find_in_code_spans(line)
+        return
+    text = INSTRUCTION_PREFIX_RE.sub("", line).strip()
+    has_shell_syntax = re.search(r" -|[/<|=;$]", text)
+    looks_like_code = has_shell_syntax or line.startswith("    ")
+    if looks_like_code and is_command(text):
+        yield PROMPT_RE.sub("", text)
 
 
 def _find_in_code_spans(line: str) -> Iterator[str]:
+    """Yield the commands in a line's inline code, except those that the text says not to run."""
     previous_end = 0
     is_prohibited = False
     for span in INLINE_CODE_RE.finditer(line):
-        before = line[previous_end : span.start()]
+        lead_in = line[previous_end : span.start()]
         previous_end = span.end()
+        # A prohibition extends over a list, as in “never run `a`, `b` or `c`”.
+        inherits_prohibition = is_prohibited and lead_in.strip(" ,") in {"", "or", "and", "nor"}
+        is_prohibited = inherits_prohibition or bool(PROHIBITION_RE.search(lead_in[-MAX_LEAD_IN_LENGTH:]))
+        if is_prohibited:
+            continue
+
         code = PROMPT_RE.sub("", span[1]).strip()
-        is_listed = is_prohibited and before.strip(" ,") in {"", "or", "and", "nor"}
-        is_prohibited = is_listed or bool(PROHIBITION_RE.search(before[-80:]))
-        is_name = " " not in code and not code.startswith(("./", "FLUSH"))  # of a program or a file
-        is_runnable = is_command(code) or (UNKNOWN_COMMAND_RE.match(code) and " -" in code)
-        if is_runnable and not is_prohibited and (not is_name or before.lower().endswith(("run ", "execute "))):
+        # A single word usually just names a program or a file, unless the text says to run it.
+        is_name = " " not in code and not code.startswith(("./", "FLUSH"))
+        if is_name and not lead_in.lower().endswith(("run ", "execute ")):
+            continue
+        is_unknown_command = UNKNOWN_COMMAND_RE.match(code) and " -" in code
+        if is_command(code) or is_unknown_command:
             yield code
 
 
 def _find_in_block(body: str, language: str, intro: str) -> Iterator[str]:
-    lines = [line.strip() for line in LINE_RE.findall(CONTINUATION_RE.sub(" ", COMMENT_LINE_RE.sub("", body)))]
-    is_session = any(line.startswith("$ ") for line in lines)  # the lines without a prompt are output
+    """Yield the commands in a fenced code block, without prompts or output. `intro` is the prose before it."""
+    without_comments = COMMENT_LINE_RE.sub("", body)
+    unwrapped = CONTINUATION_RE.sub(" ", without_comments)
+    lines = [line.strip() for line in LINE_RE.findall(unwrapped) if line.strip()]
+    is_session = any(line.startswith("$ ") for line in lines)
     is_script = bool(SHELL_LANGUAGE_RE.fullmatch(language))
     is_unlabelled = language in {"", "console"} and not OUTPUT_INTRO_RE.search(intro)
-    terminator = ""  # of the open here-document
-    is_data = False
-    for line in filter(None, lines):
-        if line == terminator:
-            terminator = ""
+
+    def is_runnable(line: str) -> bool:
+        if PROMPT_RE.match(line):
+            return True
+        if is_session:  # in a terminal session, the lines without a prompt are output
+            return False
+        if is_script or is_command(line):
+            return True
+        return is_unlabelled and bool(UNKNOWN_COMMAND_RE.match(line) or ASSIGNMENT_RE.match(line))
+
+    heredoc_terminator = ""  # empty outside a here-document
+    is_heredoc_script = False
+    for line in lines:
+        if line == heredoc_terminator:
+            heredoc_terminator = ""
             continue
-        if terminator and is_data:
+        is_executed = is_heredoc_script if heredoc_terminator else is_runnable(line)
+        if not is_executed:
             continue
-        is_unknown_command = UNKNOWN_COMMAND_RE.match(line) or ASSIGNMENT_RE.match(line)
-        is_runnable = is_script or is_command(line) or (is_unlabelled and is_unknown_command)
-        if terminator or PROMPT_RE.match(line) or (is_runnable and not is_session):
-            yield PROMPT_RE.sub("", line)
-            if heredoc := HEREDOC_RE.search(line):  # a here-document is a script only for a shell or a database
-                terminator = heredoc[1]
-                is_data = not re.search(r"\b(?:\w{0,4}sql\w{0,4}|mongo\w*|redis|\w{0,2}sh)\b", line)
+        yield PROMPT_RE.sub("", line)
+        if heredoc := HEREDOC_RE.search(line):
+            heredoc_terminator = heredoc[1]
+            is_heredoc_script = bool(SHELL_OR_DATABASE_RE.search(line))  # for any other program, it is data
 
 
 def parse(line: str, stdin: str = "", depth: int = 0) -> Iterator[Command]:
     """Split a command line into simple commands, including those in `$(...)` and in quoted scripts."""
-    line = OPAQUE_RE.sub("BLANK", PROMPT_RE.sub("", line)).strip()
+    line = PROMPT_RE.sub("", line)
+    line = OPAQUE_RE.sub("BLANK", line).strip()  # masks placeholders such as <host>, which are not redirections
     if depth > MAX_NESTING or SQL_RE.match(line):
         yield Command(line, stdin)
         return
     for script in SUBSTITUTION_RE.findall(line):
         if not script.startswith("("):  # $((...)) is arithmetic
             yield from parse(script, "", depth + 1)
+    yield from _split_at_operators(SUBSTITUTION_RE.sub("OUTPUT", line), stdin, depth)
+
+
+def _split_at_operators(line: str, stdin: str, depth: int) -> Iterator[Command]:
+    """Yield the commands between pipes, `&&`, `;` and similar operators, each with the source of its input."""
     words: list[str] = []
-    source, redirection, writes_file = stdin, "", False
-    for token in TOKEN_RE.finditer(SUBSTITUTION_RE.sub("OUTPUT", line) + "\n"):
-        operator, word = token["operator"], token["word"]
+    source = stdin
+    redirection = ""  # the operator whose target is the next word
+    writes_file = False
+    for token in TOKEN_RE.finditer(line + "\n"):  # the newline ends the last command
+        operator = token["operator"] or ""
+        word = token["word"]
         if word and redirection:
-            if redirection == "<" and word != "/dev/null":
+            is_null_device = word == "/dev/null"
+            is_file = not is_null_device and not word.startswith("/dev/std")
+            if redirection == "<" and not is_null_device:
                 source = f"< {word}"
-            writes_file |= redirection.endswith(">") and not word.startswith("/dev/std") and word != "/dev/null"
+            elif redirection.endswith(">") and is_file:
+                writes_file = True
             redirection = ""
         elif word:
             words.append(QUOTED_RE.sub(_unquote, word))
-        elif operator and ("<" in operator or ">" in operator):
-            redirection = "" if operator == "<<<" else operator
-        elif operator:
+        elif operator == "<<<":  # a here-string is read as an ordinary argument
+            redirection = ""
+        elif "<" in operator or ">" in operator:
+            redirection = operator
+        elif operator:  # the command ends here
             commands = list(_unwrap(words, source, depth))
             yield from commands
             if writes_file:
-                yield Command("tee")
-            source = commands[-1].text if commands and operator in {"|", "|&"} else stdin
-            words, redirection, writes_file = [], "", False
+                yield Command("tee")  # stands for the write, so that the line does not count as read-only
+            is_pipe = operator in {"|", "|&"}
+            source = commands[-1].text if commands and is_pipe else stdin
+            words = []
+            redirection = ""
+            writes_file = False
 
 
 def _unquote(match: re.Match[str]) -> str:
-    return match[0] if match.lastindex is None else match[2] or (match[1] or "").replace('\\"', '"')
+    """Return the content of a matched quoted string. A backslash escape is returned unchanged."""
+    double_quoted, single_quoted = match.groups()
+    if double_quoted is not None:
+        return double_quoted.replace('\\"', '"')
+    return match.group() if single_quoted is None else single_quoted
 
 
 def _unwrap(words: list[str], stdin: str, depth: int) -> Iterator[Command]:
     """Yield the command that `words` runs, looking through wrappers such as sudo, ssh and `docker exec`."""
-    words = words[next((index for index, word in enumerate(words) if not ASSIGNMENT_RE.match(word)), len(words)) :]
+    words = list(dropwhile(ASSIGNMENT_RE.match, words))
     if not words:
         return
-    program = re.split(r"/|(?<=.)\\", words[0])[-1].lower().removesuffix(".exe")
-    words = [*ALIASES.get(program, program).split(" "), *words[1:]]
-    for _ in range(2):  # docker --context x compose -f y up
-        if prefix := GLOBAL_OPTIONS_RE.match(" ".join(words[:3])):
-            length = prefix[0].count(" ") + 1
-            words = words[:length] + _skip_options(words[length:], words[0])
-    inner: list[str] = []
-    opening = " ".join(words[:4])
-    separator = next((index for index, word in enumerate(words) if word in {"--", "--command"}), 0)
-    if separator and REMOTE_COMMAND_RE.match(opening):
-        inner = words[separator + 1 :]
-    elif wrapper := WRAPPER_RE.match(opening):
-        inner = _skip_options(words[wrapper[0].count(" ") + 1 :], words[0])
-        inner = _skip_options(inner[1:], words[0]) if wrapper["host"] else inner
+    words = _normalise_command(words)
+    inner = _find_wrapped_command(words)
     if not inner or depth >= MAX_NESTING:
         yield Command(" ".join(words), stdin)
-    elif " " in inner[0] and (len(inner) == 1 or not ASSIGNMENT_RE.match(inner[0])):
+        return
+
+    # A word with spaces was quoted. It is a script, unless it is an assignment as in `NAME="a b" command`.
+    is_leading_assignment = len(inner) > 1 and ASSIGNMENT_RE.match(inner[0])
+    if " " in inner[0] and not is_leading_assignment:
         yield from parse(" ".join(inner), stdin, depth + 1)
     else:
         yield from _unwrap(inner, stdin, depth + 1)
 
 
+def _normalise_command(words: list[str]) -> list[str]:
+    """Replace the program's path or alias with its standard name, and drop the options before its subcommand."""
+    path, *arguments = words
+    filename = re.split(r"/|(?<=.)\\", path)[-1]  # a leading backslash is not a path separator
+    program = filename.lower().removesuffix(".exe")
+    words = ALIASES.get(program, program).split(" ") + arguments
+    for _ in range(2):  # options can appear at two levels: docker --context x compose -f y up
+        if prefix := GLOBAL_OPTIONS_RE.match(" ".join(words[:3])):
+            prefix_length = len(prefix.group().split(" "))
+            words = words[:prefix_length] + _skip_options(words[prefix_length:], program=words[0])
+    return words
+
+
+def _find_wrapped_command(words: list[str]) -> list[str]:
+    """Return the words of the command that a wrapper such as sudo or ssh runs, or [] if there is no wrapper."""
+    program = words[0]
+    opening = " ".join(words[:4])  # enough to recognise the longest wrapper
+    separator_index = next((index for index, word in enumerate(words) if word in {"--", "--command"}), None)
+    if separator_index and REMOTE_COMMAND_RE.match(opening):
+        return words[separator_index + 1 :]
+
+    wrapper = WRAPPER_RE.match(opening)
+    if not wrapper:
+        return []
+    wrapper_length = len(wrapper.group().split(" "))
+    operands = _skip_options(words[wrapper_length:], program)
+    if wrapper["host"]:  # the first operand is a host or a container
+        return _skip_options(operands[1:], program)
+    return operands
+
+
 def _skip_options(words: list[str], program: str) -> list[str]:
     index = 0
     while index < len(words) and words[index].startswith("-"):
-        index += 2 if VALUE_OPTION_RE.fullmatch(f"{program} {words[index]}") else 1
+        takes_value = VALUE_OPTION_RE.fullmatch(f"{program} {words[index]}")
+        index += 2 if takes_value else 1
     return words[index:]

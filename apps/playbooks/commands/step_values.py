@@ -23,19 +23,28 @@ MAX_TITLE_VALUE_LENGTH = 60
 
 
 def get_known_value(match: Match, name: str) -> str:
-    """Return a field's value as the command gives it, or "" if it is absent or contains a blank."""
+    """Return a field's literal value for display, or "" if it is absent, too long or contains a placeholder."""
     value = ", ".join(match.values.get(name, ()))
-    is_plain = len(value) <= MAX_TITLE_VALUE_LENGTH and value.isprintable() and set(value).isdisjoint("{}")
-    return value if is_plain and not BLANK_RE.search(value) else ""
+    if len(value) > MAX_TITLE_VALUE_LENGTH or not value.isprintable():
+        return ""
+    has_placeholder = "{" in value or "}" in value or BLANK_RE.search(value)
+    return "" if has_placeholder else value
 
 
 def format_title(match: Match) -> str:
-    """Fill in the declaration's title, without the optional parts whose values are unknown."""
-    title = OPTIONAL_TITLE_RE.sub(
-        lambda part: part[1] if all(get_known_value(match, name) for name in FIELD_RE.findall(part[1])) else "",
-        match.declaration.command.title,
-    )
-    return FIELD_RE.sub(lambda field: get_known_value(match, field[1]) or field[1].replace("_", " "), title)
+    """Fill in the `{field}` placeholders of the command's title. An `[optional part]` needs all of its values."""
+
+    def resolve_optional_part(part: re.Match[str]) -> str:
+        text = part[1]
+        has_all_values = all(get_known_value(match, name) for name in FIELD_RE.findall(text))
+        return text if has_all_values else ""
+
+    def resolve_field(field: re.Match[str]) -> str:
+        name = field[1]
+        return get_known_value(match, name) or name.replace("_", " ")
+
+    title = OPTIONAL_TITLE_RE.sub(resolve_optional_part, match.declaration.command.title)
+    return FIELD_RE.sub(resolve_field, title)
 
 
 def build_steps(match: Match, inputs: dict[str, Fields]) -> list[Fields]:
@@ -56,41 +65,60 @@ def build_steps(match: Match, inputs: dict[str, Fields]) -> list[Fields]:
 
 
 def _build_value(match: Match, parameter: Parameter, inputs: dict[str, Fields]) -> object:
-    """Return the parameter's value, or None to leave it out."""
-    name, declaration = parameter.name, match.declaration
+    """Return an action parameter's value from the command, or None to omit it. Adds the inputs it needs to `inputs`."""
+    name = parameter.name
+    declaration = match.declaration
     words = match.values.get(name, [])
     if name == TARGET_PARAMETER and declaration.action.serves_traffic:
         return "{target.reference}"
-    if keys := match.values.get(f"{name}.key"):
+    if keys := match.values.get(f"{name}.key"):  # the parameter is a mapping
         entries = zip(keys, match.values[f"{name}.value"], strict=True)
         return {key: _replace_blanks(value, key, inputs) for key, value in entries}
-    if any(setting.name == name for setting in declaration.provider.settings) and not parameter.required:
-        # The connection supplies what the command leaves blank or selects by label.
-        return ", ".join(words) if words and not any(BLANK_RE.search(word) or "=" in word for word in words) else None
+
+    is_connection_setting = any(setting.name == name for setting in declaration.provider.settings)
+    if is_connection_setting and not parameter.required:
+        # The connection supplies the value if the command has none, a placeholder, or a label selector.
+        is_indirect = any(BLANK_RE.search(word) or "=" in word for word in words)
+        if not words or is_indirect:
+            return None
+        return ", ".join(words)
     if not words:
         return _add_parameter_input(parameter, inputs) if parameter.required else None
     return _convert_words(parameter, words, inputs)
 
 
 def _convert_words(parameter: Parameter, words: Sequence[str], inputs: dict[str, Fields]) -> object:
+    """Convert command-line words to the parameter's type, or to an input that the proposer fills in."""
     if parameter.kind == "number" and re.fullmatch(r"[0-9]{1,9}", words[0]):
         return int(words[0])
-    if parameter.kind in ("number", "time") or parameter.is_backup:  # a time or backup in a runbook is an example
+    # A time or a backup name in a runbook is only an example.
+    if parameter.kind in ("number", "time") or parameter.is_backup:
         return _add_parameter_input(parameter, inputs)
     values = [_replace_blanks(word, parameter.name, inputs) for word in words]
     return values if parameter.kind == "list" else values[-1]
 
 
 def _replace_blanks(value: str, name: str, inputs: dict[str, Fields]) -> str:
-    """Replace blanks and example revisions with inputs, or with the rollback target where a blank says so."""
+    """Replace blanks such as `<tag>` or `$TAG`, and example revisions, with playbook placeholders.
 
-    def replace_blank(blank: re.Match[str]) -> str:
-        placeholder = blank[0][1:-1]
-        if blank[0].startswith("{") and (placeholder in PLACEHOLDER_TYPES or placeholder.startswith("inputs.")):
-            return blank[0]
-        words = [] if blank[0].startswith(("$(", "`")) else _split_words(blank[0])
-        target = TARGET_PLACEHOLDERS.get(words[-1]) if TARGET_WORDS.intersection(words) else None
-        return target or _add_named_input(words or _split_words(name), inputs)
+    A blank like `<previous-version>` becomes the rollback target. The others become inputs, added to `inputs`.
+    """
+
+    def replace_blank(match: re.Match[str]) -> str:
+        blank = match.group()
+        if blank.startswith("{"):
+            placeholder = blank[1:-1]
+            if placeholder in PLACEHOLDER_TYPES or placeholder.startswith("inputs."):
+                return blank  # already a playbook placeholder
+
+        is_command_substitution = blank.startswith(("$(", "`"))
+        words = _split_words(blank)
+        if is_command_substitution or not words:
+            return _add_named_input(_split_words(name), inputs)
+        names_target = any(word in TARGET_WORDS for word in words)
+        if names_target and words[-1] in TARGET_PLACEHOLDERS:
+            return TARGET_PLACEHOLDERS[words[-1]]
+        return _add_named_input(words, inputs)
 
     if EXAMPLE_REVISION_RE.fullmatch(value):
         return _add_named_input(_split_words(name), inputs)

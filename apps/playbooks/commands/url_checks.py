@@ -17,14 +17,20 @@ CHECK_SECONDS = 180
 
 def build_url_check(invocation: Invocation) -> dict[str, object] | None:
     """Return the equivalent check, or None unless the invocation only requests a URL that the portal can reach."""
-    words = invocation.pipeline[0] if len(invocation.pipeline) == 1 else ()
-    operands = [word for word in words if not OUTPUT_OPTION_RE.fullmatch(word)]
-    if len(operands) != 2 or operands[0] != "curl" or invocation.wrapper or invocation.is_conditional:
+    if len(invocation.pipeline) != 1 or invocation.wrapper or invocation.is_conditional:
         return None
-    url = operands[1]
-    base_url = next((base_url for base_url in ENVIRONMENT_URLS if url.startswith(base_url)), "")
+    operands = [word for word in invocation.words if not OUTPUT_OPTION_RE.fullmatch(word)]
+    if len(operands) != 2:
+        return None
+    program, url = operands
+    if program != "curl":
+        return None
+
+    # The URL may start with a placeholder for the environment's URL, such as `<public URL>`.
+    base_url = next((prefix for prefix in ENVIRONMENT_URLS if url.startswith(prefix)), "")
     path = url.removeprefix(base_url)
-    if BLANK_RE.search(path) or ">" in invocation.text.replace(base_url, ""):
+    redirects_output = ">" in invocation.text.replace(base_url, "")
+    if BLANK_RE.search(path) or redirects_output:
         return None
     if base_url:
         return {"path": path or "/", "within_seconds": CHECK_SECONDS}
@@ -32,6 +38,7 @@ def build_url_check(invocation: Invocation) -> dict[str, object] | None:
 
 
 def _is_public(url: str) -> bool:
+    """Return True for an HTTPS URL without a port or credentials, whose host name looks public."""
     try:
         parts = urlsplit(url)
         port = parts.port

@@ -19,8 +19,9 @@ def build_playbook_rule(definition: Definition, revision_number: int, severity: 
     If the playbook specifies no approvers, or only the default ones, the rule applies only when no other rule matches.
     """
     approvals = definition.approvals_for(severity)
-    without_deadline = replace(definition.approvals, due_minutes=DEFAULT_APPROVALS.due_minutes)
-    uses_defaults = without_deadline == DEFAULT_APPROVALS and not definition.approvals_by_severity
+    # A different deadline alone does not count as custom approvals.
+    with_default_deadline = replace(definition.approvals, due_minutes=DEFAULT_APPROVALS.due_minutes)
+    uses_defaults = with_default_deadline == DEFAULT_APPROVALS and not definition.approvals_by_severity
     return build_rule(approvals, f"{definition.name}, revision {revision_number}", fallback=uses_defaults)
 
 
@@ -44,36 +45,33 @@ def build_rule(approvals: Approvals, name: str, *, fallback: bool = False) -> Su
 
 
 def get_step_impacts(steps: Iterable[Mapping[str, object]], losses: Iterable[str]) -> frozenset[str]:
-    """Return what planned steps do: each is a mapping with optional `role`, `action`, `risk` and `restores`."""
-    impacts = {DATA_LOSS} if any(True for _ in losses) else set()
+    """Return the steps' impacts, on which approval rules match: data loss, destructive changes and restores."""
+    impacts = {DATA_LOSS} if list(losses) else set()
     for step in steps:
+        role = str(step.get("role", ""))
+        action = str(step.get("action", ""))
         risk = str(step.get("risk", Risk.SAFE))
         if risk == Risk.DESTRUCTIVE:
             impacts.add(DESTRUCTIVE)
-        if step.get("restores") or is_restore(str(step.get("role", "")), str(step.get("action", "")), risk):
+        if step.get("restores") or is_restore(role, action, risk):
             impacts.add(RESTORE)
     return frozenset(impacts)
 
 
 def get_playbook_impacts(definition: Definition, catalogue: Catalogue) -> frozenset[str]:
     """Return a playbook's worst-case impacts across all providers, before any plan exists."""
-    possible_steps: list[dict[str, object]] = [
-        {"role": step.role, "action": step.action, "risk": provider_action.action.risk}
-        for step in definition.steps
-        if isinstance(step, ActionStep)
-        for provider_action in catalogue.get_actions(step.use)
-    ]
-    possible_steps += [
-        {"risk": step.risk, "restores": step.restores} for step in definition.steps if isinstance(step, HumanStep)
-    ]
-    provider_losses = [
-        provider_action.action.lost
-        for step in definition.steps
-        if isinstance(step, ActionStep)
-        for provider_action in catalogue.get_actions(step.use)
-        if provider_action.action.lost
-    ]
-    return get_step_impacts(possible_steps, [*(loss.text for loss in definition.all_losses), *provider_losses])
+    possible_steps: list[dict[str, object]] = []
+    losses = [loss.text for loss in definition.all_losses]
+    for step in definition.steps:
+        if isinstance(step, HumanStep):
+            possible_steps.append({"risk": step.risk, "restores": step.restores})
+        elif isinstance(step, ActionStep):
+            for provider_action in catalogue.get_actions(step.use):
+                action = provider_action.action
+                possible_steps.append({"role": step.role, "action": step.action, "risk": action.risk})
+                if action.lost:
+                    losses.append(action.lost)
+    return get_step_impacts(possible_steps, losses)
 
 
 def is_restore(role: str, action: str, risk: str) -> bool:
@@ -84,4 +82,5 @@ def is_restore(role: str, action: str, risk: str) -> bool:
     """
     if risk == Risk.SAFE or role == "code":
         return False
-    return "restore" in action or role == "database" or (role == "backend" and risk == Risk.DESTRUCTIVE)
+    replaces_backend_data = role == "backend" and risk == Risk.DESTRUCTIVE
+    return "restore" in action or role == "database" or replaces_backend_data

@@ -78,7 +78,7 @@ class Catalogue:
     def get_hosts(self, definition: Definition) -> frozenset[str]:
         """Return the connected hosting providers of the services that the playbook applies to. Empty if unknown."""
         hosts_by_service = self.context.hosts_by_service or {}
-        services = definition.fits.services or hosts_by_service
+        services = definition.fits.services or hosts_by_service.keys()  # without a list, it applies to all
         return frozenset(host for service in services for host in hosts_by_service.get(service, ()))
 
     def get_checks(self, use: str) -> tuple[ProviderCheck, ...]:
@@ -99,23 +99,23 @@ class Catalogue:
 
 
 def build_provider_catalogue(providers: Iterable[Provider]) -> Catalogue:
-    """Build the catalogue of these providers, sorted by use."""
+    """Index the providers' actions and checks by `<connection role>.<name>`."""
     actions: dict[str, list[ProviderAction]] = {}
     checks: dict[str, list[ProviderCheck]] = {}
     for provider in providers:
+        # A provider reports data loss by overriding `preview_data_loss`.
+        previews_data_loss = type(provider).preview_data_loss is not Provider.preview_data_loss
         for role in provider.roles:
             for check in provider.checks:
                 if provider.offers(role, check):
-                    checks.setdefault(f"{role}.{get_standard_name(check.name)}", []).append(
-                        ProviderCheck(provider, check)
-                    )
+                    use = f"{role}.{get_standard_name(check.name)}"
+                    checks.setdefault(use, []).append(ProviderCheck(provider, check))
             for action in provider.actions:
                 if role in READ_ONLY_ROLES or not provider.offers(role, action):
                     continue
-                # A provider reports data loss by overriding `preview_data_loss`.
-                previews_data_loss = type(provider).preview_data_loss is not Provider.preview_data_loss
+                use = f"{role}.{get_standard_name(action.name)}"
                 provider_action = ProviderAction(provider.slug, provider.name, action, reports_loss=previews_data_loss)
-                actions.setdefault(f"{role}.{get_standard_name(action.name)}", []).append(provider_action)
+                actions.setdefault(use, []).append(provider_action)
     return Catalogue(_freeze_sorted(actions), checks_by_use=_freeze_sorted(checks))
 
 

@@ -46,20 +46,25 @@ class Condition:
 
     def __str__(self) -> str:
         """Return the condition in playbook syntax, with the fact's stored name."""
-        return f"{'not ' if self.negated else ''}{self.fact}{f' is {self.value}' if self.value else ''}"
+        text = f"{self.fact} is {self.value}" if self.value else self.fact
+        return f"not {text}" if self.negated else text
 
     def evaluate(self, facts: Mapping[str, object]) -> bool:
         """Evaluate against `facts`, which has every known fact and `inputs.<name>`. "no" counts as false."""
         actual = facts.get(self.fact)
         if self.value:
-            return (str(actual) == self.value) is not self.negated
-        return (bool(actual) and str(actual).lower() != "no") is not self.negated
+            is_true = str(actual) == self.value
+        else:
+            is_true = bool(actual) and str(actual).lower() != "no"
+        return not is_true if self.negated else is_true
 
     def describe(self) -> str:
         """Return the condition as a clause, such as "the release ran a migration"."""
         name = f"“{self.fact.removeprefix('inputs.')}”"
         if self.value:
-            return f"{FACT_DESCRIPTIONS.get(self.fact, name)} is {'not ' if self.negated else ''}{self.value}"
+            subject = FACT_DESCRIPTIONS.get(self.fact, name)
+            verb = "is not" if self.negated else "is"
+            return f"{subject} {verb} {self.value}"
         if self.negated:
             return NEGATED_DESCRIPTIONS.get(self.fact, f"{name} is empty or “no”")
         return FACT_DESCRIPTIONS.get(self.fact, f"{name} is set")
@@ -70,13 +75,19 @@ def parse_condition(text: str, inputs: Collection[str]) -> Condition | str:
     match = CONDITION_RE.fullmatch(text)
     if match is None:
         return "Invalid condition. Examples: “release.migrations”, “not release.flags”, “inputs.method is reset”."
+    fact = match["fact"]
+    value = match["value"] or ""
+    # Some facts were renamed, but are still stored under their old name.
     stored_names = {STANDARD_FACT_NAMES.get(name, name): name for name in FACT_DESCRIPTIONS}
-    fact, value = match["fact"], match["value"] or ""
     stored_fact = stored_names.get(fact, fact)
-    if stored_fact not in FACT_DESCRIPTIONS and fact.removeprefix("inputs.") not in inputs:
+
+    is_built_in = stored_fact in FACT_DESCRIPTIONS
+    is_input = fact.removeprefix("inputs.") in inputs
+    if not is_built_in and not is_input:
         return f"Unknown condition “{fact}”. Expected one of: {', '.join(stored_names)}, inputs.<name>."
     if fact in COMPARISON_FACTS and not value:
         return f"“{fact}” requires a value, for example “{fact} is P0”."
-    if value and stored_fact in FACT_DESCRIPTIONS and fact not in COMPARISON_FACTS:
+    is_boolean = is_built_in and fact not in COMPARISON_FACTS
+    if is_boolean and value:
         return f"“{fact}” is a boolean and takes no value. Use it alone or prefix it with “not”."
     return Condition(stored_fact, value, bool(match["negated"]))

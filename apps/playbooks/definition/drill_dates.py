@@ -29,12 +29,13 @@ def get_next_drill_date(since: datetime | None, definition: Definition) -> date 
 
 
 def add_drill_interval(day: date, every_days: int) -> date:
-    """Return the date of the drill that follows one on `day`."""
+    """Return the date of the drill after one on `day`. An interval of roughly whole months ends on a first Friday."""
     months = round(every_days / DAYS_PER_MONTH)
-    if not months or abs(every_days - months * DAYS_PER_MONTH) > LEEWAY_DAYS:
+    deviation_days = abs(every_days - months * DAYS_PER_MONTH)
+    if months == 0 or deviation_days > LEEWAY_DAYS:
         return day + timedelta(days=every_days)
-    month_index = day.year * 12 + day.month - 1 + months
-    return first_friday(date(month_index // 12, month_index % 12 + 1, 1))
+    added_years, zero_based_month = divmod(day.month - 1 + months, 12)
+    return first_friday(date(day.year + added_years, zero_based_month + 1, 1))
 
 
 def first_friday(month_start: date) -> date:

@@ -23,7 +23,10 @@ def estimate_step_seconds(step: Step, catalogue: Catalogue, hosts: Collection[st
         return min(DEFAULT_CHECK_SECONDS, step.check.within_seconds) + step.check.holds_minutes * 60
     if not isinstance(step, ActionStep):
         return DEFAULT_MANUAL_SECONDS
-    durations = [candidate.action.usual_seconds for candidate in catalogue.get_actions_on(step.use, hosts)] or [0.0]
+    durations = [candidate.action.usual_seconds for candidate in catalogue.get_actions_on(step.use, hosts)]
+    if not durations:
+        return 0.0
+    # Hosting providers differ tenfold in speed, so the slowest of them all would be wrong for most teams.
     return median_high(durations) if _is_host_unknown(step, catalogue, hosts) else max(durations)
 
 
@@ -35,14 +38,14 @@ def get_step_timeout_seconds(step: Step, catalogue: Catalogue, hosts: Collection
         return step.check.within_seconds
     if not isinstance(step, ActionStep):
         return 0.0
-    timeouts = [candidate.action.timeout_seconds for candidate in catalogue.get_actions_on(step.use, hosts)] or [0.0]
+    timeouts = [candidate.action.timeout_seconds for candidate in catalogue.get_actions_on(step.use, hosts)]
+    if not timeouts:
+        return 0.0
+    # If the hosting provider is unknown, the longest timeout of them all would be wrong for most teams.
     return min(timeouts) if _is_host_unknown(step, catalogue, hosts) else max(timeouts)
 
 
 def _is_host_unknown(step: ActionStep, catalogue: Catalogue, hosts: Collection[str]) -> bool:
-    """Return True for a hosting step that none of `hosts` implements.
-
-    Hosting providers differ tenfold in speed, so the slowest of them all would be wrong for most teams.
-    """
+    """Return True for a hosting step that none of `hosts` implements."""
     candidates = catalogue.get_actions_on(step.use, hosts)
     return step.role == "hosting" and not any(candidate.provider in hosts for candidate in candidates)

@@ -120,13 +120,14 @@ def iter_nested_names(value: object) -> Iterator[str]:
 
 def get_name_error(name: str, inputs: Collection[str]) -> str:
     """Return an error message if the placeholder cannot be used, or "" if it can."""
-    if name in PLACEHOLDER_TYPES or (name.startswith("inputs.") and name.removeprefix("inputs.") in inputs):
+    is_declared_input = name.startswith("inputs.") and name.removeprefix("inputs.") in inputs
+    if name in PLACEHOLDER_TYPES or is_declared_input:
         return ""
     if name != name.strip():
         return f"Remove the spaces inside the braces: {{{name.strip()}}}."
     if name.startswith("inputs."):
         return f"{{{name}}} is not declared under inputs."
-    suggestions = get_close_matches(name, PLACEHOLDER_TYPES, 1, 0.8)
+    suggestions = get_close_matches(name, PLACEHOLDER_TYPES, n=1, cutoff=0.8)
     hint = f" Did you mean {{{suggestions[0]}}}?" if suggestions else ""
     return f"Unknown placeholder {{{name}}}.{hint} Use double braces for literal text."
 
@@ -147,17 +148,22 @@ def substitute(template: object, values: Mapping[str, object]) -> Any:
 def _scan(template: str) -> Iterator[re.Match[str]]:
     """Yield the placeholders and escapes, skipping the braces that belong to another language."""
     for line in re.finditer(r".+", template):
-        is_go_template = bool(_GO_TEMPLATE_RE.search(line[0]))
+        is_go_template = bool(_GO_TEMPLATE_RE.search(line.group()))
         for match in _BRACES_RE.finditer(template, line.start(), line.end()):
-            prefix, suffix = template[match.start() - 1 : match.start()], template[match.end() : match.end() + 1]
-            if match["name"]:
-                if _is_placeholder(match["name"], prefix):
-                    yield match
-            elif prefix + suffix == "{}" or _is_escape(match["escaped"], prefix, is_go_template):
+            start, end = match.span()
+            previous_char = template[start - 1 : start]
+            next_char = template[end : end + 1]
+            if match["name"]:  # {name}
+                is_playbook_syntax = _is_placeholder(match["name"], previous_char)
+            else:  # {{escaped}}
+                has_triple_braces = previous_char == "{" and next_char == "}"
+                is_playbook_syntax = has_triple_braces or _is_escape(match["escaped"], previous_char, is_go_template)
+            if is_playbook_syntax:
                 yield match
 
 
 def _is_placeholder(name: str, prefix: str) -> bool:
+    """Return whether `{name}` is meant as a placeholder, even a misspelt one. `prefix` is the character before it."""
     is_known = name.strip() in PLACEHOLDER_TYPES or bool(re.fullmatch(r"inputs\.\w+", name.strip()))
     if prefix in {"$", "%"}:  # `${inputs.amount}` is a dollar sign and a placeholder, but `${HOST}` is a variable
         return is_known and " " not in name
@@ -165,14 +171,20 @@ def _is_placeholder(name: str, prefix: str) -> bool:
 
 
 def _is_escape(text: str, prefix: str, is_go_template: bool) -> bool:
-    """Published revisions contain escapes that are no longer needed, such as `${{HOST}}`, so most doubles are one."""
+    """Return whether `{{text}}` escapes braces, rather than being a GitHub expression or a Go template action.
+
+    `prefix` is the character before it. Needless escapes such as `${{HOST}}` count, as published revisions have them.
+    """
     if prefix == "$":
         return not _GITHUB_EXPRESSION_RE.match(text) and " " not in text
-    return not _GO_ACTION_RE.match(text) and not (is_go_template and re.match(r"\.| ?(?:else|end) ?$", text))
+    is_go_field_or_keyword = is_go_template and re.match(r"\.| ?(?:else|end) ?$", text)
+    return not (_GO_ACTION_RE.match(text) or is_go_field_or_keyword)
 
 
 def _replace(template: str, render: Callable[[re.Match[str]], str]) -> str:
-    parts, end = [], 0
+    """Replace each placeholder and escape in the template with the result of `render`."""
+    parts = []
+    end = 0
     for match in _scan(template):
         parts += [template[end : match.start()], render(match)]
         end = match.end()
@@ -180,10 +192,12 @@ def _replace(template: str, render: Callable[[re.Match[str]], str]) -> str:
 
 
 def _fill(template: object, values: Mapping[str, object]) -> object:
+    """Substitute placeholders recursively in strings, mappings and lists."""
     if isinstance(template, str):
-        first = next(_scan(template), None)
-        if first and first["name"] and first[0] == template:
-            value = values[first["name"]]
+        first_match = next(_scan(template), None)
+        if first_match and first_match["name"] and first_match.group() == template:
+            # The whole string is one placeholder, so the value keeps its type.
+            value = values[first_match["name"]]
             return list(value) if isinstance(value, (list, tuple)) else value
         return _replace(template, lambda match: _render_match(match, values))
     if isinstance(template, Mapping):
@@ -194,6 +208,7 @@ def _fill(template: object, values: Mapping[str, object]) -> object:
 
 
 def _fill_and_splice(elements: Collection[object], values: Mapping[str, object]) -> Iterator[object]:
+    """Yield the filled elements. A placeholder whose value is a list is expanded in place."""
     for element in elements:
         filled = _fill(element, values)
         if isinstance(element, str) and isinstance(filled, list):
@@ -204,6 +219,6 @@ def _fill_and_splice(elements: Collection[object], values: Mapping[str, object])
 
 def _render_match(match: re.Match[str], values: Mapping[str, object]) -> str:
     if match["escaped"]:
-        return match[0][1:-1]
+        return "{" + match["escaped"] + "}"
     value = values[match["name"]]
     return ", ".join(str(part) for part in value) if isinstance(value, (list, tuple)) else str(value)

@@ -303,13 +303,15 @@ class Definition:
 
         A step that is conditional on its own connection does not require it.
         """
-        steps = (*self.steps, *(check for stage in self.verification for check in stage.checks))
+        verification_checks = [check for stage in self.verification for check in stage.checks]
         roles = set()
-        for step in steps:
-            if isinstance(step, ActionStep | CheckStep):
-                role = step.role if isinstance(step, ActionStep) else step.check.role
-                if role and Condition(CONNECTED_PREFIX + role) not in step.only_if:
-                    roles.add(role)
+        for step in (*self.steps, *verification_checks):
+            if not isinstance(step, ActionStep | CheckStep):
+                continue
+            role = step.role if isinstance(step, ActionStep) else step.check.role
+            runs_only_if_connected = Condition(CONNECTED_PREFIX + role) in step.only_if
+            if role and not runs_only_if_connected:
+                roles.add(role)
         return frozenset(roles)
 
     @property

@@ -21,14 +21,16 @@ def find_weakening(new: Definition, current: Definition | None, approver_roles: 
         current_requirement = _get_requirement(current.approvals_for(severity)) if current else any_approver
         if not satisfies(_get_requirement(new.approvals_for(severity)), current_requirement):
             return f"{severity} runs require fewer or different approvers"
+    if current is None:
+        return ""
+
     # Each current step approval needs its own equally strict step approval in the new revision.
     unmatched = [_get_requirement(step.approvals) for step in new.steps if step.approvals]
-    for step in current.steps if current else ():
+    for step in current.steps:
         if not step.approvals:
             continue
-        covering = next(
-            (requirement for requirement in unmatched if satisfies(requirement, _get_requirement(step.approvals))), None
-        )
+        step_requirement = _get_requirement(step.approvals)
+        covering = next((candidate for candidate in unmatched if satisfies(candidate, step_requirement)), None)
         if covering is None:
             return "a step requires fewer or different approvers"
         unmatched.remove(covering)
