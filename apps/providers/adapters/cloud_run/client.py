@@ -30,7 +30,8 @@ def get_services_path(access: ConnectionConfig) -> str:
     """Return the path of the region's services. Raises ProviderError for an invalid setting."""
     parts = access.settings.get("project_id", "").split(":", 1)  # a domain-scoped ID is example.com:shop
     project = ":".join(quote_path_segment(part, "a project ID") for part in parts)
-    return f"/v2/projects/{project}/locations/{quote_path_segment(access.settings.get('region'), 'a region')}/services"
+    region = quote_path_segment(access.settings.get("region"), "a region")
+    return f"/v2/projects/{project}/locations/{region}/services"
 
 
 def get_service_path(access: ConnectionConfig) -> str:
@@ -52,7 +53,8 @@ def get_json(
         )
     if not response.ok:
         raise API.build_read_error(access, response, subject)
-    if not isinstance(body := response.json(), dict):
+    body = response.json()
+    if not isinstance(body, dict):
         raise InvalidResponseError(f"{subject} could not be read: Cloud Run did not return an object.")
     return body
 

@@ -68,10 +68,12 @@ class CloudRun(HostingProvider[Service]):
     support = "https://cloud.google.com/run/docs/getting-support"
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Also identify the service at any endpoint. A project's ID and number may match until both are checked."""
+        """Return the usual accounts, plus one that ignores the endpoint. The project may be an ID or a number."""
         project, region, service = (access.settings.get(name, "").lower() for name in self.account_settings)
         names = {"project_number": project.lstrip("0")} if project.isdecimal() else {"project_id": project}
-        return (*super().accounts(access), Account.from_names(f"{self.slug} {region} {service}", "", **names))
+        # A project's ID and number may match until both connections are checked.
+        any_endpoint_account = Account.from_names(f"{self.slug} {region} {service}", "", **names)
+        return (*super().accounts(access), any_endpoint_account)
 
     def list_ambient_credentials(self, access: ConnectionConfig) -> tuple[Account, ...]:
         """Return the federated identity, if any."""
@@ -128,21 +130,19 @@ class CloudRun(HostingProvider[Service]):
         warnings = revisions.list_variable_warnings(service.revisions[goal.reference], serving)
         if goal.hold and goal.action == "promote":
             warnings.append(f"{goal.label} is not the latest revision, so the service stays pinned to it.")
-        return ResolvedParameters(notes=((dry_run.level, dry_run.message), *(("warning", text) for text in warnings)))
+        notes: list[tuple[str, str]] = [(dry_run.level, dry_run.message)]
+        notes += [("warning", text) for text in warnings]
+        return ResolvedParameters(notes=tuple(notes))
 
     def check_access(self, access: ConnectionConfig, state: HostState[Service]) -> list[Finding]:
         """Test the permission to update the service. A dry run then covers its identity and its images."""
-        path, body = f"{client.get_service_path(access)}:testIamPermissions", {"permissions": [UPDATE_PERMISSION]}
-        granted = client.get_json(access, path, "The permission list", method="POST", body=body).get("permissions")
-        if UPDATE_PERMISSION not in (granted or ()):
-            return [
-                Finding(
-                    "error",
-                    f"The credentials cannot roll back: they lack {UPDATE_PERMISSION}.",
-                    "scopes",
-                    may_write=False,
-                )
-            ]
+        path = f"{client.get_service_path(access)}:testIamPermissions"
+        body = {"permissions": [UPDATE_PERMISSION]}
+        response = client.get_json(access, path, "The permission list", method="POST", body=body)
+        granted = response.get("permissions") or ()
+        if UPDATE_PERMISSION not in granted:
+            message = f"The credentials cannot roll back: they lack {UPDATE_PERMISSION}."
+            return [Finding("error", message, "scopes", may_write=False)]
         return [
             Finding("ok", "The credentials may update the service.", "scopes", {"id": state.resource.uid}),
             self._check_traffic(access, state.resource.traffic),

@@ -40,9 +40,10 @@ def build_release(revision: Revision) -> HostedDeployment:
     states = {condition.get("type"): condition.get("state") for condition in revision.get("conditions", ())}
     is_ready = states.get("Ready") == SUCCEEDED and not get_failure(revision)
     containers = revision.get("containers") or [{}]
+    # The ingress container is the one that exposes a port. The others are sidecars.
     ingress = next((container for container in containers if container.get("ports")), containers[0])
     image, _, digest = ingress.get("image", "").partition("@")
-    tag = get_short_name(image).partition(":")[2]
+    _, _, tag = get_short_name(image).partition(":")
     return HostedDeployment(
         get_short_name(revision["name"]),
         parse_timestamp(revision.get("createTime", "")),
@@ -66,19 +67,23 @@ def _list_images(containers: list[Mapping[str, Any]]) -> tuple[ContainerImage, .
 
 def list_variable_warnings(target: Revision, serving: list[Revision]) -> list[str]:
     """Name the variables that a switch changes, and the secrets that it does not restore. Never includes values."""
-    variables = _get_variables(target)
-    changed = {
-        name
-        for current in map(_get_variables, serving)
-        for container, name in {*current, *variables}
-        if current.get((container, name)) != variables.get((container, name))
-    }
-    unpinned = {
-        name
-        for (_, name), variable in variables.items()
-        if (secret := dig(variable, "valueSource", "secretKeyRef")) and not secret.get("version", "").isdecimal()
-    }
-    warnings = [f"These environment variables change with the revision: {_join_names(changed)}."] if changed else []
+    target_variables = _get_variables(target)
+    changed = set()
+    for revision in serving:
+        serving_variables = _get_variables(revision)
+        for container, name in serving_variables.keys() | target_variables.keys():
+            if serving_variables.get((container, name)) != target_variables.get((container, name)):
+                changed.add(name)
+
+    unpinned = set()
+    for (_, name), variable in target_variables.items():
+        secret = dig(variable, "valueSource", "secretKeyRef")
+        if secret and not secret.get("version", "").isdecimal():  # an alias such as "latest"
+            unpinned.add(name)
+
+    warnings = []
+    if changed:
+        warnings.append(f"These environment variables change with the revision: {_join_names(changed)}.")
     if unpinned:
         warnings.append(f"These secrets have no fixed version, so they keep today's value: {_join_names(unpinned)}.")
     return warnings

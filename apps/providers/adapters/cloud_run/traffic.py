@@ -44,28 +44,38 @@ def read_state(access: ConnectionConfig) -> HostState[Service]:
     """Read the service and its revisions. Raises ProviderError."""
     body = client.get_json(access, client.get_service_path(access), "The service")
     traffic = body.get("traffic") or [{"type": LATEST, "percent": 100}]
-    serving = _sum_shares(body.get("trafficStatuses", ()), get_short_name(body.get("latestReadyRevision", "")))
-    revisions, is_complete = _list_revisions(access, {*serving, *_sum_shares(traffic, "")} - {""})
+    latest_ready = get_short_name(body.get("latestReadyRevision", ""))
+    # In these shares, the name "" stands for a LATEST target whose revision is unknown.
+    serving = _sum_shares(body.get("trafficStatuses", ()), latest_ready)
+    names_in_use = {*serving, *_sum_shares(traffic, latest="")}
+    names_in_use.discard("")
+    revisions, is_complete = _list_revisions(access, names_in_use)
     service = Service(body["uid"], body["etag"], traffic, revisions)
+
     condition = body.get("terminalCondition", {})
     has_failed = condition.get("state") == FAILED and not body.get("reconciling")
     # After a failure, observedGeneration stays behind.
     is_behind = body.get("observedGeneration") != body["generation"] and not has_failed
     is_rolling_out = bool(body.get("reconciling")) or is_behind
+
     configured = _sum_shares(traffic, service.latest)
-    follows_latest = {_follows_latest(target) for target in traffic if target.get("percent")}
     failures = {name: failure for name, revision in revisions.items() if (failure := get_failure(revision))}
     if has_failed and configured != serving:  # a failed deployment also fails the service, whatever serves
         failures = dict.fromkeys(configured, describe_condition(condition)) | failures
+
+    active_targets = [target for target in traffic if target.get("percent")]
+    follows_latest = any(_follows_latest(target) for target in active_targets)
+    has_pinned_target = any(not _follows_latest(target) for target in active_targets)
+    is_split = len(configured) != 1 or (follows_latest and has_pinned_target)
     return HostState(
-        tuple(map(build_release, revisions.values())),
-        {} if "" in serving else serving,
-        next(iter(configured)) if len(configured) == len(follows_latest) == 1 else "",
-        service,
+        releases=tuple(map(build_release, revisions.values())),
+        serving={} if "" in serving else serving,
+        desired="" if is_split else next(iter(configured)),
+        resource=service,
         is_rolling_out=is_rolling_out,
         failures=failures,
         problem=_find_problem(body, [revisions[name] for name in serving if name]),
-        is_held=True not in follows_latest,
+        is_held=not follows_latest,
         is_complete=is_complete,
     )
 
@@ -89,7 +99,8 @@ def _sum_shares(targets: Sequence[Mapping[str, Any]], latest: str) -> dict[str, 
     """Return the percentage by revision. A revision can have several targets, and a LATEST target may not name it."""
     shares = Counter[str]()
     for target in targets:
-        shares[get_short_name(target.get("revision", "")) or latest] += target.get("percent", 0)
+        name = get_short_name(target.get("revision", "")) or latest
+        shares[name] += target.get("percent", 0)
     return {name: percent for name, percent in shares.items() if percent}
 
 

@@ -21,8 +21,10 @@ def format_names(names: Iterable[str]) -> str:
 
 
 def describe_changes(label: str, target: Bindings, serving: Iterable[Bindings]) -> list[str]:
-    """Return a risk that names what differs between the target and any release that serves, or no risk."""
-    changed, added, removed = set[str](), set[str](), set[str]()
+    """Return a one-item list that names the bindings that differ from any serving release, or [] if none do."""
+    changed: set[str] = set()
+    added: set[str] = set()
+    removed: set[str] = set()
     for current in serving:
         changed |= {name for name in target.keys() & current.keys() if target[name] != current[name]}
         added |= target.keys() - current.keys()

@@ -46,7 +46,9 @@ def read_state(access: ConnectionConfig) -> ProjectState:
     query: Query = {"env": "production", "page": 1, "per_page": DEPLOYMENTS_PAGE_SIZE}
     page = fetch_result(access, f"{path}/deployments", "The list of deployments", query)
     production = [entry for entry in page if entry["environment"] == "production" and not entry["is_skipped"]]
-    deployments = {entry["id"]: entry for entry in (*production, live) if entry and _is_deployed(entry)}
+    # The live deployment may be too old to be on this page.
+    candidates = [*production, live] if live else production
+    deployments = {entry["id"]: entry for entry in candidates if _is_deployed(entry)}
     live_id = live["id"] if live and live["id"] in deployments else ""
     newest_first = sorted(deployments.values(), key=lambda entry: entry["created_on"], reverse=True)
     return HostState(
@@ -63,9 +65,11 @@ def read_state(access: ConnectionConfig) -> ProjectState:
 
 def review(state: ProjectState, goal: Goal) -> ResolvedParameters:
     """Name the variables that differ, and warn about secrets and about a build in progress."""
-    variables, notes = state.resource.variables, []
+    variables = state.resource.variables
     target = variables[goal.reference]
-    if (secrets := list_secrets(target)) and goal.reference != state.live:
+    secrets = list_secrets(target)
+    notes = []
+    if secrets and goal.reference != state.live:
         message = f"Cloudflare does not report whether these secrets have changed since {goal.label} was built"
         notes.append(("warning", f"{message}: {format_names(secrets)}."))
     if state.resource.is_building:

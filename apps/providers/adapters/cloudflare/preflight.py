@@ -25,9 +25,12 @@ def check_token(access: ConnectionConfig) -> list[Finding]:
             "Use an account token for the portal alone."
         )
         findings.append(Finding("warning", message, "token_owner"))
-    expires_at = parse_timestamp(str(dig(parse_result(access, response, "The token"), "expires_on")))
+
+    token = parse_result(access, response, "The token")
+    expires_at = parse_timestamp(str(dig(token, "expires_on")))
     if expires_at:
         findings.append(build_expiry_finding("token", expires_at))
+
     remaining = REMAINING_REQUESTS_RE.search(response.headers.get("ratelimit", ""))
     if remaining and int(remaining[1]) < MIN_REMAINING_REQUESTS:
         message = (

@@ -113,18 +113,20 @@ class Cloudflare(HostingProvider[Project]):
         return pages.review(state, goal) if _is_pages(access) else workers.review(access, state, goal)
 
     def check_access(self, access: ConnectionConfig, state: ProjectState) -> list[Finding]:
-        """Check the token. It cannot read its own permissions."""
-        building = [Finding("warning", "A production build is in progress.", "build")]
-        return [
-            *super().check_access(access, state),
-            *preflight.check_token(access),
-            *(building if state.resource.is_building else []),
-        ]
+        """Check the token, and warn about a build in progress. A token cannot read its own permissions."""
+        findings = [*super().check_access(access, state), *preflight.check_token(access)]
+        if state.resource.is_building:
+            findings.append(Finding("warning", "A production build is in progress.", "build"))
+        return findings
 
     def switch(self, access: ConnectionConfig, state: ProjectState, goal: Goal, changes: ChangeSender) -> None:
         """Send one request, unless the release already gets all traffic."""
-        if not goal.is_requested(state):
-            (pages.switch if _is_pages(access) else workers.switch)(access, goal, changes)
+        if goal.is_requested(state):
+            return
+        if _is_pages(access):
+            pages.switch(access, goal, changes)
+        else:
+            workers.switch(access, goal, changes)
 
     def classify_error(self, access: ConnectionConfig, response: Response, operation: str) -> Outcome | None:
         """Explain how to proceed if secrets have changed. The request is never repeated with `force`."""

@@ -34,11 +34,13 @@ def list_projects(access: ConnectionConfig) -> list[DiscoveredResource]:
     path = f"{get_account_path(access)}/workers"
     scripts = fetch_result(access, f"{path}/scripts", "The list of Workers")
     domains = fetch_result(access, f"{path}/domains", "The list of custom domains")
+    # Reversed, so that a Worker's first domain wins.
     urls = {domain["service"]: sanitise_url(f"https://{domain['hostname']}") for domain in reversed(domains)}
     settings = {"account_id": access.settings["account_id"], "product": PRODUCT}
+    names = [script["id"] for script in scripts]
     return [
         DiscoveredResource(sanitise_text(name), {**settings, "name": name}, urls.get(name, ""), "Worker")
-        for name in (script["id"] for script in scripts)
+        for name in names
     ]
 
 
@@ -50,16 +52,21 @@ def read_state(access: ConnectionConfig) -> ProjectState:
     serving = _get_shares(history[0]) if history else {}
     versions = {version["id"]: version for version in deployable}
     # Uploads that were never deployed can push a version that still serves off the list.
-    expired = {reference: _fetch_version(access, reference) for reference in serving if reference not in versions}
-    newest_first = sorted({**versions, **expired}.values(), key=lambda version: version["number"], reverse=True)
-    deployed = {reference for deployment in history for reference in _get_shares(deployment)}
+    unlisted = [_fetch_version(access, reference) for reference in serving if reference not in versions]
+    newest_first = sorted([*versions.values(), *unlisted], key=lambda version: version["number"], reverse=True)
+
+    deployed_ids = {reference for deployment in history for reference in _get_shares(deployment)}
     history_start = history[-1]["created_on"] if history else ""
-    secret_changes = (version["id"] for version in newest_first if _get_annotation(version, "triggered_by") == "secret")
+    releases = []
+    secret_changes = set()
+    for version in newest_first:
+        was_deployed = version["id"] in deployed_ids
+        is_deployable = version["id"] in versions
+        releases.append(_parse_version(version, was_deployed, history_start, is_deployable))
+        if _get_annotation(version, "triggered_by") == "secret":
+            secret_changes.add(version["id"])
     return HostState(
-        releases=tuple(
-            _parse_version(version, version["id"] in deployed, history_start, version["id"] in versions)
-            for version in newest_first
-        ),
+        releases=tuple(releases),
         serving=serving,
         desired=next(iter(serving)) if len(serving) == 1 else "",
         resource=Project(secret_changes=frozenset(secret_changes)),
@@ -70,7 +77,6 @@ def read_state(access: ConnectionConfig) -> ProjectState:
 def review(access: ConnectionConfig, state: ProjectState, goal: Goal) -> ResolvedParameters:
     """Compare the target with the versions that serve, and plan `force` if secrets have changed."""
     replaced = [reference for reference in state.shares if reference != goal.reference]
-    is_forced = goal.parameters.get(FORCE.name)
     target = _fetch_version(access, goal.reference)
     serving = [_fetch_version(access, reference) for reference in replaced]
     if any(_get_migration_tag(version) != _get_migration_tag(target) for version in serving):
@@ -79,23 +85,24 @@ def review(access: ConnectionConfig, state: ProjectState, goal: Goal) -> Resolve
             "live version. Choose a version from after the migration, or deploy a fix."
         )
         return ResolvedParameters(refusals=(refusal,))
-    bindings, serving_bindings = _get_bindings(target), [_get_bindings(version) for version in serving]
+
+    bindings = _get_bindings(target)
+    serving_bindings = [_get_bindings(version) for version in serving]
     risks = describe_changes(goal.label, bindings, serving_bindings)
     secrets = list_secrets(bindings)
-    have_secrets_changed = _crosses_secret_change(state, goal) or any(
-        list_secrets(current) != secrets for current in serving_bindings
-    )
+    secret_names_differ = any(list_secrets(current) != secrets for current in serving_bindings)
+    have_secrets_changed = _crosses_secret_change(state, goal) or secret_names_differ
+
+    is_forced = goal.parameters.get(FORCE.name)  # None if the step leaves the choice to the plan
     if have_secrets_changed and is_forced is False:
         refusal = f"Secrets differ between {goal.label} and the live version, and the step sets “force” to false."
         return ResolvedParameters(refusals=(refusal,))
     if not (have_secrets_changed or is_forced):
         return ResolvedParameters(risks=risks)
-    affected = f" These secrets may get the values that it was uploaded with: {format_names(secrets)}."
-    risks.append(
-        f"{goal.label} is deployed with “force”, which overrides Cloudflare's check for changed secrets."
-        f"{affected if secrets else ''}"
-    )
-    return ResolvedParameters({FORCE.name: True}, risks=risks)
+    force_risk = f"{goal.label} is deployed with “force”, which overrides Cloudflare's check for changed secrets."
+    if secrets:
+        force_risk += f" These secrets may get the values that it was uploaded with: {format_names(secrets)}."
+    return ResolvedParameters({FORCE.name: True}, risks=[*risks, force_risk])
 
 
 def switch(access: ConnectionConfig, goal: Goal, changes: ChangeSender) -> None:
@@ -144,24 +151,28 @@ def _crosses_secret_change(state: ProjectState, goal: Goal) -> bool:
     """Return True if a secret was changed after the oldest, and up to the newest, of the versions involved."""
     references = [release.reference for release in state.releases]
     positions = [references.index(reference) for reference in (goal.reference, *state.shares)]
-    return not state.resource.secret_changes.isdisjoint(references[min(positions) : max(positions)])
+    crossed_versions = references[min(positions) : max(positions)]  # releases are listed newest first
+    return any(reference in state.resource.secret_changes for reference in crossed_versions)
 
 
 def _parse_version(
     version: Mapping[str, Any], was_deployed: bool, history_start: str, is_deployable: bool
 ) -> HostedDeployment:
     """Convert a version. Whether it ever served is unknown if it predates the deployments that were read."""
-    tag, message = _get_annotation(version, "tag"), _get_annotation(version, "message")
+    tag = _get_annotation(version, "tag")
+    message = _get_annotation(version, "message")
     commit = COMMIT_RE.search(f"{tag} {message}")
     created_on = version["metadata"]["created_on"]
+    is_history_known = was_deployed or created_on >= history_start
+    is_version_tag = tag and not COMMIT_RE.fullmatch(tag)
     return HostedDeployment(
         reference=version["id"],
         created_at=parse_timestamp(created_on),
         ready=True,
-        served_production=was_deployed if was_deployed or created_on >= history_start else None,
+        served_production=was_deployed if is_history_known else None,
         commit=commit[0] if commit else "",
         message=message,
         author=sanitise_text(version["metadata"].get("author_email")),
         is_candidate=is_deployable,
-        version=tag if tag and not COMMIT_RE.fullmatch(tag) else version["id"][:8],  # as the dashboard shortens it
+        version=tag if is_version_tag else version["id"][:8],  # as the dashboard shortens it
     )

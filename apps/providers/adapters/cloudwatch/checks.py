@@ -24,8 +24,12 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
     metrics = (source.requests, *source.failures, *source.uncounted_failures)
     queries = [MetricQuery(source.namespace, metric, dimensions) for metric in metrics]
     series = dict(zip(metrics, client.fetch_series(access, window, queries), strict=True))
-    failures = _add_series(*(series[metric] for metric in metrics[1:]))
-    counted = _add_series(*(series[metric] for metric in (source.requests, *source.uncounted_failures)))
+
+    # "Uncounted" failures are missing from the service's request metric, so they are added to both totals.
+    failure_series = [series[metric] for metric in source.failures]
+    uncounted_series = [series[metric] for metric in source.uncounted_failures]
+    failures = _add_series(*failure_series, *uncounted_series)
+    counted = _add_series(series[source.requests], *uncounted_series)
     # A load balancer without targets reports errors but no requests.
     requests = {minute: max(counted.get(minute, 0), failures.get(minute, 0)) for minute in {*counted, *failures}}
     request_count = sum(requests.values())
@@ -56,12 +60,15 @@ def check_alarms(check: Check, access: ConnectionConfig, parameters: Mapping[str
     for name in names:
         alarm_state = sanitise_text(dig(alarms.get(name), "StateValue"))
         description = f"is in the state {alarm_state}" if alarm_state else "was not found in this region"
-        readings.append((MARK_BY_ALARM_STATE.get(alarm_state, "unknown"), f"“{sanitise_text(name)}” {description}."))
-    marks = {mark for mark, _ in readings}
-    is_unknown = "unknown" in marks and "failed" not in marks
-    passed = None if is_unknown else "failed" not in marks
-    message = " ".join(text for mark, text in readings if mark != "done") or "All alarms are in the state OK."
-    return CheckResult(passed, message, readings, is_transient=passed is False)
+        mark = MARK_BY_ALARM_STATE.get(alarm_state, "unknown")
+        readings.append((mark, f"“{sanitise_text(name)}” {description}."))
+
+    problems = [text for mark, text in readings if mark != "done"]
+    if not problems:
+        return CheckResult(True, "All alarms are in the state OK.", readings, is_transient=False)
+    is_in_alarm = any(mark == "failed" for mark, _ in readings)
+    passed = False if is_in_alarm else None
+    return CheckResult(passed, " ".join(problems), readings, is_transient=is_in_alarm)
 
 
 def _measure(
@@ -73,7 +80,7 @@ def _measure(
     aggregate, samples = client.fetch_series(access, window, queries)
     if len(aggregate) > 1:
         return unknown_result(f"{check.title}: CloudWatch returned several values for a single period.")
-    value = next((factor * value for value in aggregate.values()), None)
+    value = factor * next(iter(aggregate.values())) if aggregate else None
     return _evaluate(check, parameters, value, window, samples)
 
 
@@ -85,7 +92,8 @@ def _evaluate(
     if value is None or last_minute is None:
         return evaluate_measurement(check, parameters, None, window_seconds=window.seconds)
     as_of = last_minute + MINUTE
-    if (missing_minutes := (window.end - as_of) / MINUTE) > MAX_MISSING_MINUTES:
+    missing_minutes = (window.end - as_of) / MINUTE
+    if missing_minutes > MAX_MISSING_MINUTES:
         return unknown_result(f"{check.title}: CloudWatch has no data for the last {missing_minutes:.0f} min.")
     return evaluate_measurement(
         check,

@@ -50,10 +50,15 @@ def get_service(world: World, request: Request) -> Response:
 @routes.add("GET", f"/v2/{SERVICE}/revisions")
 def list_revisions(world: World, request: Request) -> Response:
     app = HostedApp(world, SLUG)
-    releases, start = resources.list_releases(app), request.int_query_param("pageToken", 0)
+    releases = resources.list_releases(app)
+    start = request.int_query_param("pageToken", 0)
     end = start + request.int_query_param("pageSize", 100)
-    page = {"revisions": [resources.render_revision(app, release) for release in releases[start:end]]}
-    return json_response(200, {**page, **({"nextPageToken": str(end)} if end < len(releases) else {})})
+    page: dict[str, object] = {
+        "revisions": [resources.render_revision(app, release) for release in releases[start:end]]
+    }
+    if end < len(releases):
+        page["nextPageToken"] = str(end)
+    return json_response(200, page)
 
 
 @routes.add("GET", f"/v2/{SERVICE}/revisions/{{name}}")
@@ -72,30 +77,36 @@ def list_granted_permissions(world: World, request: Request) -> Response:
 
 @routes.add("PATCH", f"/v2/{SERVICE}")
 def update_traffic(world: World, request: Request) -> Response:
-    app, body = HostedApp(world, SLUG), request.json_object()
-    if not app.settings["may_write"] or not app.settings["may_act_as"]:
-        permission = "iam.serviceaccounts.actAs" if app.settings["may_write"] else "run.services.update"
-        raise _reject(403, f"Permission '{permission}' denied.")
+    """Validate a new traffic list, and apply it unless the request is a dry run."""
+    app = HostedApp(world, SLUG)
+    body = request.json_object()
+    if not app.settings["may_write"]:
+        raise _reject(403, "Permission 'run.services.update' denied.")
+    if not app.settings["may_act_as"]:
+        raise _reject(403, "Permission 'iam.serviceaccounts.actAs' denied.")
     if request.query_param("updateMask") != "traffic":
         raise _reject(400, "The simulator updates only the traffic.")
     if body.get("etag") not in (None, resources.get_etag(app)):
         raise _reject(409, f"Conflict for resource '{APP_NAME}': the version has changed.")
+
     targets = [_parse_target(target) for target in body.get("traffic", [])]
     shares = Counter[int]()
     for target in targets:
-        is_latest = target["type"] == LATEST
-        number = (
-            resources.get_latest_ready(app)["number"] if is_latest else _find_release_number(app, target["revision"])
-        )
+        if target["type"] == LATEST:
+            number = resources.get_latest_ready(app)["number"]
+        else:
+            number = _find_release_number(app, target["revision"])
         shares[number] += target.get("percent", 0)
     if shares.total() != 100:
         raise _reject(400, f"traffic: Percentages add up to {shares.total()}, not 100.")
+
     if _is_mutating(request):
-        app.state["held"] = not any(target["type"] == LATEST and target.get("percent") for target in targets)
-        app.state["tags"] = [
-            {key: value for key, value in target.items() if key != "percent"} for target in targets if target.get("tag")
-        ]
-        app.start_rollout(+shares)
+        follows_latest = any(target["type"] == LATEST and target.get("percent") for target in targets)
+        app.state["held"] = not follows_latest  # pinned: new revisions get no traffic
+        app.state["tags"] = [dict(target) for target in targets if target.get("tag")]
+        for tagged_target in app.state["tags"]:
+            tagged_target.pop("percent", None)
+        app.start_rollout({number: percent for number, percent in shares.items() if percent > 0})
         request.record_effect("traffic_updated", traffic=targets)
     metadata = {"@type": "type.googleapis.com/google.cloud.run.v2.Service", **resources.render_service(app)}
     return json_response(200, {"name": f"{LOCATION}/operations/{len(app.rollouts)}", "metadata": metadata})
@@ -103,8 +114,11 @@ def update_traffic(world: World, request: Request) -> Response:
 
 def _parse_target(target: dict[str, Any]) -> dict[str, Any]:
     """Return a target with its type by name. The official client sends enums as numbers."""
-    allocation_type = {1: LATEST, 2: REVISION}.get(target.get("type", 0), target.get("type"))
-    if allocation_type != (REVISION if target.get("revision") else LATEST):
+    names_by_number = {1: LATEST, 2: REVISION}
+    raw_type = target.get("type", 0)
+    allocation_type = names_by_number.get(raw_type, raw_type)
+    expected_type = REVISION if target.get("revision") else LATEST
+    if allocation_type != expected_type:
         raise _reject(400, "traffic: A target needs either the type REVISION and a revision, or the type LATEST.")
     return {**target, "type": allocation_type}
 
@@ -132,7 +146,7 @@ def _seed(state: State) -> None:
 
 
 def _with_pin(action: ControlAction) -> ControlAction:
-    """Wrap a shared control action that names revisions. On Cloud Run, that is what a pin is."""
+    """Wrap a control action so that it also pins the service, as routing to named revisions does on Cloud Run."""
 
     def pin_and_run(world: World, params: dict[str, object]) -> object:
         world.state(SLUG)["held"] = True

@@ -23,10 +23,19 @@ routes = Routes()
 
 def _build_dummy_key() -> rsa.RSAPrivateKey:
     """Build the key from fixed primes, so that every process has the same one and no key file is committed."""
-    p, q, exponent = (3 << 1022) + 1037, (7 << 1021) + 309, 65537
-    d = pow(exponent, -1, (p - 1) * (q - 1))
+    p = (3 << 1022) + 1037
+    q = (7 << 1021) + 309
+    public_exponent = 65537
+    totient = (p - 1) * (q - 1)
+    private_exponent = pow(public_exponent, -1, totient)
     numbers = rsa.RSAPrivateNumbers(
-        p, q, d, d % (p - 1), d % (q - 1), pow(q, -1, p), rsa.RSAPublicNumbers(exponent, p * q)
+        p=p,
+        q=q,
+        d=private_exponent,
+        dmp1=rsa.rsa_crt_dmp1(private_exponent, p),
+        dmq1=rsa.rsa_crt_dmq1(private_exponent, q),
+        iqmp=rsa.rsa_crt_iqmp(p, q),
+        public_numbers=rsa.RSAPublicNumbers(public_exponent, p * q),
     )
     return numbers.private_key(unsafe_skip_rsa_key_validation=True)
 

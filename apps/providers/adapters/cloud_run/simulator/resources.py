@@ -49,48 +49,57 @@ def get_etag(app: HostedApp) -> str:
 
 def render_revision(app: HostedApp, release: Record) -> dict[str, object]:
     name = f"{SERVICE}/revisions/{get_revision_name(app, release)}"
-    retired = {"type": "Active", "state": "CONDITION_FAILED", "severity": "INFO", "revisionReason": "RETIRED"}
+    conditions = [_render_condition(get_startup_status(app, release))]
+    if release["number"] not in app.serving:
+        retired = {"type": "Active", "state": "CONDITION_FAILED", "severity": "INFO", "revisionReason": "RETIRED"}
+        conditions.append(retired)
     return {
         "name": name,
         "uid": str(uuid5(NAMESPACE_URL, name)),
         "createTime": format_iso_millis(release["created"]),
         "labels": {"commit-sha": release["commit"]},
         "containers": [_render_container(release)],
-        "conditions": [
-            _render_condition(get_startup_status(app, release)),
-            *([] if release["number"] in app.serving else [retired]),
-        ],
+        "conditions": conditions,
     }
 
 
 def render_service(app: HostedApp) -> dict[str, object]:
     """Render the service. As in proto3 JSON, default values are left out and 64-bit numbers are strings."""
-    status, generation = app.get_status(app.rollouts[0]), get_generation(app)
-    return {
+    latest_rollout = app.rollouts[0]
+    latest_created = app.releases[0]
+    latest_ready = get_latest_ready(app)
+    status = app.get_status(latest_rollout)
+    generation = get_generation(app)
+    service: dict[str, object] = {
         "name": SERVICE,
         "uid": str(uuid5(NAMESPACE_URL, SERVICE)),
         "generation": str(generation),
         "observedGeneration": str(generation if status is RolloutStatus.SUCCEEDED else generation - 1),
-        "template": {"containers": [_render_container(app.releases[0])]},
-        "traffic": _render_traffic(app, app.rollouts[0], app.releases[0]),
-        "trafficStatuses": _render_traffic(app, app.serving_rollout, get_latest_ready(app)),
+        "template": {"containers": [_render_container(latest_created)]},
+        "traffic": _render_traffic(app, latest_rollout, latest_created),
+        "trafficStatuses": _render_traffic(app, app.serving_rollout, latest_ready),
         "terminalCondition": _render_condition(status),
-        "latestReadyRevision": f"{SERVICE}/revisions/{get_revision_name(app, get_latest_ready(app))}",
-        "latestCreatedRevision": f"{SERVICE}/revisions/{get_revision_name(app, app.releases[0])}",
+        "latestReadyRevision": f"{SERVICE}/revisions/{get_revision_name(app, latest_ready)}",
+        "latestCreatedRevision": f"{SERVICE}/revisions/{get_revision_name(app, latest_created)}",
         "uri": f"https://{APP_NAME}.run.example",
         "etag": get_etag(app),
-        **({"reconciling": True} if status is RolloutStatus.IN_PROGRESS else {}),
     }
+    if status is RolloutStatus.IN_PROGRESS:
+        service["reconciling"] = True
+    return service
 
 
 def _render_traffic(app: HostedApp, rollout: Record, latest: Record) -> list[dict[str, object]]:
-    latest_numbers = () if app.state["held"] else (latest["number"], get_latest_ready(app)["number"])
-    targets = [
-        {"type": LATEST, "percent": int(percent)}
-        if number in latest_numbers
-        else {"type": REVISION, "revision": get_revision_name(app, app.get_release(number)), "percent": int(percent)}
-        for number, percent in rollout["shares"]
-    ]
+    """Render a rollout's shares as traffic targets. Unless the service is pinned, the latest revision is LATEST."""
+    is_pinned = app.state["held"]
+    latest_numbers = () if is_pinned else (latest["number"], get_latest_ready(app)["number"])
+    targets: list[dict[str, object]] = []
+    for number, percent in rollout["shares"]:
+        if number in latest_numbers:
+            targets.append({"type": LATEST, "percent": int(percent)})
+        else:
+            name = get_revision_name(app, app.get_release(number))
+            targets.append({"type": REVISION, "revision": name, "percent": int(percent)})
     return [*targets, *app.state["tags"]]
 
 

@@ -38,7 +38,9 @@ def authorize(world: World, request: Request) -> Response | None:
 def verify_token(world: World, request: Request) -> Response:
     """Describe the token, at the endpoint for its kind of owner only."""
     settings = world.settings(SLUG)
-    if request.path.startswith(ACCOUNT_PATH) != (settings["owner"] == "account"):
+    is_account_endpoint = request.path.startswith(ACCOUNT_PATH)
+    is_account_token = settings["owner"] == "account"
+    if is_account_endpoint != is_account_token:
         return error_response(ErrorDetails(401, "Invalid API Token"), code=1000)
     expires_on = format_iso_millis(world.now() + settings["token_days"] * DAY)
     token = {"id": "ed17574386854bf78a67040be0a770b0", "status": "active", "expires_on": expires_on}

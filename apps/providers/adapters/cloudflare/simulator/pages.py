@@ -29,15 +29,18 @@ def get_project(world: World, request: Request, name: str) -> Response:
 def list_deployments(world: World, request: Request, name: str) -> Response:
     app = get_app(world, "pages", name)
     deployments = [_render_deployment(app, release, request) for release in app.releases if release["available"]]
-    matches = [entry for entry in deployments if request.query_param("env") in ("", entry["environment"])]
-    return result_response(_paginate(request, matches, 25))
+    if environment := request.query_param("env"):
+        deployments = [entry for entry in deployments if entry["environment"] == environment]
+    return result_response(_paginate(request, deployments, max_size=25))
 
 
 @ROUTES.add("POST", f"{PROJECTS_PATH}/{{name}}/deployments/{{deployment_id}}/rollback")
 def roll_back(world: World, request: Request, name: str, deployment_id: str) -> Response:
     app = get_app(world, "pages", name)
     release = get_release(app, deployment_id)
-    if (release.get("environment", "production"), release.get("status", "success")) != ("production", "success"):
+    environment = release.get("environment", "production")
+    status = release.get("status", "success")
+    if environment != "production" or status != "success":
         raise MalformedRequestError("You can only roll back to a successful production deployment.")
     app.start_rollout({release["number"]: 100})
     request.record_effect("rollback", deployment=deployment_id)
@@ -63,7 +66,8 @@ def _render_project(app: HostedApp, request: Request) -> Record:
 
 
 def _render_deployment(app: HostedApp, release: Record, request: Request) -> Record:
-    reference, created = get_reference(app, release), format_iso_millis(release["created"])
+    reference = get_reference(app, release)
+    created = format_iso_millis(release["created"])
     source = {"branch": "main", "commit_hash": release["commit"], "commit_message": f"Release {release['version']}"}
     variables = {key: {"type": "plain_text", "value": value} for key, value in release["variables"].items()}
     secrets = {release["secret"]: {"type": "secret_text", "value": ""}} if "secret" in release else {}

@@ -58,20 +58,26 @@ def list_deployments(world: World, request: Request, name: str) -> Response:
 @ROUTES.add("POST", f"{SCRIPT_PATH}/deployments")
 def create_deployment(world: World, request: Request, name: str) -> Response:
     """Deploy versions, unless a migration or, without `force`, a secret change lies between them and the live one."""
-    app, body = get_app(world, "workers", name), request.json_object()
+    app = get_app(world, "workers", name)
+    body = request.json_object()
     shares = {get_release(app, share["version_id"])["number"]: share["percentage"] for share in body["versions"]}
     if body.get("strategy") != "percentage" or sum(shares.values()) != 100:
         raise MalformedRequestError("The percentages must add up to 100.")
+
+    is_forced = request.query_param("force") == "true"
     live = app.get_release(app.serving_rollout["release"])
+    live_secrets = _get_secrets(app, live)
     for release in map(app.get_release, shares):
         if _get_migration_tag(app, release) != _get_migration_tag(app, live):
             return error_response(ErrorDetails(400, "A Durable Object migration was applied after this version."))
-        changed = {key for key, _ in _get_secrets(app, release).items() ^ _get_secrets(app, live).items()}
-        if changed and request.query_param("force") != "true":
+        secrets = _get_secrets(app, release)
+        changed = [key for key in secrets.keys() | live_secrets.keys() if secrets.get(key) != live_secrets.get(key)]
+        if changed and not is_forced:
             message = f"The following secrets have changed: {', '.join(sorted(changed))}"
             return error_response(ErrorDetails(400, message), code=10220)
+
     rollout = app.start_rollout(shares)
-    request.record_effect("deployment", versions=body["versions"], force=request.query_param("force") == "true")
+    request.record_effect("deployment", versions=body["versions"], force=is_forced)
     return result_response(_render_deployment(app, rollout))
 
 
