@@ -61,26 +61,19 @@ def get_issue(access: ConnectionConfig, name: object) -> object:
 
 def resolve_status(access: ConnectionConfig, issue: object, status_name: str) -> object:
     """Return the status that `status_name` refers to in the issue's workflow. Raises AccessDeniedError."""
-    project, type_id = dig(issue, "fields", "project", "key"), dig(issue, "fields", "issuetype", "id")
-    issue_types = get_json(access, f"/project/{project}/statuses", subject=f"The statuses in {project}")
-    if not isinstance(issue_types, list):
-        raise ProviderError("Jira returned an invalid status list.")
-    statuses = (
-        next((dig(issue_type, "statuses") for issue_type in issue_types if dig(issue_type, "id") == type_id), None)
-        or []
-    )
-    exact_matches = [
-        status for status in statuses if str(dig(status, "name")).casefold() == status_name.strip().casefold()
-    ]
-    category = CATEGORY_BY_STATUS_NAME.get(status_name.strip().casefold())
-    matches = exact_matches or [
-        status
-        for status in statuses
-        if category and dig(status, "statusCategory", "key") == category and not is_abandoned(status)
-    ]
-    if category != DONE_CATEGORY:
-        matches = matches[:1]  # never guess among done statuses: one may mean “cancelled”
-    if len(matches) != 1:
+    project = dig(issue, "fields", "project", "key")
+    statuses = _fetch_statuses(access, project, type_id=dig(issue, "fields", "issuetype", "id"))
+    name = status_name.strip().casefold()
+    category = CATEGORY_BY_STATUS_NAME.get(name)
+
+    matches = [status for status in statuses if str(dig(status, "name")).casefold() == name]
+    if not matches and category:  # a common English name also selects the statuses of its category
+        in_category = [status for status in statuses if dig(status, "statusCategory", "key") == category]
+        matches = [status for status in in_category if not is_abandoned(status)]
+
+    # Never guess among done statuses: one may mean “cancelled”.
+    is_ambiguous = category == DONE_CATEGORY and len(matches) > 1
+    if not matches or is_ambiguous:
         available = ", ".join(sanitise_text(dig(status, "name")) for status in statuses)
         raise AccessDeniedError(
             f"Status “{sanitise_text(status_name)}” not found in {project}. Available statuses: {available}."
@@ -88,15 +81,23 @@ def resolve_status(access: ConnectionConfig, issue: object, status_name: str) ->
     return matches[0]
 
 
+def _fetch_statuses(access: ConnectionConfig, project: str, type_id: str) -> list[object]:
+    """Return the statuses of one issue type's workflow. Raises ProviderError."""
+    issue_types = get_json(access, f"/project/{project}/statuses", subject=f"The statuses in {project}")
+    if not isinstance(issue_types, list):
+        raise ProviderError("Jira returned an invalid status list.")
+    for issue_type in issue_types:
+        if dig(issue_type, "id") == type_id:
+            return dig(issue_type, "statuses") or []
+    return []
+
+
 def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     issue = get_issue(access, call.parameters["issue"])
     target_status = resolve_status(access, issue, call.parameters["status"])
     current_name = sanitise_text(dig(issue, "fields", "status", "name"))
-    state = (
-        ObservedState.DESIRED
-        if dig(issue, "fields", "status", "id") == dig(target_status, "id")
-        else ObservedState.OTHER
-    )
+    has_target_status = dig(issue, "fields", "status", "id") == dig(target_status, "id")
+    state = ObservedState.DESIRED if has_target_status else ObservedState.OTHER
     return Observation(state, f"{dig(issue, 'key')} has the status {current_name}.", {"status": current_name})
 
 
@@ -110,57 +111,56 @@ def transition_issue(
     access: ConnectionConfig, attempt: AttemptContext, issue: object, target_status: object
 ) -> Outcome:
     """Perform the workflow transition to `target_status`, filling in the required resolution if there is one."""
-    key, status_name = str(dig(issue, "key")), sanitise_text(dig(target_status, "name"))
+    key = str(dig(issue, "key"))
+    status_name = sanitise_text(dig(target_status, "name"))
     endpoint = f"/issue/{key}/transitions"
     body = read_prerequisite(
         partial(get_json, access, endpoint, {"expand": "transitions.fields"}, f"The transitions for {key}")
     )
-    transitions = [
-        candidate
-        for candidate in dig(body, "transitions") or []
-        if dig(candidate, "to", "id") == dig(target_status, "id")
-    ]
+    available = dig(body, "transitions") or []
+    transitions = [candidate for candidate in available if dig(candidate, "to", "id") == dig(target_status, "id")]
     if not transitions:
-        reachable = (
-            ", ".join(sanitise_text(dig(candidate, "to", "name")) for candidate in dig(body, "transitions") or [])
-            or "none"
-        )
-        message = (
-            f"The workflow has no transition from “{sanitise_text(dig(issue, 'fields', 'status', 'name'))}” "
-            f"to “{status_name}”"
-        )
+        reachable_names = [sanitise_text(dig(candidate, "to", "name")) for candidate in available]
+        reachable = ", ".join(reachable_names) or "none"
+        current_name = sanitise_text(dig(issue, "fields", "status", "name"))
+        message = f"The workflow has no transition from “{current_name}” to “{status_name}”"
         return rejected_outcome(
             f"{message}. Available statuses: {reachable}. {key} was not changed.", needs_operator=True
         )
-    transition = min(map(_fill_required_fields, transitions), key=lambda candidate: len(candidate.missing_fields))
+
+    filled_transitions = [_fill_required_fields(candidate) for candidate in transitions]
+    transition = min(filled_transitions, key=lambda candidate: len(candidate.missing_fields))
     if transition.missing_fields:
         missing = ", ".join(transition.missing_fields)
         message = f"Could not move {key} to “{status_name}”. Missing required fields: {missing}. Nothing was changed."
         return rejected_outcome(
             f"{message} Change the status in Jira, then mark this step as done.", needs_operator=True
         )
+
     payload: dict[str, object] = {"transition": {"id": transition.id}}
     if transition.fields:
         payload["fields"] = transition.fields
     response = API.mutate(access, attempt, "POST", build_api_path(access, endpoint), body=payload)
     if response.status == 204:
         return build_success(access, response, f"Moved {key} to “{status_name}” in Jira.", key)
-    return (
-        build_unconfirmed(response, f"the status “{status_name}”")
-        if response.ok
-        else build_failure(access, response, f"move {key} to “{status_name}”")
-    )
+    if response.ok:
+        return build_unconfirmed(response, f"the status “{status_name}”")
+    return build_failure(access, response, f"move {key} to “{status_name}”")
 
 
 def _fill_required_fields(transition: object) -> FilledTransition:
     """Fill in the resolution, which is the only required field that the portal can choose."""
     fields: dict[str, object] = {}
     missing = []
-    for field_id, field in (dig(transition, "fields") or {}).items():
+    screen_fields = dig(transition, "fields") or {}
+    for field_id, field in screen_fields.items():
         if not dig(field, "required") or dig(field, "hasDefaultValue"):
             continue
-        resolutions = (dig(field, "allowedValues") or []) if field_id == "resolution" else []
-        if resolution := _choose_resolution(resolutions, dig(transition, "to")):
+        resolution = None
+        if field_id == "resolution":
+            allowed_resolutions = dig(field, "allowedValues") or []
+            resolution = _choose_resolution(allowed_resolutions, status=dig(transition, "to"))
+        if resolution:
             fields[field_id] = {"id": str(dig(resolution, "id"))}
         else:
             missing.append(sanitise_text(dig(field, "name") or field_id))
@@ -172,7 +172,10 @@ def _choose_resolution(resolutions: Sequence[object], status: object) -> object:
     if not is_abandoned(status):
         return next((resolution for resolution in resolutions if not is_abandoned(resolution)), None)
     by_name = {normalise_name(resolution): resolution for resolution in resolutions}
-    return next((by_name[name] for name in (normalise_name(status), *ABANDONED_NAMES) if name in by_name), None)
+    for name in (normalise_name(status), *ABANDONED_NAMES):  # prefer the resolution named like the status
+        if name in by_name:
+            return by_name[name]
+    return None
 
 
 SET_STATUS_HANDLER = ActionHandler(_observe, _apply)

@@ -43,7 +43,8 @@ class PatchOperation(TypedDict):
 def _build_auth_headers(access: ConnectionConfig) -> Mapping[str, str]:
     if cloud_credentials.is_in_use(access):
         return {"Authorization": f"Bearer {cloud_credentials.get_token(access)}"}
-    if (access.credentials.get("client_certificate") or access.runner) and not access.credentials.get("token"):
+    is_token_optional = access.credentials.get("client_certificate") or access.runner  # a runner adds its own token
+    if is_token_optional and not access.credentials.get("token"):
         return {}
     token = require_credential(access, "token", PROVIDER_NAME)
     return {"Authorization": f"Bearer {token.removeprefix('Bearer ').strip()}"}
@@ -59,10 +60,13 @@ def _build_route(access: ConnectionConfig) -> Route:
         ca_certificate = certificates.extract_ca_pem(certificate) if certificate.strip() else ""
     except certificates.InvalidCertificateError as error:
         raise MisconfiguredError(f"{error} Nothing was sent. Update the certificate in the connection.") from None
+
     cluster_endpoint = get_in_cluster_endpoint()
     policy = None
-    if cluster_endpoint and access.base_url == _build_url(cluster_endpoint) and access.credentials.get("own"):
+    uses_pod_token = access.credentials.get("own")
+    if uses_pod_token and cluster_endpoint and access.base_url == _build_url(cluster_endpoint):
         policy = EgressPolicy(endpoints=(cluster_endpoint,))
+
     # The API server prefers a certificate to a token, but a token that was added later is meant to replace it.
     has_token = access.credentials.get("token") or cloud_credentials.is_in_use(access)
     client_certificate = "" if has_token else access.credentials.get("client_certificate")
@@ -74,8 +78,12 @@ API = ApiClient(PROVIDER_NAME, "", _build_auth_headers, self_hosted=True, route=
 
 def get_in_cluster_endpoint() -> Endpoint | None:
     """Return the API server's host and port if the portal runs inside a cluster, otherwise None."""
-    host, port = os.environ.get("KUBERNETES_SERVICE_HOST", ""), os.environ.get("KUBERNETES_SERVICE_PORT", "443")
-    return Endpoint(host, int(port)) if host and port.isdecimal() and (SERVICE_ACCOUNT_DIR / "token").exists() else None
+    host = os.environ.get("KUBERNETES_SERVICE_HOST", "")
+    port = os.environ.get("KUBERNETES_SERVICE_PORT", "443")
+    if not host or not port.isdecimal():
+        return None
+    has_pod_token = (SERVICE_ACCOUNT_DIR / "token").exists()
+    return Endpoint(host, int(port)) if has_pod_token else None
 
 
 def uses_pod_identity(access: ConnectionConfig) -> bool:
@@ -113,10 +121,8 @@ def resolve_config(access: ConnectionConfig) -> ConnectionConfig:
             "sent. Paste a kubeconfig, or enter the API server URL and a service account token."
         )
     try:
-        token, ca_certificate = (
-            (SERVICE_ACCOUNT_DIR / "token").read_text(),
-            (SERVICE_ACCOUNT_DIR / "ca.crt").read_text(),
-        )
+        token = (SERVICE_ACCOUNT_DIR / "token").read_text()
+        ca_certificate = (SERVICE_ACCOUNT_DIR / "ca.crt").read_text()
     except OSError as error:
         raise NotSentError(
             f"Could not read the pod's service account credentials ({error.strerror}). Nothing was sent."
@@ -124,7 +130,7 @@ def resolve_config(access: ConnectionConfig) -> ConnectionConfig:
     return replace(
         access,
         base_url=_build_url(cluster_endpoint),
-        credentials={"token": token, "certificate": ca_certificate, "own": True},
+        credentials={"token": token, "certificate": ca_certificate, "own": True},  # "own" marks the pod's credentials
     )
 
 
@@ -162,7 +168,8 @@ def is_allowed(
         "kind": "SelfSubjectAccessReview",
         "spec": {"resourceAttributes": {**attributes, "subresource": subresource}},
     }
-    return dig(get_json(access, REVIEWS, method="POST", body=review), "status", "allowed") is True
+    answer = get_json(access, REVIEWS, method="POST", body=review)
+    return dig(answer, "status", "allowed") is True
 
 
 def send_read(access: ConnectionConfig, path: str, query: Query | None = None, **kwargs: Any) -> Response:
@@ -205,10 +212,12 @@ def build_annotation_patch(
 ) -> list[PatchOperation]:
     """Return JSON Patch operations that merge `updates` into the annotations. A value of None removes one."""
     operations: list[PatchOperation] = []
-    if not annotations and any(value is not None for value in updates.values()):
+    adds_annotations = any(value is not None for value in updates.values())
+    if adds_annotations and not annotations:  # JSON Patch does not create missing parents
         operations.append({"op": "add", "path": "/metadata/annotations", "value": {}})
     for name, value in updates.items():
-        path = f"/metadata/annotations/{name.replace('~', '~0').replace('/', '~1')}"
+        escaped_name = name.replace("~", "~0").replace("/", "~1")  # JSON Pointer escapes
+        path = f"/metadata/annotations/{escaped_name}"
         if value is not None:
             operations.append({"op": "add", "path": path, "value": value})
         elif name in (annotations or {}):
@@ -238,5 +247,8 @@ def _build_url(endpoint: Endpoint) -> str:
 
 def _describe_path(path: str) -> str:
     """Describe an API path for messages, such as “deployments web in namespace shop”."""
-    segments = path.partition("/namespaces/")[2].split("/")
-    return f"{' '.join(segments[1:])} in namespace {segments[0]}" if segments[1:] else path
+    _, _, namespaced_path = path.partition("/namespaces/")
+    namespace, *resource_segments = namespaced_path.split("/")
+    if not resource_segments:
+        return path
+    return f"{' '.join(resource_segments)} in namespace {namespace}"

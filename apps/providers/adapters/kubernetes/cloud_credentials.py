@@ -82,11 +82,13 @@ AKS = ClusterService(
 
 
 def parse(text: str) -> CloudCredentials:
-    """Identify the service by the JSON object's keys. Raises ValueError."""
+    """Parse JSON cloud credentials, identifying EKS, GKE or AKS by their keys. Raises ValueError."""
     document = _load_object(text)
-    if "type" in document:
+    if "type" in document:  # only Google's credential files have this key
         return CloudCredentials(GKE, {google_cloud.CREDENTIAL: text})
-    if isinstance(access_key := document.pop("AccessKey", None), dict):
+
+    access_key = document.pop("AccessKey", None)  # the AWS CLI nests its output under this key
+    if isinstance(access_key, dict):
         document |= access_key
     values = {
         CLI_ALIASES.get(key, key): value
@@ -95,8 +97,9 @@ def parse(text: str) -> CloudCredentials:
     }
     if not all(isinstance(value, str) for value in values.values()):
         raise ValueError("The values of the cloud credentials must be strings.")
+
     for service in (EKS, AKS):
-        if values and values.keys() <= service.fields.keys():
+        if values and all(name in service.fields for name in values):
             return CloudCredentials(service, {name: value.strip() for name, value in values.items()})
     raise ValueError(
         f"The cloud credentials have unknown keys. EKS accepts {', '.join(EKS.fields)}. AKS accepts "
@@ -107,14 +110,16 @@ def parse(text: str) -> CloudCredentials:
 def validate(text: str) -> None:
     """Raise ValueError unless the credentials are complete and well-formed."""
     credentials = parse(text)
-    service, values = credentials.service, credentials.values
+    service = credentials.service
     for name, spec in service.fields.items():
-        if not (value := values.get(name)):
+        value = credentials.values.get(name)
+        if not value:
             if spec.required:
                 raise ValueError(f"The cloud credentials for {service.name} need “{name}”.")
-        elif spec.choices and value not in spec.choices:
+            continue
+        if spec.choices and value not in spec.choices:
             raise ValueError(f"“{name}” must be one of: {', '.join(spec.choices)}.")
-        elif spec.validator:
+        if spec.validator:
             spec.validator(value)
 
 
@@ -162,13 +167,13 @@ def _build_cloud_config(access: ConnectionConfig, credentials: CloudCredentials)
         access,
         settings={spec.name: values.get(spec.name, "") for spec in service.settings},
         credentials={spec.name: values.get(spec.name, "") for spec in service.credentials},
-        runner=None,  # it leads to the cluster, and its allowlist need not include the cloud
+        runner=None,  # call the cloud directly: the runner's allowlist may cover only the cluster
     )
 
 
 def _load_object(text: str) -> dict[str, Any]:
     try:
-        document = json.loads(text.lstrip("\ufeff"))
+        document = json.loads(text.lstrip("\ufeff"))  # ignore a byte order mark
     except (ValueError, RecursionError):
         document = None
     if not isinstance(document, dict):

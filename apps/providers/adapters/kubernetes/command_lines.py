@@ -13,12 +13,14 @@ ROLLBACK_TITLE = "Roll back the Kubernetes workload[ {workload}]"
 
 def _declare_kubectl(verb: str, title: str, arguments: str = "") -> tuple[CommandLine, ...]:
     """Return a kubectl command for each way to name workloads: `kind/name`, `kind name` and a label selector."""
-    command, options = f"kubectl|oc|k {verb}", f"{arguments} {NAMESPACE}".strip()
+    command = f"kubectl|oc|k {verb}"  # `oc` is OpenShift's client, and `k` a common alias
+    options = f"{arguments} {NAMESPACE}".strip()
+    # `only` and `unless` restrict argument values with glob patterns, separated by "|".
     by_reference = CommandLine(
         f"{command} {{workload}}... {options}",
         title,
-        only={"workload": "*/*|[<$[{]*"},
-        unless={"workload": "helm/*|rollout/*|*[=,;]*", "--local": "*"},
+        only={"workload": "*/*|[<$[{]*"},  # kind/name, or a placeholder such as <name> or $NAME
+        unless={"workload": "helm/*|rollout/*|*[=,;]*", "--local": "*"},  # not Helm, Argo, a selector or a list
         switches="--record",
     )
     by_name = replace(

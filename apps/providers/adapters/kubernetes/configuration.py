@@ -33,6 +33,8 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 LAST_APPLIED = "last applied"  # used as the source name
 COPY_OF_LABEL = "rollback-portal/copy-of"
+MAX_LABEL_LENGTH = 63
+MAX_LISTED_KEYS = 20
 RESOURCE_PLURALS = {"configmap": "configmaps", "cm": "configmaps", "secret": "secrets"}
 Content = dict[str, dict[str, str]]
 
@@ -72,18 +74,16 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     """Choose the source to restore from and pin its version. Raises ProviderError if there is none."""
     current = _read_object(access, call.parameters["configuration"])
     restore_source = _resolve_source(access, call, current)
-    changed_keys = sorted(
-        {
-            key
-            for section, old_values in restore_source.content.items()
-            for key in old_values.keys() | current.content[section].keys()
-            if old_values.get(key) != current.content[section].get(key)
-        }
-    )
-    source_text = "the last kubectl apply" if restore_source.name == LAST_APPLIED else f"{restore_source.name}"
-    summary = (
-        f"{current.name} will be restored from {source_text}. Changed keys: {', '.join(changed_keys[:20]) or 'none'}."
-    )
+    changed_keys: set[str] = set()
+    for section, source_values in restore_source.content.items():
+        current_values = current.content[section]
+        all_keys = source_values.keys() | current_values.keys()
+        changed_keys.update(key for key in all_keys if source_values.get(key) != current_values.get(key))
+
+    listed_keys = sorted(changed_keys)[:MAX_LISTED_KEYS]
+    keys_text = ", ".join(listed_keys) or "none"
+    source_text = "the last kubectl apply" if restore_source.name == LAST_APPLIED else restore_source.name
+    summary = f"{current.name} will be restored from {source_text}. Changed keys: {keys_text}."
     restart_warning = (
         f"Running pods keep the configuration they read at startup. Add a “{RESTART.name}” step after this one."
     )
@@ -97,53 +97,53 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     """Report whether the object has the source's content."""
     current = _read_object(access, call.parameters["configuration"])
     is_restored = current.content == _resolve_source(access, call, current).content
-    summary = f"{current.name} {'matches' if is_restored else 'does not match'} the content to restore."
-    return Observation(
-        ObservedState.DESIRED if is_restored else ObservedState.OTHER,
-        summary,
-        {"version": current.version},
-        {},
-        datetime.now(UTC),
-    )
+    state = ObservedState.DESIRED if is_restored else ObservedState.OTHER
+    verb = "matches" if is_restored else "does not match"
+    summary = f"{current.name} {verb} the content to restore."
+    return Observation(state, summary, identity={"version": current.version}, as_of=datetime.now(UTC))
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Back up the current content, then restore the source's, with optimistic locking on resourceVersion."""
     current = _read_object(access, call.parameters["configuration"])
     source = _resolve_source(access, call, current)
-    suffix = re.sub("[^a-z0-9]+", "-", (attempt.run or attempt.marker).lower()).strip("-")
-    # Truncated to fit Kubernetes' limits: 253 characters for a name, 63 for a label value.
-    backup_name = f"{current.name[:180]}-before-{suffix[:60]}"
+    return outcomes.run_in_sequence(
+        lambda: _create_backup(access, attempt, current),
+        lambda: _restore_content(access, attempt, current, source),
+    )
 
-    def create_backup() -> Outcome | None:
-        body = {
-            **{name: current.body.get(name) for name in ("apiVersion", "kind", "type") if current.body.get(name)},
-            **current.content,
-            "metadata": {"name": backup_name, "labels": {COPY_OF_LABEL: current.name[:63]}},
-        }
-        response = client.API.mutate(client.resolve_config(access), attempt, "POST", current.collection_path, body=body)
-        if response.status == 409:  # created by an earlier attempt
-            return None
-        if not response.ok:
-            return outcomes.build_failure(access, response, f"back up {current.name}")
-        return Outcome(OutcomeKind.SUCCEEDED, f"Backed up {current.name} as {backup_name}.", status=response.status)
 
-    def restore_content() -> Outcome:
-        response, warning = field_ownership.patch(
-            access,
-            attempt,
-            f"{current.collection_path}/{current.name}",
-            current.body,
-            [
-                {"op": "replace", "path": "/metadata/resourceVersion", "value": current.version.partition("/")[2]},
-                *(PatchOperation(op="add", path=f"/{name}", value=value) for name, value in source.content.items()),
-            ],
-        )
-        if not response.ok:
-            return outcomes.build_failure(access, response, f"restore {current.name}")
-        return Outcome(OutcomeKind.SUCCEEDED, f"Restored {current.name}.{warning}", status=response.status)
+def _create_backup(access: ConnectionConfig, attempt: AttemptContext, current: ConfigObject) -> Outcome | None:
+    """Copy the object under a name derived from the run. Return None if an earlier attempt already did."""
+    run_name = (attempt.run or attempt.marker).lower()
+    suffix = re.sub("[^a-z0-9]+", "-", run_name).strip("-")
+    backup_name = f"{current.name[:180]}-before-{suffix[:60]}"  # truncated to fit the limit of 253 characters
+    type_fields = {name: current.body[name] for name in ("apiVersion", "kind", "type") if current.body.get(name)}
+    metadata = {"name": backup_name, "labels": {COPY_OF_LABEL: current.name[:MAX_LABEL_LENGTH]}}
+    body = {**type_fields, **current.content, "metadata": metadata}
 
-    return outcomes.run_in_sequence(create_backup, restore_content)
+    response = client.API.mutate(client.resolve_config(access), attempt, "POST", current.collection_path, body=body)
+    if response.status == 409:
+        return None
+    if not response.ok:
+        return outcomes.build_failure(access, response, f"back up {current.name}")
+    return Outcome(OutcomeKind.SUCCEEDED, f"Backed up {current.name} as {backup_name}.", status=response.status)
+
+
+def _restore_content(
+    access: ConnectionConfig, attempt: AttemptContext, current: ConfigObject, source: RestoreSource
+) -> Outcome:
+    """Replace the object's content with the source's, unless the object has changed since it was read."""
+    _uid, _, resource_version = current.version.partition("/")
+    operations = [PatchOperation(op="replace", path="/metadata/resourceVersion", value=resource_version)]
+    for section, values in source.content.items():
+        operations.append(PatchOperation(op="add", path=f"/{section}", value=values))
+
+    path = f"{current.collection_path}/{current.name}"
+    response, warning = field_ownership.patch(access, attempt, path, current.body, operations)
+    if not response.ok:
+        return outcomes.build_failure(access, response, f"restore {current.name}")
+    return Outcome(OutcomeKind.SUCCEEDED, f"Restored {current.name}.{warning}", status=response.status)
 
 
 def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
@@ -166,22 +166,27 @@ def _read_object(access: ConnectionConfig, reference: object) -> ConfigObject:
         raise ProviderError(f"Invalid reference “{sanitise_text(reference)}”: expected configmap/NAME or secret/NAME.")
     namespace = client.require_valid_name(access.settings.get("namespace"), "a namespace")
     collection_path = f"/api/v1/namespaces/{namespace}/{plural}"
-    return ConfigObject(
-        collection_path, client.get_json(access, f"{collection_path}/{client.require_valid_name(name, 'a name')}")
-    )
+    name = client.require_valid_name(name, "a name")
+    body = client.get_json(access, f"{collection_path}/{name}")
+    return ConfigObject(collection_path, body)
 
 
 def _resolve_source(access: ConnectionConfig, call: ActionCall, current: ConfigObject) -> RestoreSource:
     """Return the source to restore from. Raises ProviderError if there is none or it changed after approval."""
-    copy_name, approved_version = str(call.parameters.get("copy") or ""), call.parameters.get("version")
+    copy_name = str(call.parameters.get("copy") or "")
+    approved_version = call.parameters.get("version")
     last_applied = _get_last_applied(current)
-    if copy_name == LAST_APPLIED or (not copy_name and last_applied and last_applied.content != current.content):
+    if copy_name == LAST_APPLIED:
         source = last_applied
     elif copy_name:
-        copy = _read_object(access, f"{current.collection_path.rpartition('/')[2]}/{copy_name}")
+        _, _, plural = current.collection_path.rpartition("/")
+        copy = _read_object(access, f"{plural}/{copy_name}")
         source = RestoreSource(copy.name, copy.version, copy.content)
+    elif last_applied and last_applied.content != current.content:  # edited since the last `kubectl apply`
+        source = last_applied
     else:
         source = _find_latest_backup(access, current)
+
     if source is None:
         raise ProviderError(
             f"No previous version of {current.name} found in the cluster. Set “copy” to an object that holds "
@@ -201,20 +206,19 @@ def _get_last_applied(current: ConfigObject) -> RestoreSource | None:
         manifest = json.loads(annotation)
     except ValueError:
         return None
-    return RestoreSource(
-        LAST_APPLIED,
-        hashlib.sha256(annotation.encode()).hexdigest()[:16],
-        ConfigObject(current.collection_path, manifest).content,
-    )
+    version = hashlib.sha256(annotation.encode()).hexdigest()[:16]
+    content = ConfigObject(current.collection_path, manifest).content
+    return RestoreSource(LAST_APPLIED, version, content)
 
 
 def _find_latest_backup(access: ConnectionConfig, current: ConfigObject) -> RestoreSource | None:
-    backups = client.list_items(
-        access, current.collection_path, {"labelSelector": f"{COPY_OF_LABEL}={current.name[:63]}"}
-    )
+    selector = f"{COPY_OF_LABEL}={current.name[:MAX_LABEL_LENGTH]}"
+    backups = client.list_items(access, current.collection_path, {"labelSelector": selector})
     latest = max(backups, key=lambda backup: str(dig(backup, "metadata", "creationTimestamp")), default=None)
-    copy = ConfigObject(current.collection_path, latest) if latest else None
-    return RestoreSource(copy.name, copy.version, copy.content) if copy else None
+    if not latest:
+        return None
+    copy = ConfigObject(current.collection_path, latest)
+    return RestoreSource(copy.name, copy.version, copy.content)
 
 
 RESTORE_HANDLER = KubernetesActionHandler(observe, apply, verify, resolve_parameters=resolve_parameters)

@@ -107,35 +107,32 @@ def build_setup_guide() -> SetupGuide:
 def read_claims(token: str) -> object:
     """Return the unverified claims of a JWT, or None for any other token."""
     try:
-        payload = token.split(".")[1]
-        return json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
+        payload = token.split(".")[1]  # header.payload.signature
+        padding = "=" * (-len(payload) % 4)
+        return json.loads(base64.urlsafe_b64decode(payload + padding))
     except (IndexError, ValueError, RecursionError):
         return None
 
 
 def check_credentials(access: ConnectionConfig, now: datetime) -> list[Finding]:
-    """Report when the stored credentials expire. A pod's own token is rotated, and is not stored."""
+    """Report expiring, unused and overprivileged stored credentials. A pod's own token is rotated and not stored."""
     token = str(access.credentials.get("token") or "").removeprefix("Bearer ").strip()
-    findings = [
-        Finding(
-            "warning",
-            f"This cloud IAM token expires within {lifetime}. {SERVICE_ACCOUNT_ADVICE}",
-            EXPIRY_CODE,
-            category=ErrorCategory.CREDENTIALS,
-        )
-        for prefix, lifetime in CLOUD_TOKEN_LIFETIMES.items()
-        if token.startswith(prefix)
-    ]
+    findings = []
+    for prefix, lifetime in CLOUD_TOKEN_LIFETIMES.items():
+        if token.startswith(prefix):
+            message = f"This cloud IAM token expires within {lifetime}. {SERVICE_ACCOUNT_ADVICE}"
+            findings.append(Finding("warning", message, EXPIRY_CODE, category=ErrorCategory.CREDENTIALS))
     if token and access.credentials.get(cloud_credentials.CLOUD_CREDENTIALS):
         message = "The cloud credentials are not used while the connection has a token. Remove one of them."
         findings.append(Finding("warning", message, "unused_credentials"))
     if expires_at := _get_token_expiry(token):
         findings.append(_check_expiry("token", expires_at, now))
+
     if pem := access.credentials.get("client_certificate"):
         certificate = x509.load_pem_x509_certificate(pem.encode())
         findings.append(_check_expiry("client certificate", certificate.not_valid_after_utc, now))
         groups = {name.value for name in certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)}
-        if groups & {"system:masters", "kubeadm:cluster-admins"}:
+        if "system:masters" in groups or "kubeadm:cluster-admins" in groups:
             message = "The client certificate has full access to the cluster. Prefer the service account in role.yaml."
             findings.append(Finding("warning", message, "cluster_admin"))
     return findings

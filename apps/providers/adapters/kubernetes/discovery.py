@@ -23,23 +23,26 @@ def discover_workloads(access: ConnectionConfig) -> Sequence[DiscoveredResource]
 
     The namespace in `access.settings` comes first, and a Helm release or a group comes before its workloads.
     """
-    all_workloads = [(kind, workload) for kind in WORKLOAD_KINDS for workload in _list_workloads(access, kind)]
-    user_workloads = [
-        (kind, workload)
-        for kind, workload in all_workloads
-        if dig(workload, "metadata", "namespace") not in SYSTEM_NAMESPACES
-    ]
-    namespaces = {str(dig(workload, "metadata", "namespace")) for _, workload in user_workloads}
+    user_workloads = []
+    for kind in WORKLOAD_KINDS:
+        for workload in _list_workloads(access, kind):
+            if _get_namespace(workload) not in SYSTEM_NAMESPACES:
+                user_workloads.append((kind, workload))
+    workloads = [workload for _, workload in user_workloads]
+
+    namespaces = sorted({_get_namespace(workload) for workload in workloads})
     endpoints = {
-        namespace: _list_public_endpoints(access, namespace)
-        for namespace in sorted(namespaces)[:MAX_DISCOVERED_RESOURCES]
+        namespace: _list_public_endpoints(access, namespace) for namespace in namespaces[:MAX_DISCOVERED_RESOURCES]
     }
-    resources = [
-        _build_resource(kind, workload, endpoints.get(str(dig(workload, "metadata", "namespace")), []))
-        for kind, workload in user_workloads
-    ]
+    resources = []
+    for kind, workload in user_workloads:
+        namespace_endpoints = endpoints.get(_get_namespace(workload), [])
+        resources.append(_build_resource(kind, workload, namespace_endpoints))
+
     groups = group_discovery.discover_groups(access, user_workloads, resources)
-    resources += [*_build_helm_releases(access, [workload for _, workload in user_workloads], resources), *groups]
+    helm_releases = _build_helm_releases(access, workloads, resources)
+    resources += [*helm_releases, *groups]
+    # False sorts first: the configured namespace, then resources with a URL, then Helm releases, then groups.
     resources.sort(
         key=lambda resource: (
             resource.settings["namespace"] != access.settings.get("namespace"),
@@ -53,28 +56,31 @@ def discover_workloads(access: ConnectionConfig) -> Sequence[DiscoveredResource]
     return resources[:MAX_DISCOVERED_RESOURCES]
 
 
+def _get_namespace(workload: Mapping[str, object]) -> str:
+    return str(dig(workload, "metadata", "namespace"))
+
+
 def _build_helm_releases(
     access: ConnectionConfig, workloads: Sequence[Mapping[str, object]], resources: Sequence[DiscoveredResource]
 ) -> list[DiscoveredResource]:
     """Return a resource for each Helm release that owns a workload, with the first public URL among its workloads."""
-    urls: dict[tuple[str, str], str] = {}
+    urls: dict[tuple[str, str], str] = {}  # by the release's namespace and name
     for workload, resource in zip(workloads, resources, strict=True):
         if name := _get_release_name(workload):
             namespace = dig(workload, "metadata", "annotations", manifests.RELEASE_NAMESPACE_ANNOTATION)
             key = (namespace or resource.settings["namespace"], name)
             urls[key] = urls.get(key) or resource.url
-    has_helm_role = {
-        namespace: client.is_allowed(access, namespace, "list", "", "secrets") for namespace in {key[0] for key in urls}
-    }
-    return [
-        DiscoveredResource(
-            name,
-            {"namespace": namespace, "workload": f"{HELM.name}/{name}"},
-            url,
-            f"{namespace}, {HELM.title}, {'recommended' if has_helm_role[namespace] else 'needs role-for-helm.yaml'}",
-        )
-        for (namespace, name), url in urls.items()
-    ]
+
+    # Helm stores releases in Secrets, so the service account must be able to list them.
+    namespaces = {namespace for namespace, _ in urls}
+    has_helm_role = {namespace: client.is_allowed(access, namespace, "list", "", "secrets") for namespace in namespaces}
+
+    releases = []
+    for (namespace, name), url in urls.items():
+        settings = {"namespace": namespace, "workload": f"{HELM.name}/{name}"}
+        advice = "recommended" if has_helm_role[namespace] else "needs role-for-helm.yaml"
+        releases.append(DiscoveredResource(name, settings, url, qualifier=f"{namespace}, {HELM.title}, {advice}"))
+    return releases
 
 
 def _get_release_name(workload: Mapping[str, object]) -> str:
@@ -82,7 +88,7 @@ def _get_release_name(workload: Mapping[str, object]) -> str:
 
 
 def _list_workloads(access: ConnectionConfig, kind: WorkloadKind) -> Sequence[Mapping[str, object]]:
-    """List the workloads of one kind. Rollouts are empty if the CRD is missing or the Role does not cover it."""
+    """List the workloads of one kind in the cluster or, if that is forbidden, in the token's namespace."""
     query = {"limit": MAX_DISCOVERED_RESOURCES}
     cluster_response = client.send_read(access, f"{kind.api_path}/{kind.plural}", query)
     if cluster_response.ok:
@@ -90,21 +96,22 @@ def _list_workloads(access: ConnectionConfig, kind: WorkloadKind) -> Sequence[Ma
     try:
         if cluster_response.status != 403:
             raise client.API.build_read_error(client.resolve_config(access), cluster_response, "The workload list")
-        return client.list_items(
-            access, f"{kind.api_path}/namespaces/{_get_token_namespace(access)}/{kind.plural}", query
-        )
+        namespace = _get_token_namespace(access)
+        return client.list_items(access, f"{kind.api_path}/namespaces/{namespace}/{kind.plural}", query)
     except ProviderError:
-        if kind is ROLLOUT:
+        if kind is ROLLOUT:  # Argo Rollouts is optional: the CRD may be missing, or the Role may not cover it
             return []
         raise
 
 
 def _get_token_namespace(access: ConnectionConfig) -> str:
     """Return the namespace that the kubeconfig selects, else the service account's. Raises ProviderError."""
-    claims = credentials.read_claims(str(client.resolve_config(access).credentials.get("token") or ""))
-    name = dig(claims, "kubernetes.io", "namespace") or dig(claims, "kubernetes.io/serviceaccount/namespace")
-    if access.settings.get("namespace") not in (None, "default") or not name:
-        name = access.settings.get("namespace")
+    token = str(client.resolve_config(access).credentials.get("token") or "")
+    claims = credentials.read_claims(token)
+    token_namespace = dig(claims, "kubernetes.io", "namespace") or dig(claims, "kubernetes.io/serviceaccount/namespace")
+    name = access.settings.get("namespace")
+    if token_namespace and name in (None, "default"):  # "default" does not count as a selection
+        name = token_namespace
     if not name:
         raise ProviderError(
             "This token cannot list the cluster's workloads and is not a service account token. Add the "
@@ -121,36 +128,51 @@ def _list_public_endpoints(access: ConnectionConfig, namespace: str) -> list[tup
     except ProviderError:
         return []  # the URL can be entered manually
     selectors = {str(dig(service, "metadata", "name")): dig(service, "spec", "selector") or {} for service in services}
-    return [
-        (selectors[name], url)
-        for ingress in ingresses
-        for name, url in _iter_ingress_urls(ingress)
-        if selectors.get(name)
-    ]
+    endpoints = []
+    for ingress in ingresses:
+        for service_name, url in _iter_ingress_urls(ingress):
+            if selector := selectors.get(service_name):
+                endpoints.append((selector, url))
+    return endpoints
 
 
 def _iter_ingress_urls(ingress: Mapping[str, object]) -> Iterable[tuple[str, str]]:
     """Yield (service name, URL) for each path of an Ingress, shortest path first."""
-    tls_hosts = {host for tls in dig(ingress, "spec", "tls") or [] for host in dig(tls, "hosts") or []}
+    tls_hosts: set[str] = set()
+    for tls in dig(ingress, "spec", "tls") or []:
+        tls_hosts.update(dig(tls, "hosts") or [])
+
     for rule in dig(ingress, "spec", "rules") or []:
         host = str(dig(rule, "host") or "")
         if not host or "*" in host:
             continue
         scheme = "https" if host in tls_hosts else "http"
-        for path in sorted(dig(rule, "http", "paths") or [], key=lambda entry: len(str(dig(entry, "path") or ""))):
-            raw_path = str(dig(path, "path") or "/")
-            url_path = "" if raw_path == "/" or dig(path, "pathType") == "ImplementationSpecific" else quote(raw_path)
-            yield str(dig(path, "backend", "service", "name")), f"{scheme}://{host}{url_path}"
+        paths = dig(rule, "http", "paths") or []
+        for path in sorted(paths, key=lambda entry: len(str(dig(entry, "path") or ""))):
+            service_name = str(dig(path, "backend", "service", "name"))
+            yield service_name, f"{scheme}://{host}{_get_url_path(path)}"
+
+
+def _get_url_path(ingress_path: object) -> str:
+    """Return the URL path of an Ingress path, or "" if it is the root or may be a pattern."""
+    path = str(dig(ingress_path, "path") or "/")
+    if path == "/" or dig(ingress_path, "pathType") == "ImplementationSpecific":
+        return ""
+    return quote(path)
 
 
 def _build_resource(
     kind: WorkloadKind, workload: Mapping[str, object], endpoints: Sequence[tuple[dict[str, str], str]]
 ) -> DiscoveredResource:
-    name, namespace = (str(dig(workload, "metadata", field)) for field in ("name", "namespace"))
+    """Describe a workload, with the URL of the first endpoint whose selector is a subset of its pod labels."""
+    name = str(dig(workload, "metadata", "name"))
+    namespace = _get_namespace(workload)
     labels = dig(workload, "spec", "template", "metadata", "labels") or {}
     public_url = next((url for selector, url in endpoints if selector.items() <= labels.items()), "")
+
     release_name = _get_release_name(workload)
     kind_title = f"{kind.title} in Helm release {release_name}" if release_name else kind.title
-    qualifiers = (namespace, kind_title, images.get_version(dig(workload, "spec", "template"), name))
+    version = images.get_version(dig(workload, "spec", "template"), name)
+    qualifier = ", ".join(text for text in (namespace, kind_title, version) if text)
     settings = {"namespace": namespace, "workload": f"{kind.name}/{name}"}
-    return DiscoveredResource(name, settings, public_url, ", ".join(filter(None, qualifiers)))
+    return DiscoveredResource(name, settings, public_url, qualifier)

@@ -64,22 +64,29 @@ def build_last_applied(current: object, template_path: Iterable[str], template: 
     `template_path` locates the pod template, such as ("spec", "template"). Empty without client-side apply.
     """
     *parents, name = template_path
+    annotation = dig(current, "metadata", "annotations", LAST_APPLIED_ANNOTATION)
     try:
-        manifest = json.loads(dig(current, "metadata", "annotations", LAST_APPLIED_ANNOTATION) or "")
-    except ValueError:
+        manifest = json.loads(annotation or "")
+    except ValueError:  # missing or malformed
         return {}
     parent = dig(manifest, *parents)
     if not isinstance(parent, dict) or name not in parent:
         return {}
-    parent[name] = _select_applied(parent[name], dig(current, *parents, name), template)
+
+    live_template = dig(current, *parents, name)
+    parent[name] = _select_applied(applied=parent[name], live=live_template, restored=template)  # updates `manifest`
     return {LAST_APPLIED_ANNOTATION: json.dumps(manifest, separators=(",", ":"), sort_keys=True) + "\n"}
 
 
 def blocks_next_apply(resource: Mapping[str, object]) -> bool:
     """Return whether the portal still owns fields of an object that is deployed with server-side apply."""
     entries = list_entries(resource)
-    portal_fields = {field for entry in entries if _is_portal(entry) for field in get_fields(entry)}
-    return any(map(_is_applier, entries)) and not all(map(_is_portal_annotation, portal_fields))
+    portal_fields: set[FieldPath] = set()
+    for entry in filter(_is_portal, entries):
+        portal_fields |= get_fields(entry)
+    uses_server_side_apply = any(_is_applier(entry) for entry in entries)
+    owns_only_annotations = all(_is_portal_annotation(field) for field in portal_fields)
+    return uses_server_side_apply and not owns_only_annotations
 
 
 def list_entries(resource: Any) -> list[dict[str, Any]]:
@@ -99,7 +106,10 @@ def _transfer_fields(
     before: Mapping[str, object],
     after: Mapping[str, object],
 ) -> str:
-    """Rewrite `managedFields`. Return why that failed, or "". Raises ProviderError."""
+    """Return the portal's fields to their managers, given the object `before` and `after` the portal's patch.
+
+    Retries on a conflict. Returns the reason for a failure, or "" on success. Raises ProviderError.
+    """
     for _ in range(MAX_TRANSFER_ATTEMPTS):
         operations = _build_transfer(before, after)
         if not operations:
@@ -114,47 +124,70 @@ def _transfer_fields(
 
 
 def _build_transfer(before: Mapping[str, object], after: Mapping[str, object]) -> list[PatchOperation]:
-    """Return the JSON Patch that releases the portal's fields, or nothing if it owns only its annotations.
+    """Return the JSON Patch that hands the portal's fields to other managers, except for its own annotations.
 
-    A field returns to the appliers that owned it. Restored content goes to the applier that deploys the object, so
-    that its next apply removes whatever its manifest lacks. Other fields, such as the replica count of an autoscaled
-    workload, are left without an owner: an applier that was given them would reset them.
+    `before` and `after` are the object before and after the portal's change.
     """
     entries = list_entries(after)
-    index = next((index for index, entry in enumerate(entries) if _is_portal(entry)), None)
-    if index is None:
+    portal_index = next((index for index, entry in enumerate(entries) if _is_portal(entry)), None)
+    if portal_index is None:
         return []
-    portal_fields = get_fields(entries[index])
+    portal_fields = get_fields(entries[portal_index])
     retained = set(filter(_is_portal_annotation, portal_fields))
     released = portal_fields - retained
     if not released:
         return []
+
     appliers = {entry["manager"]: entry for entry in list_entries(before) if _is_applier(entry)}
     if not appliers:
         # kubectl converts the entry of a client-side applier when the team switches to server-side apply. That
         # conflicts unless `last-applied-configuration` matches, which a rollback ensures only for the pod template.
         appliers = {entry["manager"]: entry for entry in list_entries(before) if _is_client_side_applier(entry)}
-        released = {
-            field for field in released if field == LAST_APPLIED_FIELD or (field[0] == "f:spec" and _is_content(field))
-        }
-    gains = {manager: released & get_fields(entry) for manager, entry in appliers.items()}
-    content_counts = {manager: sum(map(_is_content, get_fields(entry))) for manager, entry in appliers.items()}
-    if any(content_counts.values()):
-        deployer = max(content_counts, key=content_counts.__getitem__)
-        gains[deployer] |= set(filter(_is_content, released.difference(*gains.values())))
+        released = {field for field in released if field == LAST_APPLIED_FIELD or _is_template_field(field)}
 
-    operations = [_test_entry(entries, index)]
-    for manager, fields in gains.items():
-        position = next((i for i, entry in enumerate(entries) if _get_key(entry) == _get_key(appliers[manager])), None)
-        if fields and position is not None:
-            operations += [
-                _test_entry(entries, position),
-                _set_fields(position, get_fields(entries[position]) | fields),
-            ]
-        elif fields:  # the patch took all of its fields, which removed the entry
-            entry = {**appliers[manager], "fieldsV1": _nest(fields)}
-            operations.append({"op": "add", "path": "/metadata/managedFields/-", "value": entry})
-    return [*operations, _set_fields(index, retained)]  # the server drops an entry without fields
+    operations = [_test_entry(entries, portal_index)]
+    for manager, fields in _assign_fields(released, appliers).items():
+        if fields:
+            operations += _build_grant(entries, appliers[manager], fields)
+    return [*operations, _set_fields(portal_index, retained)]  # the server drops an entry without fields
+
+
+def _assign_fields(released: set[FieldPath], appliers: Mapping[str, Mapping[str, object]]) -> dict[str, set[FieldPath]]:
+    """Return the released fields that each applier receives, by manager name.
+
+    A field returns to the appliers that owned it. Restored content goes to the applier that deploys the object, so
+    that its next apply removes whatever its manifest lacks. Other fields, such as the replica count of an autoscaled
+    workload, are left without an owner: an applier that was given them would reset them.
+    """
+    assigned = {}
+    content_counts: dict[str, int] = {}
+    unassigned = set(released)
+    for manager, entry in appliers.items():
+        owned = get_fields(entry)
+        assigned[manager] = released & owned
+        unassigned -= owned
+        content_counts[manager] = sum(1 for field in owned if _is_content(field))
+
+    if any(content_counts.values()):
+        deployer = max(content_counts, key=lambda manager: content_counts[manager])
+        assigned[deployer].update(field for field in unassigned if _is_content(field))
+    return assigned
+
+
+def _build_grant(
+    entries: Sequence[Mapping[str, object]], applier: Mapping[str, object], fields: set[FieldPath]
+) -> list[PatchOperation]:
+    """Return the JSON Patch operations that add `fields` to the applier's `managedFields` entry."""
+    for index, entry in enumerate(entries):
+        if _get_key(entry) == _get_key(applier):
+            return [_test_entry(entries, index), _set_fields(index, get_fields(entry) | fields)]
+    # The portal's change took all of the applier's fields, which removed its entry.
+    new_entry = {**applier, "fieldsV1": _nest(fields)}
+    return [{"op": "add", "path": "/metadata/managedFields/-", "value": new_entry}]
+
+
+def _is_template_field(field: FieldPath) -> bool:
+    return field[0] == "f:spec" and _is_content(field)
 
 
 def _test_entry(entries: Sequence[Mapping[str, object]], index: int) -> PatchOperation:
@@ -193,17 +226,22 @@ def _is_content(field: FieldPath) -> bool:
 
 def _flatten(tree: Mapping[str, Any], prefix: FieldPath) -> set[FieldPath]:
     """Convert FieldsV1 to paths. A node is a member if it has no children, or has the child "."."""
-    fields = {prefix} if prefix and (not tree or "." in tree) else set()
-    return fields.union(*(_flatten(child, (*prefix, key)) for key, child in tree.items() if key != "."))
+    is_member = not tree or "." in tree
+    fields = {prefix} if prefix and is_member else set()
+    for key, child in tree.items():
+        if key != ".":
+            fields |= _flatten(child, (*prefix, key))
+    return fields
 
 
 def _nest(fields: set[FieldPath]) -> dict[str, object]:
+    """Convert field paths to the FieldsV1 tree that `managedFields` uses."""
     tree: dict[str, Any] = {}
-    for field in sorted(fields, key=len, reverse=True):
+    for field in sorted(fields, key=len, reverse=True):  # children before their parents
         node = tree
         for key in field:
             node = node.setdefault(key, {})
-        if node:
+        if node:  # FieldsV1 marks an owned node that has children with the child "."
             node["."] = {}
     return tree
 
@@ -221,10 +259,17 @@ def _select_applied(applied: Any, live: Any, restored: Any) -> Any:
             for key, value in restored.items()
             if key in applied_fields or live_fields.get(key) != value
         }
-    if not isinstance(restored, list) or not all(dig(item, "name") for item in restored):
-        return restored
-    applied_items = {dig(item, "name"): item for item in applied or []}
-    live_items = {dig(item, "name"): item for item in live or []}
+    if isinstance(restored, list) and all(dig(element, "name") for element in restored):
+        return _select_applied_by_name(applied or [], live or [], restored)
+    return restored
+
+
+def _select_applied_by_name(
+    applied: list[object], live: list[object], restored: list[dict[str, object]]
+) -> list[object]:
+    """Like `_select_applied`, for a list whose items are matched by name, such as containers."""
+    applied_items = {dig(item, "name"): item for item in applied}
+    live_items = {dig(item, "name"): item for item in live}
     selected = []
     for item in restored:
         name = item["name"]

@@ -71,17 +71,20 @@ class Application(HoldTarget):
         return self.body.get("operation") is not None
 
     def describe_scope(self) -> str:
+        """Say what else the suspension affects: the first few workloads by name, the rest as counts per kind."""
         others = self._list_other_resources()
-        workloads = [
-            _format_resource(entry) for entry in others if entry.get("kind") in {*WORKLOAD_TITLES, "Application"}
-        ]
-        names = workloads[:MAX_LISTED_WORKLOADS]
-        counts = Counter(str(entry.get("kind")) for entry in others if _format_resource(entry) not in names)
-        names += [f"{kind} ({count})" for kind, count in sorted(counts.items())]
-        if names:
-            coverage = f", which also covers {', '.join(map(sanitise_text, names))}"
-        else:
-            coverage = "" if self._resources else " (Argo CD has not listed its resources)"
+        listed_kinds = {*WORKLOAD_TITLES, "Application"}
+        workloads = [_format_resource(entry) for entry in others if entry.get("kind") in listed_kinds]
+        listed_names = workloads[:MAX_LISTED_WORKLOADS]
+        unlisted = [entry for entry in others if _format_resource(entry) not in listed_names]
+        counts = Counter(str(entry.get("kind")) for entry in unlisted)
+        labels = listed_names + [f"{kind} ({count})" for kind, count in sorted(counts.items())]
+
+        coverage = ""
+        if labels:
+            coverage = ", which also covers " + ", ".join(sanitise_text(label) for label in labels)
+        elif not self._resources:
+            coverage = " (Argo CD has not listed its resources)"
         return f"Auto-sync is turned off for the whole application{coverage}."
 
     def build_suspension(self) -> Suspension:
@@ -95,54 +98,56 @@ class Application(HoldTarget):
         phase = self._last_sync.get("phase")
         if not self.is_syncing or phase == "Terminating":
             return {}
-        return {"status": {"operationState": {"phase": "Terminating"}}} if phase == "Running" else {"operation": None}
+        if phase == "Running":
+            return {"status": {"operationState": {"phase": "Terminating"}}}
+        return {"operation": None}
 
     def may_hold_other_workloads(self) -> bool:
-        """A rolled-back workload differs from Git, so only those that are not in sync can be held."""
-        return not self._resources or any(
+        """Return True if another workload may be rolled back, which shows as being out of sync with Git."""
+        if not self._resources:  # Argo CD has not listed them, so it cannot be ruled out
+            return True
+        return any(
             entry.get("kind") in WORKLOAD_TITLES and entry.get("status") != "Synced"
             for entry in self._list_other_resources()
         )
 
     def tolerates_suspension_of(self, child: dict[str, object]) -> bool:
         """Return True if syncing this Application leaves the sync policy of a child Application alone."""
-        if "RespectIgnoreDifferences=true" not in (dig(self.body, "spec", "syncPolicy", "syncOptions") or ()):
+        sync_options = dig(self.body, "spec", "syncPolicy", "syncOptions") or ()
+        if "RespectIgnoreDifferences=true" not in sync_options or child.get("kind") != "Application":
             return False
-        rules = [
-            rule
-            for rule in dig(self.body, "spec", "ignoreDifferences") or ()
-            if child.get("kind") == "Application"
-            and rule.get("kind") in ("Application", "*")
-            and rule.get("group") in (ROLLOUT.api_group, "*")
-            and all(rule.get(key) in (None, "", dig(child, "metadata", key)) for key in ("name", "namespace"))
-        ]
-        return _is_ignored(rules, AUTOMATED_FIELD)
+        rules = dig(self.body, "spec", "ignoreDifferences") or ()
+        child_rules = [rule for rule in rules if _rule_selects_application(rule, child)]
+        return _is_ignored(child_rules, AUTOMATED_FIELD)
 
     def list_risks(self, access: ConnectionConfig) -> list[str]:
         """Check that the ApplicationSet, if there is one, keeps both the suspension and the portal's annotations."""
         metadata = self.body["metadata"]
-        owner = next(iter(metadata.get("ownerReferences") or ()), None)
-        if owner is None:
+        owners = metadata.get("ownerReferences")
+        if not owners:
             return []
+        owner = owners[0]
         owner_name = f"{owner['kind']} {owner['name']}"
-        reverts = f"may turn auto-sync for {self.title} on again within seconds, which reverts the rollback."
+        revert_risk = (
+            f"{owner_name} may turn auto-sync for {self.title} on again within seconds, which reverts the rollback."
+        )
         if owner["kind"] != "ApplicationSet":
-            return [f"{owner_name} {reverts}"]
+            return [revert_risk]
+
         name = client.require_valid_name(owner["name"], "an ApplicationSet name")
+        path = f"{API_PATH}/namespaces/{metadata['namespace']}/applicationsets/{name}"
         try:
-            generator = client.read_optional(
-                access, f"{API_PATH}/namespaces/{metadata['namespace']}/applicationsets/{name}"
-            )
+            application_set = client.read_optional(access, path)
         except AccessDeniedError:
-            return [f"{owner_name} {reverts} The service account does not have permission to read its settings."]
-        rules = [
-            rule
-            for rule in dig(generator, "spec", "ignoreApplicationDifferences") or ()
-            if rule.get("name") in (None, "", metadata["name"])
-        ]
+            return [f"{revert_risk} The service account does not have permission to read its settings."]
+
+        all_rules = dig(application_set, "spec", "ignoreApplicationDifferences") or ()
+        # A rule without a name applies to every Application.
+        rules = [rule for rule in all_rules if rule.get("name") in (None, "", metadata["name"])]
         if not _is_ignored(rules, AUTOMATED_FIELD):
-            return [f"{owner_name} {reverts} Its ignoreApplicationDifferences does not list /spec/syncPolicy."]
-        preserved = dig(generator, "spec", "preservedFields", "annotations") or ()
+            return [f"{revert_risk} Its ignoreApplicationDifferences does not list /spec/syncPolicy."]
+
+        preserved = dig(application_set, "spec", "preservedFields", "annotations") or ()
         annotations = (SUSPENDED_ANNOTATION, HOLDS_ANNOTATION)
         if all(key in preserved or _is_ignored(rules, ("metadata", "annotations", key)) for key in annotations):
             return []
@@ -156,10 +161,10 @@ class Application(HoldTarget):
         if not revisions or dig(self.body, "status", "sync", "status") == "Unknown":
             return GitState("", "a revision that Argo CD has not resolved")
         sources = _list_sources(self.body["spec"])
-        descriptions = [
-            f"revision {revision[:12]} ({source.get('chart') or source.get('targetRevision') or 'HEAD'})"
-            for revision, source in zip(revisions, sources, strict=False)
-        ]
+        descriptions = []
+        for revision, source in zip(revisions, sources, strict=False):
+            origin = source.get("chart") or source.get("targetRevision") or "HEAD"
+            descriptions.append(f"revision {revision[:12]} ({origin})")
         return GitState(_build_revision(revisions, sources), sanitise_text(", ".join(descriptions)))
 
     def read_deployed_revision(self, access: ConnectionConfig) -> str:
@@ -167,27 +172,39 @@ class Application(HoldTarget):
         return self.read_git_state(access).revision if is_synced else self._last_synced_revision
 
     def is_rolled_back_revision(self, git_state: GitState) -> bool | None:
-        """Also compare with the last sync: an unnamed hold has no revision, and someone may have synced manually."""
-        if git_state.revision and git_state.revision == self._last_synced_revision and not self._is_synced:
-            return True
-        verdict = super().is_rolled_back_revision(git_state)
-        return False if verdict is None and git_state.revision and self._last_synced_revision else verdict
+        """Return whether Git is still at the revision that was rolled back, or None if that is unknown.
+
+        The last sync is compared too, because a hold may not record a revision, and someone may have synced manually.
+        """
+        if not git_state.revision or not self._last_synced_revision:
+            return super().is_rolled_back_revision(git_state)
+        if git_state.revision == self._last_synced_revision and not self._is_synced:
+            return True  # the cluster has changed since the last sync, but Git has not
+        return bool(super().is_rolled_back_revision(git_state))  # the last sync settles an unknown result as False
 
     def verify_sync(self, access: ConnectionConfig, since: datetime | None) -> Verification:
-        git_state, phase = self.read_git_state(access), self._last_sync.get("phase")
+        """Verify that the current Git revision is synced. A sync that failed before `since` is not final."""
+        git_state = self.read_git_state(access)
+        phase = self._last_sync.get("phase")
         was_attempted = git_state.revision == self._last_synced_revision and not self.is_syncing
         # A parent without self-heal has nothing to sync, and stays out of sync until its child is resumed.
-        is_done = self._is_synced or (self.depth > 0 and was_attempted and phase == "Succeeded")
-        if is_done and git_state.revision and not self.is_syncing:
+        is_parent = self.depth > 0
+        is_finished_parent = is_parent and was_attempted and phase == "Succeeded"
+        is_done = self._is_synced or is_finished_parent
+        is_settled = bool(git_state.revision) and not self.is_syncing
+        if is_done and is_settled:
             return Verification(VerificationStatus.SATISFIED, f"{self.title} has synced {git_state.description}.")
-        finished_at = parse_timestamp(str(self._last_sync.get("finishedAt")))
-        is_recent = since is None or (finished_at is not None and finished_at >= since.replace(microsecond=0))
+
         if was_attempted and phase in ("Failed", "Error"):
-            message = (
-                f"{self.title} could not sync {git_state.description}: {sanitise_text(self._last_sync.get('message'))}"
-            )
-            return Verification(VerificationStatus.VIOLATED if is_recent else VerificationStatus.NOT_YET, message)
+            reason = sanitise_text(self._last_sync.get("message"))
+            is_final = since is None or self._has_finished_sync_since(since)
+            status = VerificationStatus.VIOLATED if is_final else VerificationStatus.NOT_YET
+            return Verification(status, f"{self.title} could not sync {git_state.description}: {reason}")
         return Verification(VerificationStatus.NOT_YET, f"Waiting for {self.title} to sync {git_state.description}.")
+
+    def _has_finished_sync_since(self, since: datetime) -> bool:
+        finished_at = parse_timestamp(str(self._last_sync.get("finishedAt")))  # in whole seconds
+        return finished_at is not None and finished_at >= since.replace(microsecond=0)
 
     @property
     def _resources(self) -> list[dict[str, Any]]:
@@ -200,40 +217,64 @@ class Application(HoldTarget):
     @property
     def _last_synced_revision(self) -> str:
         sync_result = self._last_sync.get("syncResult") or {}
-        return _build_revision(
-            _list_revisions(sync_result), _list_sources(sync_result) or _list_sources(self.body["spec"])
-        )
+        sources = _list_sources(sync_result) or _list_sources(self.body["spec"])
+        return _build_revision(_list_revisions(sync_result), sources)
 
     @property
     def _is_synced(self) -> bool:
         """Whether the managed objects match Git. Other resources may be out of sync for good, as without pruning."""
         statuses = [entry.get("status") for entry in self._resources if _is_entry_for(entry, self.managed)]
-        return set(statuses or [dig(self.body, "status", "sync", "status")]) == {"Synced"}
+        if not statuses:  # fall back to the status of the whole Application
+            statuses = [dig(self.body, "status", "sync", "status")]
+        return all(status == "Synced" for status in statuses)
 
     def _list_other_resources(self) -> list[dict[str, Any]]:
         return [entry for entry in self._resources if not _is_entry_for(entry, self.managed)]
 
 
+def _rule_selects_application(rule: dict[str, object], application: dict[str, object]) -> bool:
+    """Return True if an `ignoreDifferences` rule covers the Application. A blank name or namespace matches any."""
+    return (
+        rule.get("kind") in ("Application", "*")
+        and rule.get("group") in (ROLLOUT.api_group, "*")
+        and rule.get("name") in (None, "", dig(application, "metadata", "name"))
+        and rule.get("namespace") in (None, "", dig(application, "metadata", "namespace"))
+    )
+
+
 def format_title(name: str) -> str:
-    return f"Argo CD (application {sanitise_text(name.rpartition('_')[2])})"
+    _namespace, _, application_name = name.rpartition("_")
+    return f"Argo CD (application {sanitise_text(application_name)})"
 
 
 def get_tracking_name(resource: dict[str, object]) -> str:
-    """Return the name of the Application that tracks an object, or "". It is NAMESPACE_NAME outside Argo CD's own."""
+    """Return the name of the Application that tracks an object, or "".
+
+    An Application outside Argo CD's own namespace is named "<namespace>_<name>".
+    """
     labels = dig(resource, "metadata", "labels") or {}
     tracking_id = str(dig(resource, "metadata", "annotations", TRACKING_ANNOTATION) or "")
-    name = tracking_id.partition(":")[0] or labels.get(INSTANCE_LABEL, "")
-    managers = [dig(entry, "manager") for entry in dig(resource, "metadata", "managedFields") or []]
-    return str(name or (labels.get(GENERIC_INSTANCE_LABEL, "") if FIELD_MANAGER in managers else ""))
+    annotated_name, _, _ = tracking_id.partition(":")
+    name = annotated_name or labels.get(INSTANCE_LABEL, "")
+    if name:
+        return str(name)
+
+    # Helm charts set the generic label too, so it counts only if Argo CD has written to the object.
+    managed_fields = dig(resource, "metadata", "managedFields") or []
+    if any(dig(entry, "manager") == FIELD_MANAGER for entry in managed_fields):
+        return str(labels.get(GENERIC_INSTANCE_LABEL, ""))
+    return ""
 
 
 def fetch_application(access: ConnectionConfig, tracking_name: str, resource: dict[str, object]) -> Application:
     """Fetch the Application that tracks `resource`. Raises ApplicationUnavailableError, or another ProviderError."""
     own_namespace, _, name = tracking_name.rpartition("_")
     configured = own_namespace or str(access.settings.get(NAMESPACE_SETTING) or "").strip()
-    namespaces, denied_path = (configured,) if configured else DEFAULT_NAMESPACES, ""
+    namespaces = (configured,) if configured else DEFAULT_NAMESPACES
     if not all(map(client.is_valid_name, (name, *namespaces))):
         raise ApplicationUnavailableError("Its name or namespace is not a valid Kubernetes name.")
+
+    denied_path = ""  # the first path that RBAC denied
     for namespace in namespaces:
         path = f"{API_PATH}/namespaces/{namespace}/applications/{name}"
         try:
@@ -242,8 +283,7 @@ def fetch_application(access: ConnectionConfig, tracking_name: str, resource: di
             denied_path = denied_path or path
             continue
         if body is None:
-            denied_path = ""
-            break
+            raise ApplicationUnavailableError(_explain_unavailable(access, namespace))
         entries = dig(body, "status", "resources")
         if entries and not any(_is_entry_for(entry, [resource]) for entry in entries):
             raise ApplicationUnavailableError(
@@ -251,36 +291,45 @@ def fetch_application(access: ConnectionConfig, tracking_name: str, resource: di
                 "another cluster."
             )
         return Application(path, body)
+    raise ApplicationUnavailableError(_explain_unavailable(access, namespaces[-1], denied_path))
+
+
+def _explain_unavailable(access: ConnectionConfig, namespace: str, denied_path: str = "") -> str:
+    """Explain why an Application could not be read: Argo CD is not installed, access is denied, or it is missing."""
     served_resources = dig(client.read_optional(access, API_PATH), "resources") or ()
     if not any(entry.get("name") == "applications" for entry in served_resources):
-        raise ApplicationUnavailableError("Argo CD runs in another cluster, where the portal cannot suspend it.")
+        return "Argo CD runs in another cluster, where the portal cannot suspend it."
     if denied_path:
         problem = f"The service account does not have permission to read the application. {format_grant(denied_path)}"
     else:
         problem = f"The application is not in namespace {namespace}, so Argo CD may run in another cluster."
-    raise ApplicationUnavailableError(
-        f"{problem} If it runs in another namespace, set “Argo CD namespace” in the connection."
-    )
+    return f"{problem} If it runs in another namespace, set “Argo CD namespace” in the connection."
 
 
 def _is_entry_for(entry: dict[str, object], resources: Iterable[dict[str, object]]) -> bool:
     return any(
-        (entry.get("kind"), entry.get("namespace"), entry.get("name"))
-        == (resource.get("kind"), dig(resource, "metadata", "namespace"), dig(resource, "metadata", "name"))
+        entry.get("kind") == resource.get("kind")
+        and entry.get("namespace") == dig(resource, "metadata", "namespace")
+        and entry.get("name") == dig(resource, "metadata", "name")
         for resource in resources
     )
 
 
 def _is_ignored(rules: Iterable[dict[str, Any]], field: tuple[str, ...]) -> bool:
     """Return True if a rule names the field or one of its parents. Only plain jq paths are understood."""
-    prefixes = [field[:length] for length in range(1, len(field) + 1)]
-    pointers = {"/" + "/".join(part.replace("/", "~1") for part in prefix) for prefix in prefixes}
-    jq_paths = {"." + ".".join(prefix) for prefix in prefixes}
-    return any(
-        pointers.intersection(rule.get("jsonPointers") or ())
-        or jq_paths.intersection(rule.get("jqPathExpressions") or ())
-        for rule in rules
-    )
+    ignored_pointers: set[str] = set()
+    ignored_jq_paths: set[str] = set()
+    for rule in rules:
+        ignored_pointers.update(rule.get("jsonPointers") or ())
+        ignored_jq_paths.update(rule.get("jqPathExpressions") or ())
+
+    pointer = jq_path = ""
+    for key in field:
+        pointer += "/" + key.replace("/", "~1")  # JSON Pointer escape
+        jq_path += "." + key
+        if pointer in ignored_pointers or jq_path in ignored_jq_paths:
+            return True
+    return False
 
 
 def _format_resource(entry: dict[str, object]) -> str:
@@ -288,11 +337,13 @@ def _format_resource(entry: dict[str, object]) -> str:
 
 
 def _list_revisions(status: object) -> list[str]:
-    return [revision for revision in dig(status, "revisions") or [dig(status, "revision")] if revision]
+    revisions = dig(status, "revisions") or [dig(status, "revision")]
+    return [revision for revision in revisions if revision]
 
 
 def _list_sources(spec: object) -> list[dict[str, Any]]:
-    return [source for source in dig(spec, "sources") or [dig(spec, "source")] if dig(source, "repoURL")]
+    sources = dig(spec, "sources") or [dig(spec, "source")]
+    return [source for source in sources if dig(source, "repoURL")]
 
 
 def _build_revision(revisions: list[str], sources: list[dict[str, Any]]) -> str:
