@@ -65,7 +65,7 @@ def get_key_status(token: str, context: str = "") -> str:
             envelope = json.loads(key.decrypt(token.encode()))
             if context and envelope["context"] != context:
                 return LOST_KEY
-            return OLDER_KEY if index else NEWEST_KEY
+            return NEWEST_KEY if index == 0 else OLDER_KEY
     return LOST_KEY
 
 
@@ -99,8 +99,12 @@ def _load_keys() -> list[Fernet]:
 
 def _get_key_strings() -> list[str]:
     configured_keys = settings.ENCRYPTION_KEYS
-    keys = [
-        key.strip().rstrip("=")
-        for key in (configured_keys.split(",") if isinstance(configured_keys, str) else configured_keys)
-    ]
-    return [key + "=" * (-len(key) % 4) for key in keys if key]  # restore padding lost to `cut -d=` and the like
+    raw_keys = configured_keys.split(",") if isinstance(configured_keys, str) else configured_keys
+    keys = []
+    for raw_key in raw_keys:
+        key = raw_key.strip().rstrip("=")
+        if key:
+            # Pad the Base64 to a multiple of four characters. Tools such as `cut -d=` drop the padding.
+            padding_length = -len(key) % 4
+            keys.append(key + "=" * padding_length)
+    return keys

@@ -63,7 +63,8 @@ def load_plugins() -> Plugins:
 
 
 def _load_built_in(slug: str) -> Provider:
-    classes = [member for member in vars(import_module(BUILT_IN_PROVIDERS[slug])).values() if isinstance(member, type)]
+    module = import_module(BUILT_IN_PROVIDERS[slug])
+    classes = [member for member in vars(module).values() if isinstance(member, type)]
     for candidate in classes:
         if issubclass(candidate, Provider) and getattr(candidate, "slug", None) == slug:
             return candidate()
@@ -73,7 +74,8 @@ def _load_built_in(slug: str) -> Provider:
 def _load_plugin(entry_point: EntryPoint) -> Provider:
     if entry_point.name in BUILT_IN_PROVIDERS:
         raise ValueError(f"The slug {entry_point.name!r} is reserved by a built-in provider.")
-    plugin = entry_point.load()()
+    plugin_class = entry_point.load()
+    plugin = plugin_class()
     if not isinstance(plugin, Provider) or plugin.slug != entry_point.name:
         raise TypeError(f"{entry_point.value} is not a Provider with the slug {entry_point.name!r}.")
     return plugin

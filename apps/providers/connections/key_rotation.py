@@ -55,7 +55,8 @@ def get_key_usage() -> KeyUsage:
         key_status = credentials.get_key_status(runner.encrypted_signing_key, jobs.get_encryption_context(runner))
         usage.add(key_status, f"runner “{runner.name}” in {runner.organisation.name}")
     for authenticator in ENCRYPTED_AUTHENTICATORS.select_related("user").order_by("pk"):
-        usage.add(_get_worst_key_status(_iter_tokens(authenticator.data)), _describe_authenticator(authenticator))
+        key_status = _get_worst_key_status(_iter_tokens(authenticator.data))
+        usage.add(key_status, _describe_authenticator(authenticator))
     return usage
 
 
@@ -64,11 +65,13 @@ def reencrypt_all() -> int:
 
     Secrets that no key decrypts are left unchanged; `get_key_usage` lists them.
     """
-    organisations = Organisation.objects.order_by("slug")
-    authenticator_ids = ENCRYPTED_AUTHENTICATORS.order_by("pk").values_list("pk", flat=True)
-    return sum(
-        _reencrypt_connections(organisation) + _reencrypt_runners(organisation) for organisation in organisations
-    ) + sum(_reencrypt_authenticator(pk) for pk in list(authenticator_ids))
+    count = 0
+    for organisation in Organisation.objects.order_by("slug"):
+        count += _reencrypt_connections(organisation)
+        count += _reencrypt_runners(organisation)
+    for authenticator_id in ENCRYPTED_AUTHENTICATORS.order_by("pk").values_list("pk", flat=True):
+        count += _reencrypt_authenticator(authenticator_id)
+    return count
 
 
 @transaction.atomic
@@ -101,6 +104,7 @@ def _reencrypt_runners(organisation: Organisation) -> int:
 
 @transaction.atomic
 def _reencrypt_authenticator(authenticator_id: int) -> int:
+    """Re-encrypt the authenticator if it uses an older key, and return the number re-encrypted: 1 or 0."""
     authenticator = ENCRYPTED_AUTHENTICATORS.select_for_update().filter(pk=authenticator_id).first()
     if authenticator is None or _get_worst_key_status(_iter_tokens(authenticator.data)) != OLDER_KEY:
         return 0
@@ -137,7 +141,9 @@ def _rotate_tokens(value: Any) -> object:
 
 def _get_worst_key_status(tokens: Iterable[str]) -> str:
     statuses = {credentials.get_key_status(token) for token in tokens}
-    return next((status for status in (LOST_KEY, OLDER_KEY) if status in statuses), NEWEST_KEY)
+    if LOST_KEY in statuses:
+        return LOST_KEY
+    return OLDER_KEY if OLDER_KEY in statuses else NEWEST_KEY
 
 
 def _describe_connection(connection: Connection) -> str:

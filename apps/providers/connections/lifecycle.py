@@ -67,6 +67,7 @@ def connect(
         base_url=_validate_base_url(adapter, entered.base_url, has_runner=has_runner),
         settings=validate.clean_settings(adapter, entered.settings, {}, has_runner=has_runner),
     )
+
     clean_credentials = validate.clean_fields(
         adapter.credentials, entered.credentials, "credentials", has_runner=has_runner
     )
@@ -74,6 +75,7 @@ def connect(
     connection.encrypted_credentials = _encrypt_credentials(connection, clean_credentials)
     connection.credentials_destination = destinations.get_current(connection, clean_credentials).as_json()
     _save(connection, force_insert=True)
+
     record_event(
         events.CREATED,
         connection,
@@ -83,7 +85,7 @@ def connect(
         base_url=connection.base_url,
         runner=selected_runner.name if selected_runner else "",
     )
-    if needs_release:
+    if needs_release:  # the credentials are unusable until a second user approves their destination
         credential_release.withhold(connection, clean_credentials, by=by)
     return connection
 
@@ -96,7 +98,8 @@ def check(connection: Connection, *, by: Actor) -> Connection:
     """
     permissions.may_check(by, connection).raise_if_denied()
     connection = Connection.objects.get(pk=connection.pk)
-    checked_connection = checking.save_findings(connection, checking.run_provider_check(connection), by=by)
+    findings = checking.run_provider_check(connection)
+    checked_connection = checking.save_findings(connection, findings, by=by)
     if checked_connection is None:
         raise ApplicationError("The credentials were replaced during the check. Run the check again.")
     return checked_connection
@@ -136,12 +139,16 @@ def update(
         connection = Connection.objects.select_for_update().get(pk=connection.pk)
         permissions.may_connect(by).raise_if_denied()
         adapter = validate.require_provider(connection.provider)
-        old_target = (connection.base_url, connection.settings)
-        old_destination = destinations.get_current(connection, {})
-        # A destination that Postgres bound includes every setting, and must not keep those that are now removed.
+        old_url = connection.base_url
+        old_settings = connection.settings
+        old_destination = destinations.get_current(connection, credentials={})
+        # A destination stored by the database trigger includes every setting. Rewrite it with only the relevant
+        # ones, so that it does not retain settings that are now removed.
         connection.credentials_destination = destinations.get_bound(connection).as_json()
+
         new_name = connection.name if name is None else validate.clean_name(name)
-        runner_changed = runner is not None and str(runner) != str(connection.runner_id or "")
+        old_runner_id = str(connection.runner_id or "")
+        runner_changed = runner is not None and str(runner) != old_runner_id
         if runner_changed:
             connection.runner = validate.clean_runner(adapter, connection.organisation_id, runner)
             allowlist.authorise_assignments(connection, by=by)
@@ -151,20 +158,25 @@ def update(
             connection.base_url = _validate_base_url(adapter, new_url, has_runner=has_runner)
         if settings is not None:
             connection.settings = validate.clean_settings(adapter, settings, connection.settings, has_runner=has_runner)
-        changes = [f"renamed to “{new_name}”"] if new_name != connection.name else []
-        connection.name = new_name
-        is_retargeted = runner_changed or old_target != (connection.base_url, connection.settings)
-        if is_retargeted and credentials is None and adapter.signs_in_as_portal(build_config(connection, {})):
-            validate.reject_shared_account(adapter, load_offline_config(connection))
-        if old_target != (connection.base_url, connection.settings):
+
+        changes = []
+        if new_name != connection.name:
+            changes.append(f"renamed to “{new_name}”")
+            connection.name = new_name
+        config_changed = connection.base_url != old_url or connection.settings != old_settings
+        if config_changed:
             changes.append("changed the URL or settings")
         if runner_changed:
             changes.append(f"set the runner to “{connection.runner}”" if connection.runner else "removed the runner")
+
+        is_retargeted = runner_changed or config_changed
+        if is_retargeted and credentials is None:
+            _validate_stored_identity(adapter, connection)
         if changes:
             _save_change(connection, by, " and ".join(changes), is_retargeted=is_retargeted)
         if credentials is not None:
             connection = _store_credentials(connection, by, credentials, retained_names=())
-        elif destinations.get_current(connection, {}) != old_destination:
+        elif destinations.get_current(connection, credentials={}) != old_destination:
             credential_release.handle_move(connection, by=by)
     return connection
 
@@ -199,7 +211,8 @@ def remove(connection: Connection, *, by: Principal) -> None:
     with track_change(connection):
         connection = Connection.objects.select_for_update().get(pk=connection.pk)
         permissions.may_connect(by).raise_if_denied()
-        if usage := connection.uses.select_related("environment__service").order_by("role").first():
+        usage = connection.uses.select_related("environment__service").order_by("role").first()
+        if usage:
             raise ApplicationError(
                 f"{usage.environment} uses “{connection.name}” as its {usage.role} connection. Assign a "
                 "different connection first. Nothing was changed.",
@@ -208,29 +221,37 @@ def remove(connection: Connection, *, by: Principal) -> None:
         record_event(events.REMOVED, connection, by=by, name=connection.name)
         credential_release.withdraw_requests(connection, by=by, reason="the connection was removed")
         now = timezone.now()
-        # Rename the connection so that its name can be reused.
+        # Rename the connection so that its name can be reused, truncating it to leave room for the suffix.
         connection.name = f"{connection.name[:80]} (removed {now:%Y-%m-%d %H:%M:%S})"
-        connection.encrypted_credentials, connection.removed_at = "", now
+        connection.removed_at = now
+        connection.encrypted_credentials = ""
         connection.credentials_destination = None
         connection.version += 1
         connection.save()
 
 
 def _save_change(connection: Connection, by: Actor, changes: str, *, is_retargeted: bool) -> None:
+    """Save the connection and record the change. A change of target also starts a new version."""
+    details: dict[str, Any] = {}
     if is_retargeted:
-        connection.version += 1
-        connection.checked_at, connection.check_ok, connection.findings = None, None, []
+        _start_new_version(connection)
+        details["version"] = connection.version
     _save(connection)
-    new_version: dict[str, Any] = {"version": connection.version} if is_retargeted else {}
-    record_event(events.CHANGED, connection, by=by, name=connection.name, changes=changes, **new_version)
+    record_event(events.CHANGED, connection, by=by, name=connection.name, changes=changes, **details)
 
 
-def _store_credentials(
-    connection: Connection, by: Actor, credentials: Mapping[str, object], retained_names: Collection[str]
-) -> Connection:
-    connection = Connection.objects.select_for_update().get(pk=connection.pk)
-    permissions.may_connect(by).raise_if_denied()
-    adapter = validate.require_provider(connection.provider)
+def _start_new_version(connection: Connection) -> None:
+    """Bump the version and clear the results of the last check, without saving."""
+    connection.version += 1
+    connection.checked_at = None
+    connection.check_ok = None
+    connection.findings = []
+
+
+def _import_credentials(
+    adapter: Provider, connection: Connection, credentials: Mapping[str, object]
+) -> ConnectionConfig:
+    """Expand a pasted configuration file into credentials. Raises InvalidInputError if it names another server."""
     entered = import_config_file(adapter, ConnectionConfig("", {}, credentials))
     if entered.base_url and entered.base_url.rstrip("/") != connection.base_url:
         raise InvalidInputError(
@@ -238,33 +259,48 @@ def _store_credentials(
             "another file. Nothing was changed.",
             code="different_server",
         )
+    return entered
+
+
+def _store_credentials(
+    connection: Connection, by: Actor, credentials: Mapping[str, object], retained_names: Collection[str]
+) -> Connection:
+    """Store the entered credentials together with the retained ones, and bind them to a destination."""
+    connection = Connection.objects.select_for_update().get(pk=connection.pk)
+    permissions.may_connect(by).raise_if_denied()
+    adapter = validate.require_provider(connection.provider)
+    entered = _import_credentials(adapter, connection, credentials)
+
     # A file replaces all credentials: a retained token would take precedence over its client certificate.
-    old_credentials = read_credentials(connection) if retained_names and not entered.base_url else {}
-    merged = {
-        **{name: old_credentials[name] for name in retained_names if name in old_credentials},
-        **entered.credentials,
-    }
+    is_from_file = bool(entered.base_url)
+    old_credentials = read_credentials(connection) if retained_names and not is_from_file else {}
+    merged = {name: old_credentials[name] for name in retained_names if name in old_credentials}
+    merged.update(entered.credentials)
     clean_credentials = validate.clean_fields(
         adapter.credentials, merged, "credentials", has_runner=bool(connection.runner_id)
     )
     needs_release = _validate_identity(adapter, connection, clean_credentials)
+
+    # Retained secrets stay bound to the destination that they were entered for.
     secret_names = destinations.list_secret_names(connection, clean_credentials)
     retained_secrets = [name for name in secret_names if name not in entered.credentials]
     old_destination = destinations.get_current(connection, old_credentials)
     new_destination = destinations.get_current(connection, clean_credentials)
     bound = destinations.get_bound(connection) if retained_secrets else new_destination
-    if bound.fingerprints is None:
+    if bound.fingerprints is None:  # bound by the database trigger, which cannot compute them
         bound = replace(bound, fingerprints=old_destination.fingerprints)
     connection.credentials_destination = bound.as_json()
-    if retained_secrets != secret_names and destinations.list_differences(connection, clean_credentials):
+    has_new_secrets = retained_secrets != secret_names
+    if has_new_secrets and destinations.list_differences(connection, clean_credentials):
         _reject_retained_secrets(adapter, retained_secrets)
+
     connection.encrypted_credentials = _encrypt_credentials(connection, clean_credentials)
     if not retained_secrets:
         connection.credentials_expire_on = None
-    connection.version += 1
-    connection.checked_at, connection.check_ok, connection.findings = None, None, []
+    _start_new_version(connection)
     connection.save()
     record_event(events.CREDENTIALS_REPLACED, connection, by=by, name=connection.name, version=connection.version)
+
     if needs_release:
         credential_release.withhold(connection, clean_credentials, by=by)
     elif not retained_secrets:
@@ -272,6 +308,12 @@ def _store_credentials(
     elif new_destination != old_destination:
         credential_release.handle_move(connection, by=by)
     return connection
+
+
+def _validate_stored_identity(adapter: Provider, connection: Connection) -> None:
+    """Raise InvalidInputError if the connection would now use a service account that organisations share."""
+    if adapter.signs_in_as_portal(build_config(connection, credentials={})):
+        validate.reject_shared_account(adapter, load_offline_config(connection))
 
 
 def _validate_identity(adapter: Provider, connection: Connection, credentials: Mapping[str, object]) -> bool:
@@ -282,7 +324,7 @@ def _validate_identity(adapter: Provider, connection: Connection, credentials: M
 
 
 def _reject_retained_secrets(adapter: Provider, names: Sequence[str]) -> NoReturn:
-    """Refuse to mix secrets of two destinations: each destination could then be sent the other's."""
+    """Refuse to mix new secrets with those of another destination, as either server could receive the other's."""
     labels = ", ".join(field.label for field in adapter.credentials if field.name in names)
     raise InvalidInputError(
         f"These stored values were entered for another destination: {labels}. Enter them again too, or remove them. "

@@ -62,7 +62,8 @@ def is_socket_configured(connection: Connection) -> bool:
     if not isinstance(provider, SupportsSocketEvents):
         return False
     try:
-        return bool(provider.has_line(credentials.load_offline_config(connection)))
+        config = credentials.load_offline_config(connection)
+        return bool(provider.has_line(config))  # "line" is the SDK's name for the socket
     except (DecryptionError, EncryptionKeysError) as error:
         logger.warning("Could not determine whether connection %s uses a socket: %s", connection.pk, error)
         return False
@@ -75,11 +76,13 @@ def _listen_with_backoff(pk: UUID, stop_event: threading.Event) -> None:
         while not stop_event.is_set():
             started_at = time.monotonic()
             try:
-                if not _listen_once(pk, stop_event):
+                is_still_needed = _listen_once(pk, stop_event)
+                if not is_still_needed:
                     return
             except (ProviderError, DecryptionError, EncryptionKeysError) as error:
                 logger.warning("Socket error on connection %s: %s", pk, error)
-            if time.monotonic() - started_at > MAX_BACKOFF_SECONDS:
+            was_stable = time.monotonic() - started_at > MAX_BACKOFF_SECONDS
+            if was_stable:
                 backoff = MIN_BACKOFF_SECONDS
             stop_event.wait(backoff)
             backoff = min(2 * backoff, MAX_BACKOFF_SECONDS)
@@ -96,7 +99,8 @@ def _listen_once(pk: UUID, stop_event: threading.Event) -> bool:
     if not isinstance(provider, SupportsSocketEvents):
         return False
     config = credentials.load_config(connection)
-    if not provider.has_line(config):
+    has_socket_credentials = provider.has_line(config)
+    if not has_socket_credentials:
         return False
 
     def handle_delivery(body: bytes) -> str | None:

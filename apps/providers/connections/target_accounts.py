@@ -28,15 +28,18 @@ def get_target_accounts(connection: Connection) -> tuple[Account, ...]:
         with suppress(credentials.DecryptionError, credentials.EncryptionKeysError):
             access = credentials.load_offline_config(connection)
     try:
-        primary, *others = provider.accounts(access) or (None,)
-    except Exception:  # freezes rely on this and must hold for any user input
+        accounts = list(provider.accounts(access) or ())
+    except Exception:  # deployment freezes need a conservative answer even if user input breaks the adapter
         logger.exception(
             "Could not determine the target accounts of connection %s; assuming all under its URL.", connection.pk
         )
         return (Account.from_names(WILDCARD_KIND, connection.base_url or provider.default_base_url),)
-    if primary is None:
+    if not accounts:
         return ()
-    alias_prefix = f"{primary.kind} "  # such a kind identifies the primary account in another way
+
+    # The names apply to the primary account and to its aliases, whose kind starts with the primary account's kind.
+    primary, *others = accounts
+    alias_prefix = f"{primary.kind} "
     for names in list_names(connection.findings):
         primary = primary.with_names(names)
         others = [other.with_names(names) if other.kind.startswith(alias_prefix) else other for other in others]
@@ -46,7 +49,8 @@ def get_target_accounts(connection: Connection) -> tuple[Account, ...]:
 def get_email_in_use_message(person: Person) -> str:
     """Return an error message if a connection uses the person's email, otherwise an empty string."""
     for connection in Connection.objects.active_in(person.organisation_id):
-        if person.email.lower() in json.dumps(connection.settings, ensure_ascii=False).lower():
+        settings_text = json.dumps(connection.settings, ensure_ascii=False)
+        if person.email.lower() in settings_text.lower():
             return (
                 f"The connection “{connection.name}” uses the email address {person.email}. Update the "
                 "connection first. Nothing was changed."

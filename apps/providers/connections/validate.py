@@ -62,7 +62,10 @@ def clean_base_url(base_url: str, schemes: Sequence[str] = ("https", "http"), *,
     if "://" not in base_url and "https" not in schemes:
         base_url = f"{schemes[0]}://{base_url}"  # mail servers and databases are usually given as a bare host
     try:
-        (_validate_url_syntax if has_runner else egress_policy.validate_url)(base_url, schemes=schemes)
+        if has_runner:
+            _validate_url_syntax(base_url, schemes=schemes)
+        else:
+            egress_policy.validate_url(base_url, schemes=schemes)
     except egress_policy.AddressNotAllowedError as error:
         raise InvalidInputError(str(error), code="address_not_allowed", field="base_url")
     if "?" in base_url:
@@ -101,9 +104,10 @@ def clean_fields(
     clean_values = {}
     for name, field in fields_by_name.items():
         value = _clean_value(field, raw_values.get(name), f"{group}.{name}", has_runner)
+        is_waived_by_runner = has_runner and field.local_only
         if value is not None:
             clean_values[name] = value
-        elif field.required and not (has_runner and field.local_only):
+        elif field.required and not is_waived_by_runner:
             raise InvalidInputError(f"“{field.alias or name}” ({field.label}) is required.", field=f"{group}.{name}")
     return clean_values
 
@@ -119,9 +123,10 @@ def clean_settings(
     for field in provider.settings:
         if not field.alias or field.alias not in values:
             continue
-        value = values.pop(field.alias)
-        if field.name not in values or value != current.get(field.name):
-            values[field.name] = value
+        alias_value = values.pop(field.alias)
+        is_alias_changed = alias_value != current.get(field.name)
+        if field.name not in values or is_alias_changed:
+            values[field.name] = alias_value
     return clean_fields(provider.settings, values, "settings", has_runner=has_runner)
 
 
@@ -137,40 +142,54 @@ def reject_shared_account(provider: Provider, access: ConnectionConfig) -> None:
 
 def _validate_url_syntax(url: str, *, schemes: Sequence[str]) -> None:
     """Check a URL's form without resolving its host."""
-    try:
-        parts = urlsplit(url)
-        is_valid = parts.scheme in schemes and parts.hostname and parts.port != 0 and "@" not in parts.netloc
-    except ValueError:
-        is_valid = False
-    if not is_valid or not url.isprintable() or re.search(r"[ #\\]", url):
+    if not _is_well_formed_url(url, schemes):
         raise InvalidInputError(
             f"Enter a URL such as {schemes[0]}://host:port, without a user name or password.", field="base_url"
         )
 
 
+def _is_well_formed_url(url: str, schemes: Sequence[str]) -> bool:
+    if not url.isprintable() or re.search(r"[ #\\]", url):
+        return False
+    try:
+        parts = urlsplit(url)
+        has_address = bool(parts.hostname) and parts.port != 0
+    except ValueError:
+        return False
+    has_user_info = "@" in parts.netloc
+    return parts.scheme in schemes and has_address and not has_user_info
+
+
 def _clean_value(field: Field, value: object, field_path: str, has_runner: bool) -> object:
     """Return the validated value, or None if it is empty."""
-    if value is None or value == "" or value == {}:
+    if value in (None, "", {}):
         return None
     if field.kind == "json":
-        return (_clean_nested_json if field.allow_nested else _clean_json)(value, field_path)
-    if field.kind == "number" and isinstance(value, int | float) and not isinstance(value, bool):
+        if field.allow_nested:
+            return _clean_nested_json(value, field_path)
+        return _clean_json(value, field_path)
+
+    is_number = isinstance(value, int | float) and not isinstance(value, bool)
+    if field.kind == "number" and is_number:
         value = f"{value}"
     if not isinstance(value, str):
         raise InvalidInputError(f"“{field.name}” must be a string.", field=field_path)
     value = _reject_control_characters(value.strip().replace("\r\n", "\n"), field_path)
+    if not value:
+        return None
+
     if len(value) > MAX_VALUE_LENGTH:
         raise InvalidInputError(f"“{field.name}” must be at most {MAX_VALUE_LENGTH} characters.", field=field_path)
-    if value and field.kind == "url":
+    if field.kind == "url":
         _validate_url(value, field_path, has_runner)
-    if value and field.kind in VALIDATORS_BY_KIND:
-        VALIDATORS_BY_KIND[field.kind](field, value, field_path)
-    if value and field.validator:
+    if validate_format := VALIDATORS_BY_KIND.get(field.kind):
+        validate_format(field, value, field_path)
+    if field.validator:
         try:
             field.validator(value)
         except ValueError as error:
             raise InvalidInputError(str(error), field=field_path) from None
-    return value or None
+    return value
 
 
 def _validate_number(field: Field, value: str, field_path: str) -> None:
@@ -195,7 +214,10 @@ def _validate_email_field(field: Field, value: str, field_path: str) -> None:
 def _validate_url(value: str, field_path: str, has_runner: bool) -> None:
     """Apply the egress policy, because a URL setting may be requested too. A runner has its own allowlist."""
     try:
-        (egress_policy.parse_host_and_port if has_runner else egress_policy.validate_url)(value)
+        if has_runner:
+            egress_policy.parse_host_and_port(value)  # checks only the URL's form
+        else:
+            egress_policy.validate_url(value)
     except egress_policy.AddressNotAllowedError as error:
         raise InvalidInputError(str(error), code="address_not_allowed", field=field_path) from None
 
@@ -210,9 +232,7 @@ VALIDATORS_BY_KIND: dict[str, Callable[[Field, str, str], None]] = {
 
 def _clean_json(value: object, field_path: str) -> dict[str, str]:
     """Require a flat object of strings, such as headers."""
-    if not isinstance(value, dict) or not all(
-        isinstance(key, str) and isinstance(entry, str) for key, entry in value.items()
-    ):
+    if not isinstance(value, dict) or not _has_only_strings(value):
         raise InvalidInputError("Enter a JSON object with string values.", field=field_path)
     return {
         _reject_control_characters(name.strip(), field_path): _reject_control_characters(text.strip(), field_path)
@@ -220,8 +240,12 @@ def _clean_json(value: object, field_path: str) -> dict[str, str]:
     }
 
 
+def _has_only_strings(mapping: Mapping[object, object]) -> bool:
+    return all(isinstance(key, str) and isinstance(value, str) for key, value in mapping.items())
+
+
 def _clean_nested_json(value: object, field_path: str) -> dict[str, object]:
-    """Require an object of any JSON values that Postgres can store."""
+    """Require an object of JSON values that Postgres can store, and strip its top-level keys and strings."""
     if not isinstance(value, dict):
         raise InvalidInputError("Enter a JSON object.", field=field_path)
     clean_object: dict[str, object] = _clean_json_node(value, field_path, depth=0)

@@ -94,13 +94,18 @@ def receive(
     Signature and rate limit errors are raised before anything is stored; PayloadError after the raw body is.
     """
     # Unsigned probes, such as Slack's SSL check, get an empty reply and are not stored.
-    if (scheme := _get_scheme(slug)) and scheme.is_courtesy(body):
+    scheme = _get_scheme(slug)
+    if scheme and scheme.is_courtesy(body):
         return DeliveryResult(is_new=False, reply="")
+
     connection, scheme, secret = _authenticate(slug, connection_id, headers, body, query or {})
     _enforce_rate_limit(connection)
     body = scheme.redact(body, secret)
     store_raw_body(connection, body)
-    payload = scheme.normalise(parse_payload(scheme, headers, body), connection.settings)
+
+    raw_payload = parse_payload(scheme, headers, body)
+    payload = scheme.normalise(raw_payload, connection.settings)
+    # The scheme may query the provider for details that the delivery lacks.
     payload = scheme.completed(payload, lambda: credentials.load_config(connection))
     result = _process_delivery(connection, scheme, headers, body, payload)
     if errors := scheme.list_errors(payload):
@@ -137,7 +142,8 @@ def connection_exists(slug: str, connection_id: str) -> bool:
 def _enforce_rate_limit(connection: Connection) -> None:
     """Count the delivery in Postgres. The limit is per connection, so one flood does not block the others."""
     now = time.time()
-    key = f"deliveries:{connection.pk}:{int(now // WINDOW_SECONDS)}"
+    window_number = int(now // WINDOW_SECONDS)
+    key = f"deliveries:{connection.pk}:{window_number}"
     delivery_count = attempt_counter.increment(key, timedelta(seconds=2 * WINDOW_SECONDS))
     if delivery_count > MAX_DELIVERIES_PER_WINDOW:
         retry_after = WINDOW_SECONDS - int(now) % WINDOW_SECONDS
@@ -162,9 +168,9 @@ def store_raw_body(connection: Connection, body: bytes) -> None:
 
 def get_webhook_url(connection: Connection) -> str:
     """Return the connection's webhook URL, or an empty string if its provider sends no webhooks."""
-    return (
-        "" if _get_scheme(connection.provider) is None else _build_webhook_url(connection.provider, str(connection.pk))
-    )
+    if _get_scheme(connection.provider) is None:
+        return ""
+    return _build_webhook_url(connection.provider, str(connection.pk))
 
 
 def _build_webhook_url(slug: str, connection_id: str) -> str:
@@ -174,16 +180,20 @@ def _build_webhook_url(slug: str, connection_id: str) -> str:
 def _authenticate(
     slug: str, connection_id: str, headers: Mapping[str, str], body: bytes, query: Mapping[str, str]
 ) -> AuthenticatedSender:
-    """Verify a delivery. Every failure does the same work and raises the same error."""
-    scheme, connection = _get_scheme(slug), _find_connection(slug, connection_id)
-    bound_scheme = (scheme or FALLBACK_SCHEME).at(_build_webhook_url(slug, connection_id))
+    """Verify a delivery. Every failure does the same work and raises the same error, to hide which URLs exist."""
+    scheme = _get_scheme(slug)
+    connection = _find_connection(slug, connection_id)
+    webhook_url = _build_webhook_url(slug, connection_id)
+    bound_scheme = (scheme or FALLBACK_SCHEME).at(webhook_url)  # some signatures cover the URL
     stored_secret = _get_webhook_secret(connection, bound_scheme.secret)
-    secret = stored_secret or secrets.token_hex(32)
+    secret = stored_secret or secrets.token_hex(32)  # a random secret fails verification in the usual time
+
     try:
-        is_authentic = bound_scheme.accepts(headers, body, secret, time.time())
+        has_valid_signature = bound_scheme.accepts(headers, body, secret, time.time())
     except PayloadError as error:
         raise InvalidPayloadError(*error.messages) from None
-    if not (is_authentic or bound_scheme.accepts_query(query, secret)) or scheme is None or connection is None:
+    is_authentic = has_valid_signature or bound_scheme.accepts_query(query, secret)
+    if not is_authentic or scheme is None or connection is None:
         cause = bound_scheme.describe_authentication_failure(headers, query) if stored_secret else NO_SECRET_MESSAGE
         raise InvalidSignatureError(cause)
     return AuthenticatedSender(connection, scheme, secret)
@@ -206,9 +216,10 @@ def _find_connection(slug: str, connection_id: str) -> Connection | None:
 def _get_webhook_secret(connection: Connection | None, credential_name: str) -> str:
     """Return the connection's webhook secret, or an empty string if it has none."""
     try:
-        decrypted = (
-            credentials.read_credentials(connection) if connection else credentials.decrypt(_get_decoy_token(), "decoy")
-        )
+        if connection:
+            decrypted = credentials.read_credentials(connection)
+        else:  # decrypt a decoy, so that an unknown connection takes as long as a real one
+            decrypted = credentials.decrypt(_get_decoy_token(), "decoy")
     except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
         logger.warning("Webhook verification failed: %s", error)
         decrypted = {}
@@ -228,10 +239,14 @@ def _process_delivery(
     body: bytes,
     payload: Mapping[str, object],
 ) -> DeliveryResult:
+    """Apply the delivery once, and answer with the first receiver's reply or else the scheme's default."""
     replies = _apply_delivery(connection, scheme, headers, body, payload)
     reply = replies[0] if replies else scheme.reply(payload)
-    duplicate = DuplicateDelivery(connection, payload) if replies is None else None
-    return DeliveryResult(is_new=duplicate is None, reply=reply() if callable(reply) else reply, duplicate=duplicate)
+    if callable(reply):  # a deferred reply runs only now, after the commit
+        reply = reply()
+    if replies is None:
+        return DeliveryResult(is_new=False, reply=reply, duplicate=DuplicateDelivery(connection, payload))
+    return DeliveryResult(is_new=True, reply=reply)
 
 
 @transaction.atomic
@@ -244,12 +259,13 @@ def _apply_delivery(
 ) -> list[str | DeferredReply] | None:
     """Record the delivery and notify the receivers. Return their replies, or None for a duplicate."""
     delivery_id = _clean_label(scheme.identity_of(headers, payload)) or f"sha256:{_hash_body(body)}"
-    event = _clean_label(scheme.event_of(headers, payload)) or "something"
+    event = _clean_label(scheme.event_of(headers, payload)) or "something"  # the stored label for an unknown type
     with db_connection.cursor() as cursor:
         cursor.execute(INSERT_DELIVERY_SQL, [new_id(), connection.organisation_id, connection.pk, delivery_id, event])
         is_duplicate = cursor.rowcount == 0
     if is_duplicate:
         return None
+
     provider_name = registry.get_provider(connection.provider).name
     record_event(
         events.WEBHOOK_RECEIVED,

@@ -33,12 +33,17 @@ def check_access(provider: Provider, config: ConnectionConfig, status: RunnerSta
     if is_outdated(status.inventory):
         message = f"This version of the runner cannot test its access. {UPGRADE_INSTRUCTION}"
         return [Finding("warning", message, OUTDATED_CODE)]
-    target = config.settings.get("target", "").strip() if isinstance(provider, RunnerHostingProvider) else ""
+
+    target = ""  # without a target, the runner tests only its state directory
+    if isinstance(provider, RunnerHostingProvider):
+        target = config.settings.get("target", "").strip()
     if target and target not in status.inventory.get(provider.runner_kind, {}):
-        return []  # the provider's check reports that
-    job = Job(provider.runner_kind, target, CHECK_OPERATION, {}, True, CHECK_TIMEOUT_SECONDS)
+        return []  # the provider's own check reports an unknown target
+
+    job = Job(provider.runner_kind, target, CHECK_OPERATION, {}, read_only=True, timeout_seconds=CHECK_TIMEOUT_SECONDS)
     try:
-        problems = runner_jobs.read_from_runner(config, job)["problems"][:MAX_PROBLEMS]
+        result = runner_jobs.read_from_runner(config, job)
+        problems = result["problems"][:MAX_PROBLEMS]
         findings = [_parse_problem(problem) for problem in problems]
     except ProviderError as error:
         message = f"The runner's access could not be tested. {error}"
