@@ -35,10 +35,11 @@ def create_rule(organisation: Organisation, *, by: Person | System, rule_input: 
     See `rules.validation.clean_rule` for `rule_input`. Raises ForbiddenError or InvalidInputError.
     """
     may(by, ADMINISTER, organisation).raise_if_denied()
-    rule = Rule(organisation=organisation, **clean_rule(organisation.pk, rule_input, get_role_names(organisation.pk)))
-    if _request_approval_if_weaker(
-        organisation, by, "rule.make", rule, rule, f"Create the approval rule “{rule.name}”"
-    ):
+    fields = clean_rule(organisation.pk, rule_input, get_role_names(organisation.pk))
+    rule = Rule(organisation=organisation, **fields)
+    title = f"Create the approval rule “{rule.name}”"
+    is_approval_pending = _request_approval_if_weaker(organisation, by, "rule.make", title, new_rule=rule)
+    if is_approval_pending:
         return None
     return _apply_creation(rule, by)
 
@@ -50,12 +51,16 @@ def change_rule(rule: Rule, *, by: Person | System, rule_input: Mapping[str, obj
     may(by, ADMINISTER, organisation).raise_if_denied()
     fields = clean_rule(organisation.pk, rule_input, get_role_names(organisation.pk))
     # Two separate instances: one keeps the old definition and the other receives the new one.
-    rule, updated_rule = _reload_active_rule(rule), _reload_active_rule(rule)
+    rule = _reload_active_rule(rule)
+    updated_rule = _reload_active_rule(rule)
     for name, value in fields.items():
         setattr(updated_rule, name, value)
-    if _request_approval_if_weaker(
-        organisation, by, "rule.change", rule, updated_rule, f"Update the approval rule “{rule.name}”"
-    ):
+
+    title = f"Update the approval rule “{rule.name}”"
+    is_approval_pending = _request_approval_if_weaker(
+        organisation, by, "rule.change", title, old_rule=rule, new_rule=updated_rule
+    )
+    if is_approval_pending:
         return rule
     return _apply_change(rule, updated_rule, by)
 
@@ -65,9 +70,9 @@ def retire_rule(rule: Rule, *, by: Person | System) -> Rule:
     """Deactivate a rule. It no longer applies but can still be read."""
     may(by, ADMINISTER, rule.organisation).raise_if_denied()
     rule = _reload_active_rule(rule)
-    if _request_approval_if_weaker(
-        rule.organisation, by, "rule.retire", rule, None, f"Retire the approval rule “{rule.name}”"
-    ):
+    title = f"Retire the approval rule “{rule.name}”"
+    is_approval_pending = _request_approval_if_weaker(rule.organisation, by, "rule.retire", title, old_rule=rule)
+    if is_approval_pending:
         return rule
     return _apply_retirement(rule, by)
 
@@ -93,27 +98,36 @@ def apply_approved_retirement(by: Person, arguments: Mapping[str, Any]) -> None:
 
 
 def _request_approval_if_weaker(
-    organisation: Organisation, by: Person | System, action: str, old_rule: Rule, new_rule: Rule | None, title: str
+    organisation: Organisation,
+    by: Person | System,
+    action: str,
+    title: str,
+    *,
+    old_rule: Rule | None = None,
+    new_rule: Rule | None = None,
 ) -> bool:
     """Request a second approval if the change needs fewer or different approvers. Return True if it must wait.
 
-    For a creation, pass the new rule as both `old_rule` and `new_rule`. For a retirement, `new_rule` is None.
+    A creation has no `old_rule`, and a retirement has no `new_rule`.
     """
     rules_before = list(Rule.objects.filter(organisation=organisation, active=True).select_related("environment"))
-    rules_after = [rule for rule in rules_before if rule.pk != old_rule.pk] + ([new_rule] if new_rule else [])
-    weakened_situation = find_weakened_situation(
-        rules_before, rules_after, list(Role.objects.filter(organisation=organisation))
-    )
+    rules_after = [rule for rule in rules_before if rule != old_rule]
+    if new_rule:
+        rules_after.append(new_rule)
+    roles = list(Role.objects.filter(organisation=organisation))
+    weakened_situation = find_weakened_situation(rules_before, rules_after, roles)
     if weakened_situation is None:
         return False
+
     arguments = {
-        "rule": "" if old_rule is new_rule else str(old_rule.pk),
+        "rule": str(old_rule.pk) if old_rule else "",
         "fields": _serialize_rule_fields(new_rule) if new_rule else {},
     }
-    names_by_role = get_role_names(organisation.pk)
-    detail = describe_rule(new_rule or old_rule, names_by_role)
+    described_rule = new_rule or old_rule
+    assert described_rule is not None
+    detail = describe_rule(described_rule, get_role_names(organisation.pk))
     affected_permissions = frozenset({weakened_situation.elevated_permission or APPROVE})
-    subject = organisation if old_rule is new_rule else old_rule
+    subject = old_rule or organisation
     change = SensitiveChange(action, subject, title, arguments, affected_permissions, detail)
     pending_change = request_second_approval(change, by=by)
     return pending_change is not None
@@ -150,9 +164,8 @@ def _apply_retirement(rule: Rule, by: Person | System) -> Rule:
     rule = _reload_active_rule(rule)
     rule.active = False
     rule.save(update_fields=["active"])
-    record_event(
-        events.RULE_RETIRED, rule, by=by, name=rule.name, says=describe_rule(rule, get_role_names(rule.organisation.pk))
-    )
+    description = describe_rule(rule, get_role_names(rule.organisation.pk))
+    record_event(events.RULE_RETIRED, rule, by=by, name=rule.name, says=description)
     void_outdated_requests(rule.organisation, by=by, rule_name=rule.name, locked_ids=locked_ids)
     return rule
 

@@ -172,13 +172,16 @@ def _create_slots(approval_request: ApprovalRequest, slot_roles: Sequence[Sequen
         )
         for position, roles in enumerate(slot_roles, start=1)
     ]
+
     substitutes_per_slot = list_substitute_ids(approval_request, slot_roles) if approval_request.due_at else []
     if any(substitutes_per_slot):
-        staffed_roles = set(get_eligible_holdings(approval_request, ()).values_list("role__slug", flat=True))
+        all_holdings = get_eligible_holdings(approval_request, ())  # no role filter
+        staffed_roles = set(all_holdings.values_list("role__slug", flat=True))
         for slot, substitute_ids in zip(slots, substitutes_per_slot, strict=True):
             if substitute_ids:
+                is_staffed = any(role in staffed_roles for role in slot.roles)
                 slot.substitutes = substitute_ids
-                slot.substitutes_from = approval_request.due_at if staffed_roles.intersection(slot.roles) else now
+                slot.substitutes_from = approval_request.due_at if is_staffed else now
     ApproverSlot.objects.bulk_create(slots)
 
 
@@ -204,16 +207,14 @@ def _schedule_follow_ups(
     acknowledging_roles: Sequence[str],
     within_minutes: float,
 ) -> None:
-    # An open request escalates; one that was granted without approval must be acknowledged instead.
+    """Schedule escalation for a request that awaits votes, or acknowledgements for one granted without approval."""
     if approval_request.state == ApprovalState.OPEN:
-        create_levels(approval_request, escalation_policy if expand_slots(approval_request.rule) else (), now)
+        needs_votes = bool(expand_slots(approval_request.rule))
+        if needs_votes:
+            create_levels(approval_request, escalation_policy, now)
     elif acknowledging_roles:
-        require_from_roles(
-            approval_request,
-            acknowledging_roles,
-            within_minutes=within_minutes,
-            reason=str(approval_request.rule.get("because") or NO_APPROVAL_MESSAGE),
-        )
+        explanation = str(approval_request.rule.get("because") or NO_APPROVAL_MESSAGE)
+        require_from_roles(approval_request, acknowledging_roles, within_minutes=within_minutes, reason=explanation)
 
 
 def cast_vote(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) -> Vote | None:

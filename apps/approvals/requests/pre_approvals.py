@@ -40,7 +40,7 @@ def grant_from_pre_approval(approval_request: ApprovalRequest, pre_approval: App
         approval_request,
         by=SYSTEM,
         names=approver_names,
-        standing=str(pre_approval.pk),
+        standing=str(pre_approval.pk),  # the stored key for a pre-approval
         content_hash=approval_request.content_hash,
     )
     run_granted_handler(approval_request, SYSTEM)
@@ -49,7 +49,6 @@ def grant_from_pre_approval(approval_request: ApprovalRequest, pre_approval: App
 def format_approver_names(approval_request: ApprovalRequest) -> str:
     """Return the approvers' names as a natural-language list, in voting order."""
     prefetch_related_objects([approval_request], "votes__person")  # no query if already prefetched
-    approvals = sorted(
-        (vote for vote in approval_request.votes.all() if vote.decision == "approve"), key=lambda vote: vote.cast_at
-    )
+    approvals = [vote for vote in approval_request.votes.all() if vote.decision == "approve"]
+    approvals.sort(key=lambda vote: vote.cast_at)
     return join_names([vote.person.name for vote in approvals], "and")

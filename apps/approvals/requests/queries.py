@@ -52,10 +52,9 @@ def list_recent_votes(person: Person) -> list[Vote]:
     """Return the person's latest votes, including withdrawn ones, with their requests. One per joint approval."""
     votes = Vote.all_objects.filter(person=person)
     later_joint_votes = votes.filter(approval_request__joint=OuterRef("approval_request__joint"), pk__gt=OuterRef("pk"))
-    votes = votes.filter(~Exists(later_joint_votes)).select_related(
-        "approval_request__requester", "approval_request__joint"
-    )
-    return list(votes.order_by("-cast_at")[:MAX_RECENT_VOTES])
+    latest_per_decision = votes.filter(~Exists(later_joint_votes))
+    recent_votes = latest_per_decision.select_related("approval_request__requester", "approval_request__joint")
+    return list(recent_votes.order_by("-cast_at")[:MAX_RECENT_VOTES])
 
 
 def get_open_requests(organisation_id: UUID) -> QuerySet[ApprovalRequest]:

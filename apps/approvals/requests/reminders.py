@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from uuid import UUID
 
 from django.db import transaction
+from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
@@ -13,8 +15,8 @@ from apps.accounts.permissions import may
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, ApproverSlot
 from apps.approvals.permissions import get_role_names
+from apps.approvals.requests.queries import lock_request
 from apps.approvals.rules.slots import join_names
-from apps.approvals.states import ApprovalState
 from apps.core.api.problems import RateLimitError
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -31,16 +33,15 @@ def remind(approval_request: ApprovalRequest, *, by: Person, slot_position: int 
     Raises ForbiddenError, ApplicationError (request closed), RateLimitError (within a minute) or InvalidInputError.
     """
     may(by, SEE_INTERNAL, approval_request).raise_if_denied()
-    approval_request = ApprovalRequest.objects.select_for_update().get(
-        pk=approval_request.pk, organisation_id=approval_request.organisation_id
-    )
+    approval_request = lock_request(approval_request)
     now = database_now()
-    if approval_request.state != ApprovalState.OPEN or now >= approval_request.expires_at:
+    if not approval_request.is_open_at(now):
         raise ApplicationError("This request is closed. No reminder was sent.", state=approval_request.state)
     open_slots = _select_open_slots(approval_request, slot_position)
     last_reminded_at = _get_last_reminder_time(approval_request)
     if last_reminded_at and now - last_reminded_at < MIN_REMINDER_INTERVAL:
-        retry_after = int((MIN_REMINDER_INTERVAL - (now - last_reminded_at)).total_seconds()) + 1
+        time_left = last_reminded_at + MIN_REMINDER_INTERVAL - now
+        retry_after = int(time_left.total_seconds()) + 1  # rounded up
         raise RateLimitError(
             f"A reminder was sent less than a minute ago. Try again in {retry_after}s.", retry_after=retry_after
         )
@@ -66,29 +67,26 @@ def record_reminder(
 
 def get_reminder_times(approval_request: ApprovalRequest) -> dict[int, datetime]:
     """Map each slot position to the time of its last reminder. One query."""
-    reminder_events = Event.objects.filter(
-        organisation_id=approval_request.organisation_id,
-        subject_kind="question",
-        subject_id=str(approval_request.pk),
-        kind=events.REMINDER_SENT.name,
+    reminders = _get_reminder_events(approval_request.organisation_id).filter(subject_id=str(approval_request.pk))
+    reminder_times = {}
+    for details, occurred_at in reminders.order_by("occurred_at").values_list("details", "occurred_at"):
+        for position in events.ReminderDetails.parse(details).slot_positions:
+            reminder_times[position] = occurred_at  # a later reminder overwrites an earlier one
+    return reminder_times
+
+
+def _get_reminder_events(organisation_id: UUID) -> QuerySet[Event]:
+    # "question" is the stored subject kind of approval requests.
+    return Event.objects.filter(
+        organisation_id=organisation_id, subject_kind="question", kind=events.REMINDER_SENT.name
     )
-    reminders = reminder_events.order_by("occurred_at").values_list("details", "occurred_at")
-    return {
-        position: occurred_at
-        for details, occurred_at in reminders
-        for position in events.ReminderDetails.parse(details).slot_positions
-    }
 
 
 def _get_last_reminder_time(approval_request: ApprovalRequest) -> datetime | None:
     """Return the time of the latest reminder for the request, or for any request of its joint approval."""
     decided_together = approval_request.joint.requests.all() if approval_request.joint else [approval_request]
-    reminder_events = Event.objects.filter(
-        organisation_id=approval_request.organisation_id,
-        subject_kind="question",
-        subject_id__in=[str(request.pk) for request in decided_together],
-        kind=events.REMINDER_SENT.name,
-    )
+    request_ids = [str(request.pk) for request in decided_together]
+    reminder_events = _get_reminder_events(approval_request.organisation_id).filter(subject_id__in=request_ids)
     return max(reminder_events.values_list("occurred_at", flat=True), default=None)
 
 
@@ -107,8 +105,10 @@ def _select_open_slots(approval_request: ApprovalRequest, position: int | None) 
 def format_slot_roles(approval_request: ApprovalRequest, open_slots: Sequence[ApproverSlot]) -> str:
     """Return the roles that the slots wait for, such as "Founder and CTO or Technical Lead"."""
     names_by_role = get_role_names(approval_request.organisation_id)
-    role_labels = [
-        join_names([names_by_role.get(role, role) for role in slot.roles], "or") or "any approver"
-        for slot in open_slots
-    ]
-    return join_names(list(dict.fromkeys(role_labels)), "and")
+    slot_labels = []
+    for slot in open_slots:
+        role_names = [names_by_role.get(role, role) for role in slot.roles]
+        label = join_names(role_names, "or") or "any approver"
+        if label not in slot_labels:
+            slot_labels.append(label)
+    return join_names(slot_labels, "and")

@@ -27,26 +27,31 @@ def get_unsatisfiable_reason(approval_request: ApprovalRequest, slot_roles: Sequ
     unfillable_indexes = find_unfillable_slots(eligible_ids)
     if not unfillable_indexes:
         return ""
-    roles = slot_roles[unfillable_indexes[0]]
-    role_label = (
-        join_role_names(roles, get_role_names(approval_request.organisation_id), "or") or "An eligible approver"
-    )
-    if eligible_ids[unfillable_indexes[0]]:
-        return (
+
+    first_unfillable = unfillable_indexes[0]
+    roles = slot_roles[first_unfillable]
+    names_by_role = get_role_names(approval_request.organisation_id)
+    role_label = join_role_names(roles, names_by_role, "or") or "An eligible approver"
+    if eligible_ids[first_unfillable]:
+        problem = (
             f"This request requires {len(slot_roles)} different approvers, but too few are available. "
-            f"Everyone who can approve as {role_label} is needed for another approval. "
-            f"{_suggest_remedy(approval_request, role_label)}"
+            f"Everyone who can approve as {role_label} is needed for another approval."
         )
-    return f"{_explain_empty_slot(approval_request, roles, role_label)} {_suggest_remedy(approval_request, role_label)}"
+    else:
+        problem = _explain_empty_slot(approval_request, roles, role_label)
+    return f"{problem} {_suggest_remedy(approval_request)}"
 
 
 def list_eligible_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:
     """Return the IDs of the people who could fill each slot of an unsaved request, including substitutes."""
-    holders = list(get_eligible_holdings(approval_request, ()).values_list("role__slug", "person_id"))
-    eligible_ids = [
-        [*(person_id for role, person_id in holders if not roles or role in roles), *substitutes]
-        for roles, substitutes in zip(slot_roles, list_substitute_ids(approval_request, slot_roles), strict=True)
-    ]
+    all_holdings = get_eligible_holdings(approval_request, ())  # no role filter
+    holders = list(all_holdings.values_list("role__slug", "person_id"))
+    substitutes_per_slot = list_substitute_ids(approval_request, slot_roles)
+    eligible_ids = []
+    for roles, substitute_ids in zip(slot_roles, substitutes_per_slot, strict=True):
+        accepts_any_role = not roles
+        holder_ids = [person_id for role, person_id in holders if accepts_any_role or role in roles]
+        eligible_ids.append([*holder_ids, *substitute_ids])
     return _exclude_requester(approval_request, eligible_ids, approval_request.requester_id)
 
 
@@ -77,16 +82,16 @@ def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str],
     holder_ids = set(assignments.filter(role__slug__in=roles).values_list("person_id", flat=True))
     if not holder_ids:
         return f"{role_label} must approve this request, but no one has that role."
-    if holder_ids == {approval_request.requester_id}:
+    other_holder_ids = holder_ids - {approval_request.requester_id}
+    if not other_holder_ids:
         return (
             f"{role_label} must approve this request. You are the only user with that role, and you cannot "
             "approve your own request."
         )
     duplicate_ids = _get_duplicate_ids(approval_request, approval_request.requester_id)
-    if holder_ids <= {approval_request.requester_id, *duplicate_ids}:
-        duplicate_names = ", ".join(
-            f"{person.name} ({person.email})" for person in Person.objects.filter(pk__in=holder_ids & duplicate_ids)
-        )
+    if other_holder_ids.issubset(duplicate_ids):
+        duplicates = Person.objects.filter(pk__in=other_holder_ids)
+        duplicate_names = ", ".join(f"{person.name} ({person.email})" for person in duplicates)
         return (
             f"{role_label} must approve this request, but the only other accounts with that role may be "
             f"duplicates of yours: {duplicate_names}. {DISTINCTION_HINT_MESSAGE}"
@@ -105,7 +110,7 @@ def _get_duplicate_ids(approval_request: ApprovalRequest, requester_id: UUID) ->
     return {other_id for person_id, other_id in duplicate_pairs if person_id == requester_id}
 
 
-def _suggest_remedy(approval_request: ApprovalRequest, role_label: str) -> str:
+def _suggest_remedy(approval_request: ApprovalRequest) -> str:
     """Name the administrators who can assign the role, and existing approvers who could receive it."""
     active_people = Person.objects.filter(organisation_id=approval_request.organisation_id, active=True).order_by(
         "name"

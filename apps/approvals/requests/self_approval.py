@@ -54,7 +54,8 @@ def start(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) -> b
     require_current_content(approval_request, ballot.content_hash)
     if approval_request.state == ApprovalState.GRANTED and needs_no_approvers(approval_request):
         return False
-    if not (permission := may_start(by, approval_request, now=database_now())):
+    permission = may_start(by, approval_request, now=database_now())
+    if not permission:
         raise ApplicationError(permission.reason, code="decided", state=approval_request.state)
     require_acceptance(approval_request, ballot.accepts, ballot.confirm)
     if approval_request.needs_confirmation:  # only the requester gets this far, and starting is their confirmation
@@ -68,10 +69,9 @@ def start(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) -> b
 def require_acknowledgements(approval_request: ApprovalRequest) -> None:
     """Ask the roles that the rule names, if any, to acknowledge an action that started without approval."""
     rule = approval_request.rule
-    if acknowledging_roles := rule.get("told_after"):
-        require_from_roles(
-            approval_request,
-            acknowledging_roles,
-            within_minutes=rule["told_within_minutes"],
-            reason=str(rule["because"]),
-        )
+    acknowledging_roles = rule.get("told_after")
+    if not acknowledging_roles:
+        return
+    deadline_minutes = rule["told_within_minutes"]
+    explanation = str(rule["because"])
+    require_from_roles(approval_request, acknowledging_roles, within_minutes=deadline_minutes, reason=explanation)

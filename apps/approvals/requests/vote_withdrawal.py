@@ -22,7 +22,8 @@ def withdraw_vote(vote: Vote, *, by: Person) -> Vote:
     ApplicationError if the request is closed.
     """
     if joint_id := vote.approval_request.joint_id:
-        other_votes = Vote.objects.filter(approval_request__in=lock_requests(joint_id), person=by).exclude(pk=vote.pk)
+        joint_requests = lock_requests(joint_id)
+        other_votes = Vote.objects.filter(approval_request__in=joint_requests, person=by).exclude(pk=vote.pk)
         for other_vote in other_votes:
             _withdraw_single_vote(other_vote, by=by)
     return _withdraw_single_vote(vote, by=by)

@@ -79,24 +79,24 @@ def store_vote(approval_request: ApprovalRequest, assignment: SlotAssignment, ba
 def _assign_slot(approval_request: ApprovalRequest, ballot: Ballot, by: Person) -> SlotAssignment:
     """Return the slot and role for the vote, or raise one of the errors listed in `vote_on_request`."""
     require_known_decision(ballot.decision)
-    if by.organisation_id == approval_request.organisation_id:
+    if by.organisation_id == approval_request.organisation_id:  # an outsider is denied below and must not see the hash
         require_current_content(approval_request, ballot.content_hash)
+
     now = database_now()
-    permission, assignment = permissions.resolve_voter_slot(by, approval_request, now=now)
-    if assignment and ballot.role:
-        assignment = permissions.find_slot(by, approval_request, ballot.role, now=now)
-        if assignment is None:
-            needed_roles = permissions.format_needed_roles(approval_request)
-            raise ForbiddenError(f"You cannot approve or reject as {ballot.role}. Waiting for: {needed_roles}.")
-    if assignment:
-        return assignment
-    if not approval_request.is_open_at(now):
-        raise ApplicationError(
-            permission.reason,
-            code="expired" if now >= approval_request.expires_at else "decided",
-            state=approval_request.state,
-        )
-    raise ForbiddenError(permission.reason)
+    permission, default_assignment = permissions.resolve_voter_slot(by, approval_request, now=now)
+    if default_assignment is None:
+        if approval_request.is_open_at(now):
+            raise ForbiddenError(permission.reason)
+        code = "expired" if now >= approval_request.expires_at else "decided"
+        raise ApplicationError(permission.reason, code=code, state=approval_request.state)
+    if not ballot.role:
+        return default_assignment
+
+    requested_assignment = permissions.find_slot(by, approval_request, ballot.role, now=now)
+    if requested_assignment is None:
+        needed_roles = permissions.format_needed_roles(approval_request)
+        raise ForbiddenError(f"You cannot approve or reject as {ballot.role}. Waiting for: {needed_roles}.")
+    return requested_assignment
 
 
 def require_known_decision(decision: str) -> None:
@@ -141,15 +141,20 @@ def _is_confirmed(terms: AcceptanceTerms, typed_slug: str) -> bool:
     if not isinstance(terms, ApprovalRequest):
         return False
     service = terms.environment.service if terms.environment else terms.service
-    return service is not None and {typed_slug, terms.confirm} <= service.known_slugs
+    if service is None:
+        return False
+    service_slugs = service.known_slugs
+    return typed_slug in service_slugs and terms.confirm in service_slugs
 
 
 def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], confirm: str) -> None:
     """Raise InvalidInputError unless every loss and risk was accepted and any required service name was typed."""
-    if unaccepted := [statement for statement in list_statements(terms) if statement not in accepts]:
-        label = "data loss" if unaccepted[0] in terms.losses else "risk"
+    unaccepted = [statement for statement in list_statements(terms) if statement not in accepts]
+    if unaccepted:
+        first_unaccepted = unaccepted[0]
+        label = "data loss" if first_unaccepted in terms.losses else "risk"
         raise InvalidInputError(
-            f"Your approval was not recorded. Accept this {label} first: {unaccepted[0]}",
+            f"Your approval was not recorded. Accept this {label} first: {first_unaccepted}",
             field="accepts",
             required=unaccepted,
             risks=[statement for statement in unaccepted if statement not in terms.losses],
@@ -164,14 +169,16 @@ def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], confirm: 
 
 
 def _record_vote(approval_request: ApprovalRequest, recorded_vote: Vote, by: Person, *, is_substitute: bool) -> None:
-    role_name = permissions.get_role_names(approval_request.organisation_id).get(recorded_vote.role, recorded_vote.role)
+    names_by_role = permissions.get_role_names(approval_request.organisation_id)
+    role_name = names_by_role.get(recorded_vote.role, recorded_vote.role)
+    sentence_ending = f": “{recorded_vote.note}”" if recorded_vote.note else "."
     record_event(
         events.APPROVED if recorded_vote.decision == "approve" else events.REJECTED,
         approval_request,
         by=by,
         incident=approval_request.incident_id,
         role=f"backup approver for {role_name}" if is_substitute else role_name,
-        note=f": “{recorded_vote.note}”" if recorded_vote.note else ".",
+        note=sentence_ending,
         content_hash=approval_request.content_hash,
     )
 

@@ -26,10 +26,9 @@ def get_participants(organisation_id: UUID | OuterRef) -> QuerySet[Person]:
 
     If there is only one, no second person is available.
     """
-    can_propose_or_approve = Q(roles__permission_codes__overlap=[PROPOSE, APPROVE]) | Q(
-        roles__grants__permission_codes__overlap=[PROPOSE, APPROVE]
-    )
-    return get_people_with_login(organisation_id).filter(can_propose_or_approve).distinct()
+    organisation_wide = Q(roles__permission_codes__overlap=[PROPOSE, APPROVE])
+    through_grant = Q(roles__grants__permission_codes__overlap=[PROPOSE, APPROVE])
+    return get_people_with_login(organisation_id).filter(organisation_wide | through_grant).distinct()
 
 
 def get_approvers(organisation_id: UUID | OuterRef, roles: Iterable[str] | None = None) -> QuerySet[Person]:

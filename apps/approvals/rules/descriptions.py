@@ -11,15 +11,15 @@ from apps.approvals.rules.vocabulary import IMPACTS, REQUEST_KINDS
 
 def describe_rule(rule: Rule, names_by_role: Mapping[str, str]) -> str:
     """Describe the whole rule in one sentence."""
-    deadline_text = f" within {rule.due_minutes} minutes" if rule.due_minutes and requires_approval(rule) else ""
-    acknowledgement_text = ""
-    if rule.acknowledgement_roles and not requires_approval(rule):
+    conditions = describe_conditions(rule)
+    requirement = describe_requirement(rule.required_approvers, names_by_role)
+    if requires_approval(rule):
+        if rule.due_minutes:
+            requirement += f" within {rule.due_minutes} minutes"
+    elif rule.acknowledgement_roles:
         role_names = join_role_names(rule.acknowledgement_roles, names_by_role, "and")
-        acknowledgement_text = f"; {role_names} must acknowledge within {rule.acknowledgement_minutes} minutes"
-    return (
-        f"{describe_conditions(rule)}: "
-        f"{describe_requirement(rule.required_approvers, names_by_role)}{deadline_text}{acknowledgement_text}."
-    )
+        requirement += f"; {role_names} must acknowledge within {rule.acknowledgement_minutes} minutes"
+    return f"{conditions}: {requirement}."
 
 
 def describe_conditions(rule: Rule) -> str:
@@ -33,7 +33,8 @@ def describe_conditions(rule: Rule) -> str:
     if scope_text := describe_scope(rule):
         parts.append(f"in {scope_text}")
     if rule.impacts:
-        parts.append(f"if {join_names([IMPACTS.get(impact, impact) for impact in rule.impacts], 'or')}")
+        impact_labels = [IMPACTS.get(impact, impact) for impact in rule.impacts]
+        parts.append(f"if {join_names(impact_labels, 'or')}")
     return ", ".join(parts)
 
 

@@ -21,7 +21,14 @@ from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.models import Rule
 from apps.approvals.rules.approvers import get_participants
 from apps.approvals.rules.explanation import explain_decision
-from apps.approvals.rules.matching import EnvironmentLike, Situation, get_environment_scopes, rule_matches, to_candidate
+from apps.approvals.rules.matching import (
+    EnvironmentLike,
+    EnvironmentScope,
+    Situation,
+    get_environment_scopes,
+    rule_matches,
+    to_candidate,
+)
 from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, select_rule
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, expand_slots
 from apps.approvals.rules.vocabulary import is_additive
@@ -119,6 +126,7 @@ class PolicyDecision:
 
     def as_plan(self) -> ApprovalTerms:
         """Return the terms that are frozen into a plan, so that the plan's hash covers the required approvers."""
+        # The keys are legacy names that stored plans depend on.
         return {
             **self.required_approvers,
             "due_minutes": self.due_minutes,
@@ -175,13 +183,15 @@ def evaluate_policy(
     """Return who must approve a request of `kind` (a key of `REQUEST_KINDS`). Two queries.
 
     `procedure` is a playbook slug, and `impacts` are keys of `IMPACTS`. Pass the target as `environment`, or several as
-    `environments`. Voters need `required_permission` if `otherwise`, the subject's own policy, decides. If no rule
-    matches, no approval is needed.
+    `environments`. `otherwise` is the policy that the subject itself declares. If that policy wins over the rules,
+    voters need `required_permission`. If no rule matches, no approval is needed.
     """
     all_environments = [*environments, environment] if environment else environments
-    scopes = tuple(scope for target in all_environments for scope in get_environment_scopes(target))
+    scopes: list[EnvironmentScope] = []
+    for target in all_environments:
+        scopes.extend(get_environment_scopes(target))
     organisation_id = organisation.pk if isinstance(organisation, Organisation) else organisation
-    situation = Situation(kind, severity, procedure, scopes, frozenset(impacts), required_permission)
+    situation = Situation(kind, severity, procedure, tuple(scopes), frozenset(impacts), required_permission)
     return evaluate_situation(organisation_id, situation, otherwise)
 
 
@@ -211,22 +221,22 @@ def evaluate_situations(
 ) -> list[PolicyDecision]:
     """Evaluate several (situation, subject policy) pairs with two queries in total."""
     kinds = {situation.kind for situation, _ in cases}
-    rule_queryset = Rule.objects.filter(Q(kinds=[]) | Q(kinds__overlap=list(kinds)), organisation_id=organisation_id)
-    rules = list(rule_queryset.filter(active=True))
+    matches_kind = Q(kinds=[]) | Q(kinds__overlap=list(kinds))  # a rule without kinds applies to all
+    rules = list(Rule.objects.filter(matches_kind, organisation_id=organisation_id, active=True))
     roles = sorted(Role.objects.filter(organisation_id=organisation_id), key=lambda role: role.slug)
-    if any(rule.required_approvers.get("alone") for rule in rules) and get_participants(organisation_id).count() > 1:
-        rules = [rule for rule in rules if not rule.required_approvers.get("alone")]  # no longer a team of one
+
+    # Single-operator rules stop applying once the organisation has a second participant.
+    single_operator_rules = [rule for rule in rules if rule.required_approvers.get("alone")]
+    if single_operator_rules and get_participants(organisation_id).count() > 1:
+        rules = [rule for rule in rules if rule not in single_operator_rules]
+
     names_by_role = {role.slug: role.name for role in roles}
     get_approver_roles = cache(partial(_list_approver_roles, organisation_id))
-    return [
-        build_policy_decision(
-            situation,
-            subject_policy,
-            _select_with_minimums(rules, roles, situation, subject_policy, get_approver_roles),
-            names_by_role,
-        )
-        for situation, subject_policy in cases
-    ]
+    decisions = []
+    for situation, subject_policy in cases:
+        selection = _select_with_minimums(rules, roles, situation, subject_policy, get_approver_roles)
+        decisions.append(build_policy_decision(situation, subject_policy, selection, names_by_role))
+    return decisions
 
 
 def _select_with_minimums(
@@ -236,30 +246,41 @@ def _select_with_minimums(
     subject_policy: SubjectPolicy | None,
     get_approver_roles: Callable[[str, str], list[str]],
 ) -> RuleSelection | None:
-    # Select among the matching rules first, then add the built-in minimums for production if they are not met.
+    """Select among the matching rules, then add the built-in minimums for production if they are not met."""
     candidates = [to_candidate(rule, situation) for rule in rules if rule_matches(rule, situation)]
     if subject_policy:
         candidates.append(subject_policy.to_candidate())
     selection = select_rule(candidates)
     if selection and selection.winner.is_single_operator:
-        return selection
+        return selection  # a team of one is exempt from the minimums
+
+    # A restore or destructive action needs approvers besides those that additive rules add on top.
     has_primary_approvers = (
         selection is not None and selection.winner.requires_approval and not selection.winner.is_additive
     )
     if situation.elevated_permission and not has_primary_approvers:
-        additive_roles = {
-            role for rule in rules if is_additive(rule.impacts) for role in rule.required_approvers.get("all_of", [])
-        }
-        # Additive approvers alone are not enough.
-        primary_roles = [role for role in roles if role.slug not in additive_roles]
-        selection = select_rule([*candidates, _build_elevated_minimum(primary_roles, situation.elevated_permission)])
+        primary_roles = _exclude_additive_roles(roles, rules)
+        elevated_minimum = _build_elevated_minimum(primary_roles, situation.elevated_permission)
+        selection = select_rule([*candidates, elevated_minimum])
+
+    # Any production change needs a second person, unless a rule waives that.
     has_approvers = selection is not None and expand_slots(selection.required_approvers)
     is_waived = any(candidate.waives_approval for candidate in candidates)
-    if situation.changes_production and not has_approvers and not is_waived:
+    needs_second_person = situation.changes_production and not is_waived
+    if needs_second_person and not has_approvers:
         scope = situation.scopes[0]
         minimum = _build_second_person_minimum(get_approver_roles(scope.service, scope.environment))
         selection = select_rule([*candidates, minimum])
     return selection
+
+
+def _exclude_additive_roles(roles: Sequence[Role], rules: Sequence[Rule]) -> list[Role]:
+    """Return the roles that no additive rule requires. Such a rule adds its approvers to the winning rule's."""
+    additive_slugs: set[str] = set()
+    for rule in rules:
+        if is_additive(rule.impacts):
+            additive_slugs.update(rule.required_approvers.get("all_of", []))
+    return [role for role in roles if role.slug not in additive_slugs]
 
 
 MINIMUM_POLICY_NAMES = {
@@ -307,8 +328,8 @@ def build_policy_decision(
     Deadlines that the winning rule leaves unset come from the subject's policy. The escalation policy is that of the
     strictest rule that has one, because notifying more people weakens nothing.
     """
-    winner = selection.winner if selection else RuleCandidate("No rule", {})
-    defaults = subject_policy or SubjectPolicy("", {})
+    winner = selection.winner if selection else RuleCandidate(name="No rule", required_approvers={})
+    defaults = subject_policy or SubjectPolicy(name="", required_approvers={})
     considered = selection.considered if selection else ()
     escalation_policies = [candidate.escalation_policy for candidate in considered if candidate.escalation_policy]
     return PolicyDecision(
@@ -332,7 +353,9 @@ def get_vote_permission(situation: Situation, *, decided_by_subject: bool) -> st
 
     Otherwise it is APPROVE if a rule decided, or the situation's permission if the subject's policy did.
     """
-    return situation.elevated_permission or (situation.required_permission if decided_by_subject else APPROVE)
+    if situation.elevated_permission:
+        return situation.elevated_permission
+    return situation.required_permission if decided_by_subject else APPROVE
 
 
 def _normalise_requirement(requirement: ApprovalRequirement) -> ApprovalRequirement:

@@ -15,38 +15,46 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
     """Describe who must approve, which rule decided, and which rules it overrode."""
     if selection is None:
         return f"{NO_RULE_MESSAGE}."
-    winner = selection.winner
-    clauses = [f"{describe_requirement(selection.primary_requirement, names_by_role)}: {_describe_winner(winner)}"]
+    requirement = describe_requirement(selection.primary_requirement, names_by_role)
+    clauses = [f"{requirement}: {_describe_winner(selection.winner)}"]
     if selection.retained:
-        clauses.append(
-            f"“{selection.retained.name}” also requires "
-            f"{format_approvers(selection.retained.required_approvers, names_by_role)}"
-        )
+        clauses.append(_describe_extra_approvers(selection.retained, names_by_role))
     if selection.overridden:
         clauses.append(f"this rule overrides {_format_rule_names(selection.overridden)}")
     if selection.insufficient_for_restore:
         clauses.append(f"{_format_rule_names(selection.insufficient_for_restore)} is not sufficient for a restore")
-    clauses += [
-        f"“{candidate.name}” also requires {format_approvers(candidate.required_approvers, names_by_role)}"
-        for candidate in selection.additive_rules
-    ]
-    differing_rules = [
-        candidate
-        for candidate in selection.less_strict
-        if expand_slots(candidate.required_approvers) != expand_slots(winner.required_approvers)
-    ]
+    clauses += [_describe_extra_approvers(candidate, names_by_role) for candidate in selection.additive_rules]
+    clauses += _compare_strictness(selection.winner, selection.less_strict)
+    return "; ".join(clauses) + "."
+
+
+def _describe_extra_approvers(candidate: RuleCandidate, names_by_role: Mapping[str, str]) -> str:
+    return f"“{candidate.name}” also requires {format_approvers(candidate.required_approvers, names_by_role)}"
+
+
+def _compare_strictness(winner: RuleCandidate, losing_rules: Sequence[RuleCandidate]) -> list[str]:
+    """Return clauses that compare the winning rule with the losing rules that require different approvers."""
+    winner_slots = expand_slots(winner.required_approvers)
     winner_rank = rank_requirement(winner)
-    if weaker_rules := [candidate for candidate in differing_rules if rank_requirement(candidate) < winner_rank]:
+    differing_rules = [rule for rule in losing_rules if expand_slots(rule.required_approvers) != winner_slots]
+    weaker_rules = [rule for rule in differing_rules if rank_requirement(rule) < winner_rank]
+    equal_rules = [rule for rule in differing_rules if rank_requirement(rule) == winner_rank]
+
+    clauses = []
+    if weaker_rules:
         clauses.append(f"this rule is stricter than {_format_rule_names(weaker_rules)}")
-    if equal_rules := [candidate for candidate in differing_rules if rank_requirement(candidate) == winner_rank]:
-        clauses.append(f"{_format_rule_names(equal_rules)} {'is' if len(equal_rules) == 1 else 'are'} equally strict")
-    return f"{'; '.join(clauses)}."
+    if equal_rules:
+        verb = "is" if len(equal_rules) == 1 else "are"
+        clauses.append(f"{_format_rule_names(equal_rules)} {verb} equally strict")
+    return clauses
 
 
 def _describe_winner(winner: RuleCandidate) -> str:
-    severity_text = f"at {join_names(list(winner.severities), 'and')}" if winner.severities else "at any severity"
-    source_text = f"{'required' if winner.requires_approval else 'allowed'} by “{winner.name}”"
-    return source_text if winner.is_subject_policy else f"{source_text} {severity_text}"
+    verb = "required" if winner.requires_approval else "allowed"
+    if winner.is_subject_policy:
+        return f"{verb} by “{winner.name}”"
+    severities = join_names(list(winner.severities), "and") if winner.severities else "any severity"
+    return f"{verb} by “{winner.name}” at {severities}"
 
 
 def _format_rule_names(candidates: Sequence[RuleCandidate]) -> str:

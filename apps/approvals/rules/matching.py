@@ -59,9 +59,11 @@ def get_environment_scopes(
     """
     scope = EnvironmentScope.from_environment(environment)
     production_scope = replace(scope, kind=PRODUCTION)
-    if reaches_production or scope == production_scope:
+    if reaches_production or scope.kind == PRODUCTION:
         return (production_scope,)
-    return (scope, production_scope) if is_production(scope.kind) else (scope,)
+    if is_production(scope.kind):  # true for unknown kinds
+        return (scope, production_scope)
+    return (scope,)
 
 
 @dataclass(frozen=True)
@@ -123,11 +125,11 @@ class Situation:
 
 def rule_matches(rule: Rule, situation: Situation) -> bool:
     """Return whether every condition of the rule holds. One matching impact or scope of several is enough."""
-    if not (
-        _condition_allows(rule.kinds, situation.kind)
-        and _condition_allows(rule.severities, situation.severity)
-        and _condition_allows(rule.procedures, situation.procedure)
-    ):
+    if not _condition_allows(rule.kinds, situation.kind):
+        return False
+    if not _condition_allows(rule.severities, situation.severity):
+        return False
+    if not _condition_allows(rule.procedures, situation.procedure):
         return False
     if rule.impacts and situation.impacts.isdisjoint(rule.impacts):
         return False
@@ -137,7 +139,8 @@ def rule_matches(rule: Rule, situation: Situation) -> bool:
 
 def to_candidate(rule: Rule, situation: Situation) -> RuleCandidate:
     """Convert a matching Rule to a candidate. It is procedure-specific if it names a procedure or an impact of one."""
-    procedure_impacts = situation.impacts & PROCEDURE_IMPACTS & set(rule.impacts)
+    matching_impacts = situation.impacts.intersection(rule.impacts)
+    procedure_impacts = matching_impacts & PROCEDURE_IMPACTS
     return RuleCandidate(
         name=rule.name,
         required_approvers=rule.required_approvers,

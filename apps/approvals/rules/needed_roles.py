@@ -11,16 +11,15 @@ from apps.approvals.models import Rule
 
 
 def iter_requirements(organisation_id: UUID) -> Iterator[RoleRequirement]:
-    """Yield each active rule's requirements: all of `all_of` and `acknowledgement_roles`, one of `any_of`, one per
-    escalation level.
-    """
+    """Yield the roles that the active rules depend on. Any one role of a requirement is enough to meet it."""
     for rule in Rule.objects.filter(organisation_id=organisation_id, active=True).select_related("environment"):
         source = f"the rule “{rule.name}”"
-        for slug in (*rule.required_approvers.get("all_of", []), *rule.acknowledgement_roles):
+        mandatory_roles = [*rule.required_approvers.get("all_of", []), *rule.acknowledgement_roles]
+        for slug in mandatory_roles:
             yield RoleRequirement((slug,), source, get_scope(rule))
-        for alternative_roles in (
-            rule.required_approvers.get("any_of", []),
-            *(level.get("roles", []) for level in rule.escalation_policy),
-        ):
+
+        role_groups = [rule.required_approvers.get("any_of", [])]
+        role_groups += [level.get("roles", []) for level in rule.escalation_policy]
+        for alternative_roles in role_groups:
             if alternative_roles:
                 yield RoleRequirement(tuple(alternative_roles), source, get_scope(rule))

@@ -49,38 +49,44 @@ def _resolve_overlap(rule_a: Rule, rule_b: Rule, shared_situation: Situation) ->
 
 def _find_shared_situation(rule_a: Rule, rule_b: Rule) -> Situation | None:
     """Return a situation that both rules match, or None."""
-    kinds, severities, procedures, environment_kinds = (
-        _intersect_conditions(getattr(rule_a, name), getattr(rule_b, name))
-        for name in ("kinds", "severities", "procedures", "environment_kinds")
-    )
-    if None in (kinds, severities, procedures, environment_kinds) or not _scopes_overlap(rule_a, rule_b):
+    kind = _find_shared_value(rule_a.kinds, rule_b.kinds, default=next(iter(REQUEST_KINDS)))
+    severity = _find_shared_value(rule_a.severities, rule_b.severities)
+    procedure = _find_shared_value(rule_a.procedures, rule_b.procedures)
+    if kind is None or severity is None or procedure is None:
         return None
-    return Situation(
-        kind=next(iter(kinds or REQUEST_KINDS)),
-        severity=next(iter(severities or []), ""),
-        procedure=next(iter(procedures or []), ""),
-        scopes=(EnvironmentScope("", "", next(iter(environment_kinds or []), "")),),
-        impacts=frozenset(rule_a.impacts) | frozenset(rule_b.impacts),
-    )
+    environment_kind = _find_shared_value(rule_a.environment_kinds, rule_b.environment_kinds)
+    if environment_kind is None or not _scopes_overlap(rule_a, rule_b):
+        return None
+
+    scope = EnvironmentScope(environment="", service="", kind=environment_kind)
+    impacts = frozenset(rule_a.impacts) | frozenset(rule_b.impacts)
+    return Situation(kind, severity, procedure, scopes=(scope,), impacts=impacts)
 
 
-def _intersect_conditions(condition_a: Sequence[str], condition_b: Sequence[str]) -> list[str] | None:
-    """Return the values that satisfy both conditions (empty means all), or None if they are disjoint."""
-    if not condition_a or not condition_b:
-        return [*condition_a, *condition_b]
-    return [option for option in condition_a if option in condition_b] or None
+def _find_shared_value(condition_a: Sequence[str], condition_b: Sequence[str], default: str = "") -> str | None:
+    """Return a value that both conditions allow, or None if there is none. An empty condition allows any value."""
+    if condition_a and condition_b:
+        return next((value for value in condition_a if value in condition_b), None)
+    allowed_values = condition_a or condition_b
+    return allowed_values[0] if allowed_values else default
 
 
 def _scopes_overlap(rule_a: Rule, rule_b: Rule) -> bool:
     """Return whether both rules can apply to the same environment."""
     if rule_a.environment_id and rule_b.environment_id:
         return bool(rule_a.environment_id == rule_b.environment_id)
+
+    # A rule for one environment cannot overlap with a rule that is limited to other kinds of environment.
     for rule, other_rule in ((rule_a, rule_b), (rule_b, rule_a)):
         allowed_kinds = other_rule.environment_kinds
         if rule.environment and allowed_kinds and rule.environment.kind not in allowed_kinds:
             return False
-    service_ids = {_get_service_id(rule_a), _get_service_id(rule_b)} - {None}
-    return len(service_ids) < 2
+
+    service_a = _get_service_id(rule_a)
+    service_b = _get_service_id(rule_b)
+    if service_a is None or service_b is None:  # a rule without a service applies to all
+        return True
+    return service_a == service_b
 
 
 def _get_service_id(rule: Rule) -> UUID | None:
