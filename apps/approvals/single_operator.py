@@ -28,13 +28,13 @@ REQUEST_KINDS = ["rollback.start", "rollback.step", "rollback.skip", "rollback.a
 
 def may_work_alone(person: Person) -> PermissionResult:
     """Check that the person is an administrator and the only participant, and that the mode is not already enabled."""
-    if not (permission := may(person, ADMINISTER)):
+    permission = may(person, ADMINISTER)
+    if not permission:
         return permission
     if get_participants(person.organisation_id).exclude(pk=person.pk).exists():
         return deny("Self-approval is unavailable because another user can propose or approve production changes.")
-    if Rule.objects.filter(
-        organisation_id=person.organisation_id, active=True, required_approvers__alone=True
-    ).exists():
+    active_rules = Rule.objects.filter(organisation_id=person.organisation_id, active=True)
+    if active_rules.filter(required_approvers__alone=True).exists():
         return deny("Self-approval is already enabled. See the approval rules.")
     return ALLOWED
 
@@ -49,7 +49,11 @@ def enable(organisation: Organisation, *, by: Person) -> Rule:
     if not permission:
         raise ApplicationError(f"{permission.reason} Nothing was changed.", code="not_alone")
     # With no other approver, this only enforces the cooldown after an approver was removed.
-    request_second_approval(SensitiveChange("rule.make", organisation, RULE_NAME, {}, frozenset({APPROVE})), by=by)
+    change = SensitiveChange(
+        "rule.make", organisation, RULE_NAME, arguments={}, affected_permissions=frozenset({APPROVE})
+    )
+    request_second_approval(change, by=by)
+
     locked_ids = lock_rules_exclusive(organisation)
     rule = Rule.objects.create(
         organisation=organisation,
@@ -58,6 +62,7 @@ def enable(organisation: Organisation, *, by: Person) -> Rule:
         kinds=REQUEST_KINDS,
         required_approvers={"alone": True},
     )
-    record_event(events.RULE_CREATED, rule, by=by, name=rule.name, says=describe_rule(rule, {}))
+    description = describe_rule(rule, names_by_role={})
+    record_event(events.RULE_CREATED, rule, by=by, name=rule.name, says=description)
     void_outdated_requests(organisation, by=by, rule_name=rule.name, locked_ids=locked_ids)
     return rule

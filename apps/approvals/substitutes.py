@@ -54,7 +54,12 @@ def get_names_by_slot(approval_request: ApprovalRequest, slots: Sequence[Approve
     substitutes_by_role: dict[str, dict[UUID, str]] = defaultdict(dict)
     for substitute in substitutes:
         substitutes_by_role[substitute.role.slug][substitute.person_id] = substitute.person.name
-    return {slot.pk: names for slot in slots if (names := _list_slot_substitutes(slot, substitutes_by_role))}
+
+    names_by_slot = {}
+    for slot in slots:
+        if names := _list_slot_substitutes(slot, substitutes_by_role):
+            names_by_slot[slot.pk] = names
+    return names_by_slot
 
 
 def _list_slot_substitutes(slot: ApproverSlot, substitutes_by_role: dict[str, dict[UUID, str]]) -> list[str]:
@@ -74,7 +79,8 @@ def describe_available(approval_request: ApprovalRequest) -> AvailableSubstitute
     open_slots = list_open_slots(approval_request)
     names_by_slot = get_names_by_slot(approval_request, open_slots)
     names_by_role = get_role_names(approval_request.organisation_id) if names_by_slot else {}
-    person_ids, clauses = [], []
+    person_ids = []
+    clauses = []
     for slot in open_slots:
         if slot.pk in names_by_slot:
             people = join_names(names_by_slot[slot.pk], "or")

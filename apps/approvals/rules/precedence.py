@@ -16,10 +16,10 @@ in addition. `select_rule` ranks the others in four steps:
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from apps.approvals.rules.slots import ApprovalRequirement, ApproverGroup, EscalationTerms, expand_slots
+from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, expand_slots
 
 UNRESTRICTED_ROLE_COUNT = 1000  # weight of a slot that is open to any role
 
@@ -114,76 +114,78 @@ def rank_requirement(candidate: RuleCandidate) -> RequirementRank:
 
 def strictness_key(candidate: RuleCandidate) -> tuple[object, ...]:
     """Return the sort key for candidates, where larger is stricter. It is a total order over distinct rules."""
-    slots = sorted(map(sorted, expand_slots(candidate.required_approvers)))
-    return (
-        *rank_requirement(candidate),
-        len(set(candidate.acknowledgement_roles)),
-        not candidate.is_subject_policy,
-        candidate.name,
-        slots,
-        candidate.rule_id,
-    )
+    slots = sorted(sorted(roles) for roles in expand_slots(candidate.required_approvers))
+    acknowledging_role_count = len(set(candidate.acknowledgement_roles))
+    is_organisation_rule = not candidate.is_subject_policy
+    tie_breakers = (candidate.name, slots, candidate.rule_id)
+    return (*rank_requirement(candidate), acknowledging_role_count, is_organisation_rule, *tie_breakers)
 
 
 def select_rule(candidates: Sequence[RuleCandidate]) -> RuleSelection | None:
     """Select the deciding rule among the matching candidates, or return None. Input order is irrelevant."""
-    if single_operator_rule := next((candidate for candidate in candidates if candidate.is_single_operator), None):
+    single_operator_rule = next((candidate for candidate in candidates if candidate.is_single_operator), None)
+    if single_operator_rule:  # a team of one overrides every other rule
         other_rules = [candidate for candidate in candidates if candidate is not single_operator_rule]
         return RuleSelection(winner=single_operator_rule, overridden=_sort_strictest_first(other_rules))
+
+    # Additive rules do not compete: their approvers are required in addition to the winner's.
     additive_rules = [candidate for candidate in candidates if candidate.is_additive and candidate.requires_approval]
     primary_rules = [candidate for candidate in candidates if candidate not in additive_rules]
-    contenders = [candidate for candidate in primary_rules if not candidate.fallback] or primary_rules
-    if not contenders:
-        return RuleSelection(additive_rules[0], additive_rules=tuple(additive_rules[1:])) if additive_rules else None
-    overridden = [
-        candidate
-        for candidate in contenders
-        if candidate.is_severity_specific
-        and not candidate.is_procedure_specific
-        and _is_overridden(candidate, contenders)
-    ]
-    remaining = [candidate for candidate in contenders if candidate not in overridden]
-    restore_rules = [candidate for candidate in remaining if candidate.is_restore_rule and candidate.requires_approval]
-    restore_minimum = max(restore_rules, key=strictness_key) if restore_rules else None
-    insufficient = [
-        candidate
-        for candidate in remaining
-        if restore_minimum and not satisfies(candidate.required_approvers, restore_minimum.required_approvers)
-    ]
-    remaining = [candidate for candidate in remaining if candidate not in insufficient]
-    winner = max(remaining, key=strictness_key)
-    retained = _find_retained_rule(winner, remaining)
-    less_strict = [candidate for candidate in remaining if candidate not in (winner, retained)]
-    if additive_rules and not winner.requires_approval:  # only the additive rules need approval
-        strictest_additive, *other_additive = _sort_strictest_first(additive_rules)
-        return RuleSelection(
-            winner=strictest_additive,
-            overridden=_sort_strictest_first(overridden),
-            insufficient_for_restore=_sort_strictest_first(insufficient),
-            less_strict=_sort_strictest_first([winner, *less_strict]),
-            additive_rules=tuple(other_additive),
-        )
+    if not primary_rules:
+        if not additive_rules:
+            return None
+        first_additive, *other_additive = additive_rules
+        return RuleSelection(winner=first_additive, additive_rules=tuple(other_additive))
+
+    selection = _select_primary_rule(primary_rules)
+    if selection.winner.requires_approval or not additive_rules:
+        return replace(selection, additive_rules=_sort_strictest_first(additive_rules))
+
+    # Only the additive rules need approval, so the strictest of them wins.
+    strictest_additive, *other_additive = _sort_strictest_first(additive_rules)
+    less_strict = _sort_strictest_first([selection.winner, *selection.less_strict])
+    return replace(selection, winner=strictest_additive, less_strict=less_strict, additive_rules=tuple(other_additive))
+
+
+def _select_primary_rule(rules: Sequence[RuleCandidate]) -> RuleSelection:
+    """Select the strictest of the competing rules, after dropping those that are overridden or too weak."""
+    regular_rules = [rule for rule in rules if not rule.fallback]
+    contenders = regular_rules or rules  # fallbacks apply only if nothing else matches
+
+    overridden = [rule for rule in contenders if _is_overridden(rule, contenders)]
+    applicable = [rule for rule in contenders if rule not in overridden]
+    insufficient = _list_insufficient_for_restore(applicable)
+    finalists = [rule for rule in applicable if rule not in insufficient]
+
+    winner = max(finalists, key=strictness_key)
+    retained = _find_retained_rule(winner, finalists)  # must be satisfied along with the winner
+    less_strict = [rule for rule in finalists if rule not in (winner, retained)]
     return RuleSelection(
         winner=winner,
         overridden=_sort_strictest_first(overridden),
         insufficient_for_restore=_sort_strictest_first(insufficient),
         less_strict=_sort_strictest_first(less_strict),
-        additive_rules=_sort_strictest_first(additive_rules),
         retained=retained,
     )
 
 
-def _is_overridden(candidate: RuleCandidate, contenders: Sequence[RuleCandidate]) -> bool:
-    """Return whether a severity rule yields to a procedure rule.
+def _list_insufficient_for_restore(rules: Sequence[RuleCandidate]) -> list[RuleCandidate]:
+    """Return the rules whose approvers would not satisfy the strictest restore rule among them."""
+    restore_rules = [rule for rule in rules if rule.is_restore_rule and rule.requires_approval]
+    if not restore_rules:
+        return []
+    strictest = max(restore_rules, key=strictness_key)
+    return [rule for rule in rules if not satisfies(rule.required_approvers, strictest.required_approvers)]
 
-    It yields to a playbook only if it needs no approval.
-    """
-    return any(
-        rival.is_procedure_specific
-        and rival.requires_approval
-        and not (candidate.requires_approval and rival.is_playbook_policy)
-        for rival in contenders
-    )
+
+def _is_overridden(candidate: RuleCandidate, contenders: Sequence[RuleCandidate]) -> bool:
+    """Return whether the candidate is a severity rule that yields to a procedure rule which requires approval."""
+    if not candidate.is_severity_specific or candidate.is_procedure_specific:
+        return False
+    procedure_rules = [rule for rule in contenders if rule.is_procedure_specific and rule.requires_approval]
+    if candidate.requires_approval:  # a playbook's own policy cannot override a rule that requires approval
+        return any(not rule.is_playbook_policy for rule in procedure_rules)
+    return bool(procedure_rules)
 
 
 def _find_retained_rule(winner: RuleCandidate, remaining: Sequence[RuleCandidate]) -> RuleCandidate | None:
@@ -191,7 +193,7 @@ def _find_retained_rule(winner: RuleCandidate, remaining: Sequence[RuleCandidate
     if not winner.requires_approval:
         return None
     if winner.is_playbook_policy:
-        counterparts = [candidate for candidate in remaining if candidate.rule_id]
+        counterparts = [candidate for candidate in remaining if candidate.rule_id]  # only organisation rules have one
     else:
         counterparts = [candidate for candidate in remaining if candidate.is_playbook_policy]
     demanding = [candidate for candidate in counterparts if candidate.requires_approval]
@@ -203,34 +205,44 @@ def _find_retained_rule(winner: RuleCandidate, remaining: Sequence[RuleCandidate
 
 def merge_requirements(requirement_a: ApprovalRequirement, requirement_b: ApprovalRequirement) -> ApprovalRequirement:
     """Return the weakest requirement that satisfies both: the stricter one, their shared roles, or all their slots."""
-    for stricter, weaker in ((requirement_a, requirement_b), (requirement_b, requirement_a)):
-        if satisfies(stricter, weaker):
-            return stricter.copy()
-    slots_a, slots_b = expand_slots(requirement_a), expand_slots(requirement_b)
-    if len(slots_a) == len(slots_b) == 1 and (shared_roles := [role for role in slots_a[0] if role in slots_b[0]]):
-        return {"any_of": shared_roles, "needed": 1}
-    all_of = list(dict.fromkeys([*requirement_a.get("all_of", []), *requirement_b.get("all_of", [])]))
-    any_of_groups: list[ApproverGroup] = [
-        {"any_of": list(requirement["any_of"]), "needed": requirement.get("needed", 1)}
-        for requirement in (requirement_a, requirement_b)
-        if requirement.get("any_of")
-    ]
-    merged: ApprovalRequirement = {"all_of": all_of}
-    if any_of_groups:
-        merged["any_of"] = any_of_groups[0]["any_of"]
-        merged["needed"] = any_of_groups[0]["needed"]
-    if len(any_of_groups) > 1:
-        merged["also"] = any_of_groups[1:]
+    if satisfies(requirement_a, requirement_b):
+        return requirement_a.copy()
+    if satisfies(requirement_b, requirement_a):
+        return requirement_b.copy()
+
+    # If each needs a single vote, one vote from a role that both accept is enough.
+    slots_a = expand_slots(requirement_a)
+    slots_b = expand_slots(requirement_b)
+    if len(slots_a) == 1 and len(slots_b) == 1:
+        shared_roles = [role for role in slots_a[0] if role in slots_b[0]]
+        if shared_roles:
+            return {"any_of": shared_roles, "needed": 1}
+
+    all_of = [*requirement_a.get("all_of", []), *requirement_b.get("all_of", [])]
+    merged: ApprovalRequirement = {"all_of": list(dict.fromkeys(all_of))}
+    for requirement in (requirement_a, requirement_b):
+        if not requirement.get("any_of"):
+            continue
+        roles = list(requirement["any_of"])
+        needed = requirement.get("needed", 1)
+        if "any_of" in merged:  # a second group is stored under `also`
+            merged["also"] = [{"any_of": roles, "needed": needed}]
+        else:
+            merged["any_of"] = roles
+            merged["needed"] = needed
     return merged
 
 
 def satisfies(stricter: ApprovalRequirement, weaker: ApprovalRequirement) -> bool:
     """Return whether meeting `stricter` always meets `weaker`: each slot of `weaker` matches a narrower one."""
-    strict_slots, weak_slots = expand_slots(stricter), expand_slots(weaker)
-    matching: dict[int, int] = {}
-    return all(
-        _match_slot(slot_index, strict_slots, weak_slots, matching, set()) for slot_index in range(len(weak_slots))
-    )
+    strict_slots = expand_slots(stricter)
+    weak_slots = expand_slots(weaker)
+    matching: dict[int, int] = {}  # strict slot index: weak slot index
+    for weak_index in range(len(weak_slots)):
+        is_matched = _match_slot(weak_index, strict_slots, weak_slots, matching, visited=set())
+        if not is_matched:
+            return False
+    return True
 
 
 def _match_slot(
@@ -240,16 +252,20 @@ def _match_slot(
     matching: dict[int, int],
     visited: set[int],
 ) -> bool:
-    """Match a weak slot to a strict slot, reassigning others if needed (bipartite matching by augmenting paths)."""
+    """Match a weak slot to a strict slot, reassigning others if needed (bipartite matching by augmenting paths).
+
+    `matching` maps strict slot indexes to weak ones, and is updated in place.
+    """
     for strict_index, roles in enumerate(strict_slots):
         if strict_index in visited or not is_role_subset(roles, weak_slots[slot_index]):
             continue
         visited.add(strict_index)
-        if strict_index not in matching or _match_slot(
-            matching[strict_index], strict_slots, weak_slots, matching, visited
-        ):
-            matching[strict_index] = slot_index
-            return True
+        if strict_index in matching:
+            was_reassigned = _match_slot(matching[strict_index], strict_slots, weak_slots, matching, visited)
+            if not was_reassigned:
+                continue
+        matching[strict_index] = slot_index
+        return True
     return False
 
 

@@ -28,7 +28,7 @@ def list_environments(organisation_id: UUID) -> list[EnvironmentLike]:
 
 
 def resolve_scope(organisation_id: UUID, service_slug: str, environment_name: str) -> RuleScope:
-    """Resolve names to {"service", "environment"}, where "" means none. An environment name needs its service.
+    """Resolve names to a rule's scope, which is a service or an environment, never both. Empty names mean no scope.
 
     Raises InvalidInputError (`unknown_reference`) with the same message for foreign and unknown names.
     """

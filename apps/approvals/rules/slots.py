@@ -53,14 +53,16 @@ def format_approvers(requirement: ApprovalRequirement, names_by_role: Mapping[st
     parts = []
     if all_of := requirement.get("all_of"):
         parts.append(join_role_names(all_of, names_by_role, "and"))
-    for group in (requirement, *requirement.get("also", [])):
+    extra_groups = requirement.get("also", [])
+    for group in (requirement, *extra_groups):
         if any_of := group.get("any_of"):
             alternatives = join_role_names(any_of, names_by_role, "or")
             needed = int(group.get("needed", 1))
             parts.append(alternatives if needed == 1 else f"{needed} of {alternatives}")
-    if not requirement.get("also"):
+    if not extra_groups:
         return " and ".join(parts)
-    return f"{' and '.join(parts[:-1])}, and {parts[-1]}"
+    *leading_parts, last_part = parts
+    return f"{' and '.join(leading_parts)}, and {last_part}"
 
 
 def join_names(names: Sequence[str], conjunction: str, *, limit: int | None = None) -> str:

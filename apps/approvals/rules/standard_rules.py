@@ -46,24 +46,18 @@ def create_missing_rules(organisation: Organisation, rules: Sequence[Mapping[str
     with transaction.atomic():
         names_by_role = dict(Role.objects.filter(organisation=organisation).values_list("slug", "name"))
         existing_names = set(Rule.objects.filter(organisation=organisation).values_list("name", flat=True))
-        applicable_rules = [
-            rule_input
-            for rule_input in rules
-            if set(rule_input.get("procedures", [])) <= procedure_slugs
-            and _has_required_roles(rule_input, names_by_role)
-        ]
-        return [
-            _create_default_rule(organisation, rule_input, names_by_role)
-            for rule_input in applicable_rules
-            if rule_input["name"] not in existing_names
-        ]
+        created_rules = []
+        for rule_input in rules:
+            has_procedures = procedure_slugs.issuperset(rule_input.get("procedures", []))
+            is_applicable = has_procedures and _has_required_roles(rule_input, names_by_role)
+            if is_applicable and rule_input["name"] not in existing_names:
+                rule = _create_default_rule(organisation, rule_input, names_by_role)
+                created_rules.append(rule)
+        return created_rules
 
 
 def on_event_recorded(sender: object, *, kind: str, organisation_id: UUID, **kwargs: object) -> None:
-    """Create a new organisation's default rules early.
-
-    `bin/portal prepare` does it for all organisations at startup.
-    """
+    """Create a new organisation's default rules without waiting for `bin/portal prepare` to do so at startup."""
     if kind == "organisation.created":
         create_missing_rules(Organisation.objects.get(pk=organisation_id))
 
@@ -78,11 +72,9 @@ def _create_default_rule(
 
 def _has_required_roles(rule_input: Mapping[str, Any], names_by_role: Mapping[str, str]) -> bool:
     """Return whether the organisation, which can edit its roles, still has every role that the rule names."""
-    escalation_roles = [role for level in rule_input.get("ladder", []) for role in level["roles"]]
-    required_roles = {
-        *rule_input.get("all_of", []),
-        *rule_input.get("any_of", []),
-        *rule_input.get("told_after", []),
-        *escalation_roles,
-    }
-    return required_roles <= set(names_by_role)
+    acknowledgement_roles = rule_input.get("told_after", [])
+    escalation_policy = rule_input.get("ladder", [])
+    required_roles = [*rule_input.get("all_of", []), *rule_input.get("any_of", []), *acknowledgement_roles]
+    for level in escalation_policy:
+        required_roles.extend(level["roles"])
+    return all(role in names_by_role for role in required_roles)

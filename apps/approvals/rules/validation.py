@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from itertools import pairwise
 from typing import Any
 from uuid import UUID
 
@@ -16,6 +17,8 @@ from apps.core.parsing.whitespace import is_printable
 MAX_MINUTES = 7 * 24 * 60
 MAX_VOTES = 20
 MAX_LIST_LENGTH = 50
+MAX_QUOTED_LENGTH = 60  # of a value in an error message
+DEFAULT_ACKNOWLEDGEMENT_MINUTES = 60
 
 
 def clean_rule(organisation_id: UUID, rule_input: Mapping[str, Any], roles: Iterable[str]) -> dict[str, object]:
@@ -31,26 +34,26 @@ def clean_rule(organisation_id: UUID, rule_input: Mapping[str, Any], roles: Iter
         known_slugs = {procedure.slug for procedure in list_procedures(organisation_id)}
         _require_known(procedures, known_slugs, "procedures", "unknown_reference")
     fields: dict[str, Any] = {
-        "name": _clean_text(rule_input.get("name"), "name", 200),
-        "reason": _clean_text(rule_input.get("because"), "because", 300, allow_empty=True),
-        "kinds": _require_known(_clean_string_list(rule_input.get("kinds"), "kinds"), REQUEST_KINDS, "kinds"),
-        "severities": _require_known(
-            _clean_string_list(rule_input.get("severities"), "severities"), SEVERITIES, "severities"
-        ),
+        "name": _clean_text(rule_input.get("name"), "name", max_length=200),
+        "reason": _clean_text(rule_input.get("because"), "because", max_length=300, allow_empty=True),
+        "kinds": _clean_choices(rule_input.get("kinds"), "kinds", REQUEST_KINDS),
+        "severities": _clean_choices(rule_input.get("severities"), "severities", SEVERITIES),
         "procedures": procedures,
         "environment_kinds": _clean_environment_kinds(organisation_id, rule_input.get("environment_kinds")),
-        "impacts": _require_known(_clean_string_list(rule_input.get("impacts"), "impacts"), IMPACTS, "impacts"),
+        "impacts": _clean_choices(rule_input.get("impacts"), "impacts", IMPACTS),
         "required_approvers": _clean_requirement(rule_input, role_slugs),
         "due_minutes": _clean_minutes(rule_input.get("due_minutes"), "due_minutes"),
         "expires_minutes": _clean_minutes(rule_input.get("expires_minutes"), "expires_minutes"),
         "escalation_policy": _clean_escalation_policy(rule_input.get("ladder") or [], role_slugs),
         "acknowledgement_roles": _clean_roles(rule_input.get("told_after"), "told_after", role_slugs),
-        "acknowledgement_minutes": _clean_minutes(rule_input.get("told_within_minutes"), "told_within_minutes") or 60,
+        "acknowledgement_minutes": _clean_minutes(rule_input.get("told_within_minutes"), "told_within_minutes")
+        or DEFAULT_ACKNOWLEDGEMENT_MINUTES,
         **resolve_scope(organisation_id, rule_input.get("service") or "", rule_input.get("environment") or ""),
     }
     _require_due_before_expiry(fields["due_minutes"], fields["expires_minutes"])
     requirement = fields["required_approvers"]
-    if is_additive(fields["impacts"]) and (requirement["any_of"] or not requirement["all_of"]):
+    uses_only_all_of = requirement["all_of"] and not requirement["any_of"]
+    if is_additive(fields["impacts"]) and not uses_only_all_of:
         raise InvalidInputError(
             "all_of: this rule adds approvers to other rules. List its roles here and leave “any of” empty.",
             field="all_of",
@@ -81,6 +84,7 @@ def _clean_requirement(rule_input: Mapping[str, Any], role_slugs: set[str]) -> A
 
 
 def _clean_escalation_policy(raw_levels: Iterable[EscalationTerms], role_slugs: set[str]) -> list[EscalationTerms]:
+    """Validate the escalation levels. Errors use the field's legacy name, `ladder`."""
     levels = [
         EscalationTerms(
             minutes=_clean_minutes(level.get("minutes"), "ladder") or 0,
@@ -93,7 +97,8 @@ def _clean_escalation_policy(raw_levels: Iterable[EscalationTerms], role_slugs: 
             "ladder: each escalation level needs a delay in minutes and at least one role.", field="ladder"
         )
     delays = [level["minutes"] for level in levels]
-    if delays != sorted(set(delays)) or len(delays) > MAX_VOTES:
+    is_increasing = all(earlier < later for earlier, later in pairwise(delays))
+    if not is_increasing or len(delays) > MAX_VOTES:
         raise InvalidInputError(
             f"ladder: escalation levels must have increasing delays (at most {MAX_VOTES} levels).", field="ladder"
         )
@@ -107,14 +112,19 @@ def _require_due_before_expiry(due_minutes: int | None, expires_minutes: int | N
         )
 
 
+def _clean_choices(values: Iterable[str] | None, field: str, choices: Iterable[str]) -> list[str]:
+    return _require_known(_clean_string_list(values, field), choices, field)
+
+
 def _clean_roles(values: Iterable[str] | None, field: str, role_slugs: set[str]) -> list[str]:
     return _require_known(_clean_string_list(values, field), role_slugs, field, "unknown_reference")
 
 
 def _require_known(entries: list[str], valid_entries: Iterable[str], field: str, code: str = "invalid") -> list[str]:
     valid_set = set(valid_entries)
-    if unknown_entries := [entry for entry in entries if entry not in valid_set]:
-        raise InvalidInputError(f"{field}: unknown value “{unknown_entries[0][:60]}”.", field=field, code=code)
+    for entry in entries:
+        if entry not in valid_set:
+            raise InvalidInputError(f"{field}: unknown value “{entry[:MAX_QUOTED_LENGTH]}”.", field=field, code=code)
     return entries
 
 

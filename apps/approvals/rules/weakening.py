@@ -28,11 +28,12 @@ def find_weakened_situation(
         "any_of": sorted(role.slug for role in roles if APPROVE in role.permission_codes),
         "needed": 1,
     }
-    is_safe_by_key: dict[tuple[object, ...], bool] = {}
-    changed_rules = [
-        rule for rule in (*rules_before, *rules_after) if not _is_unchanged(rule, rules_before, rules_after)
-    ]
-    for situation in _iter_situations([*rules_before, *rules_after], changed_rules):
+    all_rules = [*rules_before, *rules_after]
+    changed_rules = [rule for rule in all_rules if not _is_unchanged(rule, all_rules)]
+
+    # Many situations match the same rules and so have the same outcome. Compare each outcome only once.
+    checked_keys = set()
+    for situation in _iter_situations(all_rules, changed_rules):
         matches_before = [rule for rule in rules_before if rule_matches(rule, situation)]
         matches_after = [rule for rule in rules_after if rule_matches(rule, situation)]
         cache_key = (
@@ -41,12 +42,13 @@ def find_weakened_situation(
             _is_production_start(situation),
             situation.impacts,
         )
-        if cache_key not in is_safe_by_key:
-            is_safe_by_key[cache_key] = satisfies(
-                _get_requirement(matches_after, situation, default_requirement),
-                _get_requirement(matches_before, situation, default_requirement),
-            )
-        if not is_safe_by_key[cache_key]:
+        if cache_key in checked_keys:
+            continue
+        checked_keys.add(cache_key)
+
+        requirement_after = _get_requirement(matches_after, situation, default_requirement)
+        requirement_before = _get_requirement(matches_before, situation, default_requirement)
+        if not satisfies(requirement_after, requirement_before):
             return situation
     return None
 
@@ -72,12 +74,14 @@ def _iter_situations(rules: Sequence[Rule], changed_rules: Sequence[Rule]) -> It
     kinds: set[str] = set()
     for rule in changed_rules:
         kinds.update(rule.kinds or REQUEST_KINDS)
-    procedures = {UNMATCHED}
+    procedures = {UNMATCHED}  # stands for any procedure that no rule names
     impacts: set[str] = set()
     for rule in rules:
         procedures.update(rule.procedures)
         impacts.update(rule.impacts)
-    impact_sets = [frozenset[str](), *(frozenset({impact}) for impact in sorted(impacts))]
+    impact_sets = [frozenset[str]()]  # no impact, then each impact on its own
+    impact_sets += [frozenset({impact}) for impact in sorted(impacts)]
+
     combinations = product(sorted(kinds), SEVERITIES, sorted(procedures), _list_scopes(rules), impact_sets)
     for kind, severity, procedure, scope, impact_set in combinations:
         situation = Situation(kind, severity, procedure, (scope,), impact_set)
@@ -87,9 +91,10 @@ def _iter_situations(rules: Sequence[Rule], changed_rules: Sequence[Rule]) -> It
 
 def _list_scopes(rules: Iterable[Rule]) -> list[EnvironmentScope]:
     """Return every combination of environment, service and kind that the rules name, plus ones that they do not."""
-    kinds = {PRODUCTION, UNMATCHED} | {kind for rule in rules for kind in rule.environment_kinds}
-    id_pairs = {(UNMATCHED, UNMATCHED)}
+    kinds = {PRODUCTION, UNMATCHED}  # UNMATCHED stands for any value that no rule names
+    id_pairs = {(UNMATCHED, UNMATCHED)}  # (environment ID, service ID)
     for rule in rules:
+        kinds.update(rule.environment_kinds)
         if rule.environment:
             id_pairs.add((str(rule.environment_id), str(rule.environment.service_id)))
         elif rule.service_id:
@@ -100,8 +105,9 @@ def _list_scopes(rules: Iterable[Rule]) -> list[EnvironmentScope]:
     ]
 
 
-def _is_unchanged(rule: Rule, rules_before: Sequence[Rule], rules_after: Sequence[Rule]) -> bool:
-    fingerprints = [_get_fingerprint(version) for version in (*rules_before, *rules_after) if version.pk == rule.pk]
+def _is_unchanged(rule: Rule, rules_before_and_after: Sequence[Rule]) -> bool:
+    """Return whether the rule exists both before and after the change, with the same definition."""
+    fingerprints = [_get_fingerprint(version) for version in rules_before_and_after if version.pk == rule.pk]
     return len(fingerprints) == 2 and fingerprints[0] == fingerprints[1]
 
 

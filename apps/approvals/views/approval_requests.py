@@ -5,7 +5,7 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.contrib import messages
-from django.http import HttpResponse
+from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
@@ -40,7 +40,9 @@ def approval_request_list(request: Request) -> HttpResponse:
         for approval_request in lifecycle.get_open_requests(request.organisation.pk)
         if can_see(request.person, approval_request) and may(request.person, SEE_INTERNAL, approval_request)
     ]
-    other_requests = keep_one_per_decision([*awaiting_vote, *visible_requests])[len(awaiting_vote) :]
+    # `awaiting_vote` comes first, so that the other requests of its joint approvals are dropped.
+    distinct_requests = keep_one_per_decision([*awaiting_vote, *visible_requests])
+    other_requests = [candidate for candidate in distinct_requests if candidate not in awaiting_vote]
     recent_votes = [(vote, may_withdraw(vote, vote.approval_request)) for vote in list_recent_votes(request.person)]
     context = {
         "awaiting_vote": awaiting_vote,
@@ -74,20 +76,23 @@ def approval_request_detail(request: Request, pk: UUID) -> HttpResponse:
 def build_decision_context(request: Request, approval_request: ApprovalRequest) -> dict[str, object]:
     """Return the context of `approvals/_decision_card.html`, restoring input saved before a reauthentication."""
     permission = permissions.may_vote(request.person, approval_request, now=database_now())
-    pending_form = pop_pending_form(request, reverse("approvals:create_vote", args=[approval_request.pk]))
+    vote_url = reverse("approvals:create_vote", args=[approval_request.pk])
+    pending_form = pop_pending_form(request, vote_url) or QueryDict()
+    own_vote = next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None)
+    is_control_change = approval_request.kind == control_changes.REQUEST_KIND
+    is_requester = approval_request.requester_id == request.person.pk
     return {
         "approval_request": approval_request,
         "approval_card": build_card(approval_request),
         "facts": lifecycle.get_facts(approval_request),
         "permission": permission,
-        "own_vote": next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None),
+        "own_vote": own_vote,
         "has_recent_sign_in": has_recent_sign_in(request),
-        "may_withdraw_request": approval_request.kind == control_changes.REQUEST_KIND
-        and approval_request.requester_id == request.person.pk,
+        "may_withdraw_request": is_control_change and is_requester,
         "submitted": {
-            "accepts": pending_form.getlist("accepts") if pending_form else [],
-            "confirm": pending_form.get("confirm", "") if pending_form else "",
-            "note": pending_form.get("note", "") if pending_form else "",
+            "accepts": pending_form.getlist("accepts"),
+            "confirm": pending_form.get("confirm", ""),
+            "note": pending_form.get("note", ""),
         },
     }
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.contrib import messages
-from django.http import HttpResponse
+from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
@@ -74,20 +74,22 @@ def review_session(request: Request, pk: UUID) -> HttpResponse:
 def confirm_bypass(request: Request, pk: UUID) -> HttpResponse:
     """Explain starting without approval and show the form, restoring input saved before reauthentication."""
     approval_request = get_approval_request(request, pk)
-    pending_form = pop_pending_form(request, reverse("approvals:start_without_approval", args=[approval_request.pk]))
+    start_url = reverse("approvals:start_without_approval", args=[approval_request.pk])
+    pending_form = pop_pending_form(request, start_url) or QueryDict()
     permission = bypass.may_bypass_approval(request.person, approval_request, now=database_now())
+    active_session = None
+    if permission:
+        active_session = break_glass.get_active_session(request.person, approval_request.environment_id)
     context = {
         "approval_request": approval_request,
         "permission": permission,
-        "active_session": break_glass.get_active_session(request.person, approval_request.environment_id)
-        if permission
-        else None,
+        "active_session": active_session,
         "duration_minutes": break_glass.DURATION_MINUTES,
         "has_recent_sign_in": has_recent_sign_in(request),
         "submitted": {
-            "accepts": pending_form.getlist("accepts") if pending_form else [],
-            "confirm": pending_form.get("confirm", "") if pending_form else "",
-            "reason": pending_form.get("reason", "") if pending_form else "",
+            "accepts": pending_form.getlist("accepts"),
+            "confirm": pending_form.get("confirm", ""),
+            "reason": pending_form.get("reason", ""),
         },
     }
     return render(request, "approvals/self_approval.html", context)

@@ -92,11 +92,15 @@ class RuleForm(forms.Form):
 
     def __init__(self, person: Person, data: QueryDict | None, initial: dict[str, object] | None = None) -> None:
         super().__init__(data, initial=initial)
-        role_choices = sorted(get_role_names(person.organisation_id).items(), key=lambda role: role[1])
+        names_by_role = get_role_names(person.organisation_id)
+        slugs_by_name = sorted(names_by_role, key=lambda slug: names_by_role[slug])
+        role_choices = [(slug, names_by_role[slug]) for slug in slugs_by_name]
         for name in ("all_of", "any_of", "acknowledgement_roles"):
             self.fields[name].choices = role_choices  # type: ignore[attr-defined]
         bind_pickers(self, scope=get_picker("places", person), procedures=get_picker("playbooks", person))
-        stored_kinds = (self.initial or {}).get("environment_kinds") or []  # earlier versions allowed any kind
+
+        # Keep the rule's custom environment kinds selectable, which earlier versions allowed.
+        stored_kinds = self.initial.get("environment_kinds") or []
         kinds = dict.fromkeys([*ENVIRONMENT_KINDS, *stored_kinds])
         self.fields["environment_kinds"].choices = [(kind, kind) for kind in kinds]  # type: ignore[attr-defined]
 
@@ -116,18 +120,26 @@ class RuleForm(forms.Form):
     def get_rule_input(self) -> dict[str, object]:
         """Return the input for `rule_lifecycle`."""
         scope = self.cleaned_data["scope"]  # an environment, a service or None
+        service_slug = ""
+        environment_name = ""
         if hasattr(scope, "service"):
-            service_slug, environment_name = scope.service.slug, scope.name
-        else:
-            service_slug, environment_name = scope.slug if scope else "", ""
-        renamed = {key: self.cleaned_data[field] for key, field in self.fields_by_error_field.items()}
-        return {**self.cleaned_data, **renamed, "service": service_slug, "environment": environment_name}
+            service_slug = scope.service.slug
+            environment_name = scope.name
+        elif scope:
+            service_slug = scope.slug
+        # The rule input uses the same legacy keys as its errors.
+        legacy_fields = {key: self.cleaned_data[field] for key, field in self.fields_by_error_field.items()}
+        return {**self.cleaned_data, **legacy_fields, "service": service_slug, "environment": environment_name}
 
 
 def get_rule_initial(rule: Rule) -> dict[str, object]:
     """Return the form's initial data for an existing rule."""
-    service_value = f"service:{rule.service_id}" if rule.service_id else ""
-    scope_value = f"environment:{rule.environment_id}" if rule.environment_id else service_value
+    scope_value = ""
+    if rule.environment_id:
+        scope_value = f"environment:{rule.environment_id}"
+    elif rule.service_id:
+        scope_value = f"service:{rule.service_id}"
+    escalation_lines = [f"{level['minutes']}: {', '.join(level['roles'])}" for level in rule.escalation_policy]
     return {
         "name": rule.name,
         "reason": rule.reason,
@@ -140,11 +152,11 @@ def get_rule_initial(rule: Rule) -> dict[str, object]:
         "expires_minutes": rule.expires_minutes,
         "acknowledgement_roles": rule.acknowledgement_roles,
         "acknowledgement_minutes": rule.acknowledgement_minutes,
-        **{name: rule.required_approvers.get(name) for name in ("all_of", "any_of", "needed")},
+        "all_of": rule.required_approvers.get("all_of"),
+        "any_of": rule.required_approvers.get("any_of"),
+        "needed": rule.required_approvers.get("needed"),
         "scope": scope_value,
-        "escalation_policy": "\n".join(
-            f"{level['minutes']}: {', '.join(level['roles'])}" for level in rule.escalation_policy
-        ),
+        "escalation_policy": "\n".join(escalation_lines),
     }
 
 

@@ -72,9 +72,8 @@ def create_rule(request: Request) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             rule = rule_lifecycle.create_rule(request.organisation, by=request.person, rule_input=form.get_rule_input())
-            return _redirect_with_success(
-                request, f"Rule “{rule.name}” created." if rule else APPROVAL_REQUIRED_MESSAGE
-            )
+            message = f"Rule “{rule.name}” created." if rule else APPROVAL_REQUIRED_MESSAGE
+            return _redirect_with_success(request, message)
     return _render_form(request, form, status=422)
 
 
@@ -97,10 +96,9 @@ def update_rule(request: Request, pk: UUID) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             rule = rule_lifecycle.change_rule(rule, by=request.person, rule_input=form.get_rule_input())
-            success_message = f"Rule “{rule.name}” updated."
-            return _redirect_with_success(
-                request, APPROVAL_REQUIRED_MESSAGE if list_pending_changes(rule) else success_message
-            )
+            if list_pending_changes(rule):
+                return _redirect_with_success(request, APPROVAL_REQUIRED_MESSAGE)
+            return _redirect_with_success(request, f"Rule “{rule.name}” updated.")
     return _render_form(request, form, rule, status=422)
 
 
@@ -131,9 +129,8 @@ def eligible_approvers(request: Request) -> HttpResponse:
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     environments = get_picker("environments", request.person)
     defaults = _get_default_query(environments)
-    form = ApproverPreviewForm(
-        request.person, environments, _get_query_with_defaults(request, defaults), initial=defaults
-    )
+    query = _get_query_with_defaults(request, defaults)
+    form = ApproverPreviewForm(request.person, environments, query, initial=defaults)
     context: dict[str, object] = {"form": form}
     if form.is_valid():
         criteria = parse_query(request.organisation, form.cleaned_data, form.cleaned_data["environment"])
@@ -143,9 +140,8 @@ def eligible_approvers(request: Request) -> HttpResponse:
             "criteria": criteria,
             "viewer_is_blocking": request.person in approver_preview.blocking_requesters,
         }
-    return render(
-        request, "approvals/approver_preview.html", context, status=422 if form.is_bound and form.errors else 200
-    )
+    status = 422 if form.is_bound and form.errors else 200
+    return render(request, "approvals/approver_preview.html", context, status=status)
 
 
 def _get_default_query(environments: Picker) -> dict[str, str]:
@@ -153,11 +149,8 @@ def _get_default_query(environments: Picker) -> dict[str, str]:
 
     If there are many environments, the most recently used production environment is chosen.
     """
-    production_options = [
-        option
-        for option in environments.plain_choices or environments.suggestions
-        if option.instance.kind == "production"
-    ]
+    options = environments.plain_choices or environments.suggestions
+    production_options = [option for option in options if option.instance.kind == "production"]
     return {
         "kind": "rollback.start",
         "severity": "P1",

@@ -52,7 +52,8 @@ class SuspectedDuplicate(NamedTuple):
 def get_last_slot_denial_reason(person: Person, approval_request: ApprovalRequest) -> str:
     """Return why `person` cannot fill the last open approver slot.
 
-    Return an empty string if they can, or if more than one slot is open.
+    At least one approver must be independent: neither involved in causing the request nor a suspected duplicate of
+    another participant. Return an empty string if that would hold, or if more than one slot is open.
     """
     if len(list_open_slots(approval_request)) > 1:
         return ""
@@ -63,19 +64,16 @@ def get_last_slot_denial_reason(person: Person, approval_request: ApprovalReques
     participant_ids = {approval_request.requester_id, person.pk, *approver_ids, *approval_request.involved}
 
     def is_independent(person_id: UUID) -> bool:
-        return person_id not in approval_request.involved and not any(
-            (person_id, other_id) in duplicate_pairs for other_id in participant_ids
-        )
+        is_duplicate = any((person_id, other_id) in duplicate_pairs for other_id in participant_ids)
+        return not is_duplicate and person_id not in approval_request.involved
 
     if any(is_independent(person_id) for person_id in {person.pk, *approver_ids}):
         return ""
     if person.pk in approval_request.involved:
-        return f"You {approval_request.causes[str(person.pk)]}, so another user must approve."
-    return _format_duplicate_account_reason(
-        approval_request,
-        next(other_id for other_id in participant_ids if (person.pk, other_id) in duplicate_pairs),
-        person,
-    )
+        involvement = approval_request.causes[str(person.pk)]  # such as "reported it"
+        return f"You {involvement}, so another user must approve."
+    duplicate_id = next(other_id for other_id in participant_ids if (person.pk, other_id) in duplicate_pairs)
+    return _format_duplicate_account_reason(approval_request, duplicate_id, person)
 
 
 def describe_missing_confirmation(approval_request: ApprovalRequest) -> str:
@@ -129,24 +127,24 @@ def format_involvement(approval_request: ApprovalRequest) -> str:
     """Describe the involved people for approvers. Return an empty string if only the requester is involved."""
     entries = list_involved_people(approval_request)
     # `entries` holds the people who caused the request first, then the suspected duplicates.
-    other_entries = [
-        entry for entry in entries[: len(approval_request.involved)] if entry.email != approval_request.requester.email
-    ]
-    text = ""
-    if other_entries:
-        names_text = join_names([f"{entry.name} {entry.involvement}" for entry in other_entries], "and")
-        replan_hint = (
-            f", unless {approval_request.requester.name} creates a new plan"
-            if approval_request.kind == ROLLBACK_START_KIND
-            else ""
-        )
-        text = f"{names_text}. Another user must also approve{replan_hint}."
-    if duplicates := entries[len(approval_request.involved) :]:
-        names_text = " ".join(f"{entry.name} ({entry.email}) {entry.involvement}." for entry in duplicates)
-        text += f" {names_text}"
-        if approval_request.state == ApprovalState.OPEN:
-            text += " An additional approval is required."
-    return " ".join([text.strip(), *_describe_copied_links(approval_request)]).strip()
+    initiator_count = len(approval_request.involved)
+    initiators = entries[:initiator_count]
+    duplicates = entries[initiator_count:]
+
+    sentences = []
+    other_initiators = [entry for entry in initiators if entry.email != approval_request.requester.email]
+    if other_initiators:
+        names_text = join_names([f"{entry.name} {entry.involvement}" for entry in other_initiators], "and")
+        replan_hint = ""
+        if approval_request.kind == ROLLBACK_START_KIND:
+            replan_hint = f", unless {approval_request.requester.name} creates a new plan"
+        sentences.append(f"{names_text}. Another user must also approve{replan_hint}.")
+
+    sentences += [f"{entry.name} ({entry.email}) {entry.involvement}." for entry in duplicates]
+    if duplicates and approval_request.state == ApprovalState.OPEN:
+        sentences.append("An additional approval is required.")
+    sentences += _describe_copied_links(approval_request)
+    return " ".join(sentences).strip()
 
 
 def _describe_copied_links(approval_request: ApprovalRequest) -> list[str]:
@@ -163,16 +161,16 @@ def _describe_copied_links(approval_request: ApprovalRequest) -> list[str]:
 def record_suspected_duplicates(approval_request: ApprovalRequest, vote: Vote) -> None:
     """Write an audit event if the voter may be the same person as the requester or an earlier approver."""
     duplicate_pairs = get_cached_duplicates(vote.person)
-    if not any(person_id == vote.person_id for person_id, _ in duplicate_pairs):
+    voter_duplicate_ids = {other_id for person_id, other_id in duplicate_pairs if person_id == vote.person_id}
+    if not voter_duplicate_ids:
         return
-    duplicate_ids = [
-        person_id
-        for person_id in {approval_request.requester_id, *_list_approver_ids(approval_request)}
-        if (vote.person_id, person_id) in duplicate_pairs
-    ]
-    for duplicate in Person.objects.filter(
-        organisation_id=approval_request.organisation_id, pk__in=duplicate_ids
-    ).order_by("email"):
+
+    participant_ids = {approval_request.requester_id, *_list_approver_ids(approval_request)}
+    duplicates = Person.objects.filter(
+        organisation_id=approval_request.organisation_id, pk__in=voter_duplicate_ids & participant_ids
+    )
+    for duplicate in duplicates.order_by("email"):
+        match_label = duplicate_pairs[vote.person_id, duplicate.pk]
         record_event(
             events.DUPLICATE_ACCOUNT_SUSPECTED,
             approval_request,
@@ -182,7 +180,7 @@ def record_suspected_duplicates(approval_request: ApprovalRequest, vote: Vote) -
             email=vote.person.email,
             other=duplicate.name,
             other_email=duplicate.email,
-            same=duplicate_pairs[vote.person_id, duplicate.pk],
+            same=match_label,
         )
 
 
