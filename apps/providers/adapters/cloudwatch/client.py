@@ -73,7 +73,9 @@ def fetch_series(access: ConnectionConfig, window: Window, queries: Sequence[Met
 
 def fetch_alarms(access: ConnectionConfig, names: Sequence[str] = ()) -> dict[str, object]:
     """Return up to 100 metric and composite alarms by name. Raises ProviderError."""
-    body = {"AlarmTypes": ALARM_TYPES, "MaxRecords": 100, **({"AlarmNames": names} if names else {})}
+    body: dict[str, object] = {"AlarmTypes": ALARM_TYPES, "MaxRecords": 100}
+    if names:
+        body["AlarmNames"] = names
     response = API.call(access, "DescribeAlarms", body, "The alarms")
     alarm_lists = [dig(response, f"{alarm_type}s") for alarm_type in ALARM_TYPES]
     if not any(isinstance(alarms, list) for alarms in alarm_lists):
@@ -82,14 +84,20 @@ def fetch_alarms(access: ConnectionConfig, names: Sequence[str] = ()) -> dict[st
 
 
 def _parse_series(result: object) -> Series:
-    if (status := dig(result, "StatusCode")) != "Complete":
-        raise InvalidResponseError(f"CloudWatch did not return complete data ({sanitise_text(status) or 'no result'}).")
-    timestamps, values = dig(result, "Timestamps") or [], dig(result, "Values") or []
-    series = {
-        timestamp: value
-        for timestamp, value in zip(map(parse_finite, timestamps), map(parse_finite, values), strict=False)
-        if timestamp is not None and value is not None
-    }
-    if not len(series) == len(timestamps) == len(values):
+    """Return a MetricDataResult's values by timestamp. Raises InvalidResponseError if it is partial or malformed."""
+    status = dig(result, "StatusCode")
+    if status != "Complete":
+        reason = sanitise_text(status) or "no result"
+        raise InvalidResponseError(f"CloudWatch did not return complete data ({reason}).")
+    timestamps = dig(result, "Timestamps") or []
+    values = dig(result, "Values") or []
+    series = {}
+    for raw_timestamp, raw_value in zip(timestamps, values, strict=False):
+        timestamp = parse_finite(raw_timestamp)
+        value = parse_finite(raw_value)
+        if timestamp is not None and value is not None:
+            series[timestamp] = value
+    # A shorter series means that a point was invalid, repeated or unpaired.
+    if len(series) != len(timestamps) or len(series) != len(values):
         raise InvalidResponseError("CloudWatch returned an invalid data point.")
     return series

@@ -101,8 +101,11 @@ class CloudWatch(ReadOnlyProvider):
         parameters = call.parameters
         if parameters.get("window_minutes", 0) > MAX_WINDOW_MINUTES:
             return (f"“window_minutes” must be at most {MAX_WINDOW_MINUTES}.",)
-        if "alarms" in parameters and not (0 < len(parameters["alarms"]) <= MAX_ALARMS and all(parameters["alarms"])):
-            return (f"“alarms” must have between 1 and {MAX_ALARMS} names.",)
+        if "alarms" in parameters:
+            alarm_names = parameters["alarms"]
+            has_valid_count = 1 <= len(alarm_names) <= MAX_ALARMS
+            if not has_valid_count or not all(alarm_names):
+                return (f"“alarms” must have between 1 and {MAX_ALARMS} names.",)
         try:
             sources.parse_dimensions(parameters.get("dimensions") or "")
         except ValueError as error:
@@ -133,13 +136,13 @@ def _check_permission(
 def _check_metrics(access: ConnectionConfig) -> Finding:
     window = client.build_window(LOOKBACK_MINUTES)
     if not access.settings.get("dimensions"):
+        # Any query tests the permission. Its result is irrelevant.
         client.fetch_series(access, window, [client.MetricQuery("AWS/Lambda", "Invocations", {})])
         message = "Metrics can be read, but the error rate and latency are unknown until you set the dimensions."
         return Finding("warning", message, "dimensions")
     source, dimensions = sources.get_resource(access)
-    (requests,) = client.fetch_series(
-        access, window, [client.MetricQuery(source.namespace, source.requests, dimensions)]
-    )
+    query = client.MetricQuery(source.namespace, source.requests, dimensions)
+    (requests,) = client.fetch_series(access, window, [query])
     if not any(requests.values()):
         message = f"No requests found in the last {LOOKBACK_MINUTES} minutes. Check the region and the dimensions."
         return Finding("warning", message, "requests")

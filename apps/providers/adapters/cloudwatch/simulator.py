@@ -46,7 +46,8 @@ def dispatch(world: World, request: Request) -> Response:
     operation = request.headers.get("x-amz-target", "").removeprefix(TARGET_PREFIX)
     if operation in world.settings(SLUG)["denied_operations"]:
         return aws.render_error(ErrorDetails(403, f"Not authorized to perform: cloudwatch:{operation}"))
-    body, has_data = request.json_object(), aws.get_signed_region(request) == aws.REGION
+    body = request.json_object()
+    has_data = aws.get_signed_region(request) == aws.REGION  # other regions are empty
     if operation == "GetMetricData":
         results = [_run_query(world, body, query, has_data=has_data) for query in body["MetricDataQueries"]]
         return json_response(200, {"MetricDataResults": results, "Messages": []})
@@ -58,16 +59,13 @@ def dispatch(world: World, request: Request) -> Response:
 
 def _run_query(world: World, body: State, query: State, *, has_data: bool) -> State:
     """Return a `MetricDataResult`, newest first. Like CloudWatch, it is empty for an unknown metric."""
-    stat, start = query["MetricStat"], int(body["StartTime"]) // MINUTE * MINUTE
+    stat = query["MetricStat"]
     metric = stat["Metric"]
     aggregate = STATISTICS.get((metric["MetricName"], stat["Stat"]))
-    periods: dict[int, list[MinuteStats]] = defaultdict(list)
-    for organisation in ORGANISATIONS:
-        resource = ("AWS/Lambda", [{"Name": "FunctionName", "Value": organisation.slug}])
-        if has_data and (metric["Namespace"], metric.get("Dimensions")) == resource:
-            for minute in iter_minutes(world, organisation.slug, start, body["EndTime"]):
-                periods[minute.start - (minute.start - start) % stat["Period"]].append(minute)
-    points = {time: float(aggregate(periods[time])) for time in sorted(periods, reverse=True)} if aggregate else {}
+    points = {}
+    if has_data and aggregate:
+        periods = _group_minutes_by_period(world, body, stat)
+        points = {start: float(aggregate(periods[start])) for start in sorted(periods, reverse=True)}
     return {
         "Id": query["Id"],
         "Label": metric["MetricName"],
@@ -75,6 +73,21 @@ def _run_query(world: World, body: State, query: State, *, has_data: bool) -> St
         "Values": list(points.values()),
         "StatusCode": world.settings(SLUG)["result_status"],
     }
+
+
+def _group_minutes_by_period(world: World, body: State, stat: State) -> dict[int, list[MinuteStats]]:
+    """Return the traffic of the Lambda function that `stat` names, keyed by the start time of each period."""
+    metric = stat["Metric"]
+    start = int(body["StartTime"]) // MINUTE * MINUTE  # rounded down to a whole minute
+    periods: dict[int, list[MinuteStats]] = defaultdict(list)
+    for organisation in ORGANISATIONS:
+        dimensions = [{"Name": "FunctionName", "Value": organisation.slug}]
+        if metric["Namespace"] != "AWS/Lambda" or metric.get("Dimensions") != dimensions:
+            continue
+        for minute in iter_minutes(world, organisation.slug, start, body["EndTime"]):
+            offset_in_period = (minute.start - start) % stat["Period"]
+            periods[minute.start - offset_in_period].append(minute)
+    return periods
 
 
 def _list_alarms(world: World, names: Sequence[str] | None) -> list[State]:

@@ -44,7 +44,9 @@ def parse_dimensions(text: str) -> dict[str, str]:
     """Parse comma-separated `Name=Value` pairs. Raises ValueError."""
     pairs = [pair.partition("=") for pair in text.split(",")] if text.strip() else []
     dimensions = {name.strip(): value.strip() for name, _, value in pairs}
-    if not all([*dimensions, *dimensions.values()]) or not len(dimensions) == len(pairs) <= MAX_DIMENSIONS:
+    has_blank = any(not name or not value for name, value in dimensions.items())
+    has_duplicate = len(dimensions) != len(pairs)
+    if has_blank or has_duplicate or len(pairs) > MAX_DIMENSIONS:
         raise ValueError(
             f"Enter up to {MAX_DIMENSIONS} different dimensions, such as FunctionName=shop,Resource=shop:live."
         )

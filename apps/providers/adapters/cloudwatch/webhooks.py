@@ -102,7 +102,8 @@ def _parse_alarm(message: object) -> Alert:
 def _parse_event(event: object) -> Alert:
     """Parse an EventBridge event. As in SNS, an alarm with metric math gets no metric labels."""
     metrics = dig(event, "detail", "configuration", "metrics")
-    metric = dig(metrics, 0, "metricStat", "metric") if dig(metrics, 1) is None else None
+    uses_metric_math = dig(metrics, 1) is not None  # more than one metric
+    metric = None if uses_metric_math else dig(metrics, 0, "metricStat", "metric")
     dimensions = dig(metric, "dimensions")
     labels = list(dimensions.items()) if isinstance(dimensions, dict) else []
     labels += [("namespace", dig(metric, "namespace")), ("metric", dig(metric, "name"))]
@@ -115,14 +116,17 @@ def _build_alert(arn: Any, alarm_state: object, changed_at: object, labels: Sequ
     alarm = ALARM_ARN_RE.fullmatch(arn) if isinstance(arn, str) else None
     if not alarm or alarm_state not in ALARM_STATES:
         raise PayloadError(NOT_AN_ALARM_MESSAGE)
-    name, region, fires = alarm["name"], alarm["region"], alarm_state != "OK"
+    name = alarm["name"]
+    region = alarm["region"]
+    fires = alarm_state != "OK"
+    metric_labels = labels[-MAX_METRIC_LABELS:]  # keep the end, which has the namespace and metric name
     alarm_labels = {"alertname": name, "alarm_state": alarm_state, "account": alarm["account"], "region": region}
     page = f"https://console.aws.amazon.com/cloudwatch/home?region={region}#alarmsV2:alarm/"
     (alert,) = build_alert(
         build_alert_key(arn),
         name,
         fires=fires,
-        labels=[*labels[-MAX_METRIC_LABELS:], *alarm_labels.items()],
+        labels=[*metric_labels, *alarm_labels.items()],
         url=page + quote(name, safe="", errors="replace"),
         began_at=changed_at if fires else None,
         at=changed_at,

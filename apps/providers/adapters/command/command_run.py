@@ -23,33 +23,38 @@ def get_executor(access: ConnectionConfig) -> CommandExecutor:
 def get_approved_command(executor: CommandExecutor, call: ActionCall) -> CommandSummary:
     """Return the call's command. Raises ProviderError if it is no longer the one that was planned."""
     summary = executor.summarise(call.parameters["command"])
-    if (call.parameters.get("fingerprint") or summary.fingerprint) != summary.fingerprint:
+    planned_fingerprint = call.parameters.get("fingerprint")
+    if planned_fingerprint and planned_fingerprint != summary.fingerprint:
         raise CommandNotAllowedError(DEFINITION_CHANGED_MESSAGE)
     return summary
 
 
 def get_total_timeout(executor: CommandExecutor, call: ActionCall) -> float:
     """Return the combined timeout of the command and its backup, in seconds. Raises ProviderError."""
-    name = call.parameters["command"]
-    names = filter(None, (executor.summarise(name).backup_command, name))
+    command = call.parameters["command"]
+    backup_command = executor.summarise(command).backup_command
+    names = [backup_command, command] if backup_command else [command]
     return sum(executor.summarise(name).timeout_seconds + executor.overhead_seconds for name in names)
 
 
 def execute(executor: CommandExecutor, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Run the call's command, preceded by its backup command if it has one. Raises ProviderError."""
     summary = get_approved_command(executor, call)
-    seconds, backup_note = attempt.deadline_seconds - executor.overhead_seconds, ""
+    remaining_seconds = attempt.deadline_seconds - executor.overhead_seconds
+    backup_note = ""
     if summary.backup_command:
         backup_title = executor.summarise(summary.backup_command).title
-        backup = executor.back_up(call, max(seconds, MIN_TIMEOUT_SECONDS), attempt)
-        if isinstance(backup, Outcome):
+        backup = executor.back_up(call, max(remaining_seconds, MIN_TIMEOUT_SECONDS), attempt)
+        if isinstance(backup, Outcome):  # the backup was not started
             return backup
         if backup.interruption or backup.exit_code:
             cause = backup.interruption or _describe_exit(backup_title, backup, executor.format_output(backup.output))
             return rejected_outcome(f"Required backup {cause} The command was not started.", needs_operator=True)
-        seconds, backup_note = seconds - backup.seconds, f"Backup “{backup_title}” completed. "
-    result = executor.run(call, max(seconds, MIN_TIMEOUT_SECONDS), attempt)
-    if isinstance(result, Outcome):
+        remaining_seconds -= backup.seconds
+        backup_note = f"Backup “{backup_title}” completed. "
+
+    result = executor.run(call, max(remaining_seconds, MIN_TIMEOUT_SECONDS), attempt)
+    if isinstance(result, Outcome):  # the command was not started
         return replace(result, message=backup_note + result.message)
     return _build_outcome(summary.title, result, executor.format_output(result.output))
 
@@ -61,10 +66,14 @@ def _build_outcome(title: str, result: CommandResult, lines: list[str]) -> Outco
         message = f"{result.interruption} {UNKNOWN_EFFECT_MESSAGE}"
         return Outcome(OutcomeKind.AMBIGUOUS, message, needs_operator=True, evidence=evidence)
     is_retryable = result.kind is OutcomeKind.RETRY_LATER
-    unchanged_note = "Nothing was changed." if is_retryable or result.kind is OutcomeKind.REJECTED else ""
+    message = _describe_exit(title, result, lines)
+    if result.meaning:
+        message += f" {result.meaning}"
+    if is_retryable or result.kind is OutcomeKind.REJECTED:
+        message += " Nothing was changed."
     return Outcome(
         result.kind,
-        " ".join(filter(None, (_describe_exit(title, result, lines), result.meaning, unchanged_note))),
+        message,
         retry_after_seconds=RETRY_AFTER_SECONDS if is_retryable else None,
         retryable=is_retryable,
         needs_operator=result.kind is not OutcomeKind.SUCCEEDED and not is_retryable,

@@ -20,6 +20,8 @@ def iter_databases(access: ConnectionConfig) -> Iterator[Account]:
     accounts = [identify_database(value) for value in variables.values()]
     if host := variables.get("PGHOST"):
         user = variables.get("PGUSER", "")
-        url = f"postgresql://{host}:{variables.get('PGPORT') or 5432}/{variables.get('PGDATABASE', '')}"
+        port = variables.get("PGPORT") or 5432
+        database = variables.get("PGDATABASE", "")
+        url = f"postgresql://{host}:{port}/{database}"
         accounts.append(identify_database(url, user=user))
     yield from filter(None, accounts)

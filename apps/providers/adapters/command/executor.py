@@ -82,23 +82,28 @@ class CommandExecutor(ABC):
 
     def check(self) -> list[Finding]:
         """Return the findings of the connection check."""
-        problems = self.find_start_problems()
-        message = f"Command group “{self.group_name}” found. Allowed commands: {', '.join(problems) or 'none'}."
-        return [
-            Finding("ok", message, "sign-in"),
-            *(
-                Finding("error", problem, name)
-                if problem
-                else Finding("ok", f"“{name}” ({self.summarise(name).title}) is ready to run.", name)
-                for name, problem in problems.items()
-            ),
-        ]
+        problems_by_command = self.find_start_problems()
+        command_list = ", ".join(problems_by_command) or "none"
+        message = f"Command group “{self.group_name}” found. Allowed commands: {command_list}."
+        findings = [Finding("ok", message, "sign-in")]
+        for name, problem in problems_by_command.items():
+            if problem:
+                findings.append(Finding("error", problem, name))
+            else:
+                title = self.summarise(name).title
+                findings.append(Finding("ok", f"“{name}” ({title}) is ready to run.", name))
+        return findings
 
     def format_output(self, output: str) -> list[str]:
         """Return the last lines of the output, redacted and truncated to 200 characters each."""
         secrets = self._collect_secrets()
-        lines = [line for line in output.splitlines() if line.strip()][-MAX_OUTPUT_LINES:]
-        return [sanitise_text(_URL_CREDENTIALS_RE.sub(rf"\1:{MASK}@", redact(line, secrets))) for line in lines]
+        lines = [line for line in output.splitlines() if line.strip()]
+        formatted_lines = []
+        for line in lines[-MAX_OUTPUT_LINES:]:
+            redacted = redact(line, secrets)
+            without_url_passwords = _URL_CREDENTIALS_RE.sub(rf"\1:{MASK}@", redacted)
+            formatted_lines.append(sanitise_text(without_url_passwords))
+        return formatted_lines
 
     def log(self, line: str) -> None:
         """Append a redacted line to the step's log."""

@@ -109,22 +109,26 @@ class LocalExecutor(CommandExecutor):
     def _execute(
         self, name: str, arguments: Mapping[str, object], seconds: float, attempt: AttemptContext | None
     ) -> CommandResult | Outcome:
+        """Run a command and log its result. Return an `Outcome` instead if the command was not started."""
         with _convert_errors():
             command = self.group.get_command(name)
-            argv, variables = command.build_argv(arguments), self.get_variables()
+            argv = command.build_argv(arguments)
+            variables = self.get_variables()
         if attempt and not _may_start(attempt):
             message = "The command was stopped before it started. Nothing was changed."
             return Outcome(OutcomeKind.NOT_SENT, message, retryable=True)
+
         self.log_start(argv)
         seconds = min(command.timeout_seconds, seconds)
         progress = _RedactingProgress(self, attempt.progress if attempt else CallProgress())
-        secrets = [variables[name] for name in self.table.get_list("environment")]
+        secrets = [variables[variable] for variable in self.table.get_list("environment")]
         try:
             process = processes.run(argv, command.directory, variables, seconds, progress, secrets)
         except OSError as error:
             message = f"Could not start “{command.title}” ({error.strerror}). Nothing was changed."
             self.log(f"✕ {message}")
             return Outcome(OutcomeKind.NOT_SENT, message, needs_operator=True)
+
         kind, meaning = command.classify_exit(argv, process.exit_code, process.output)
         interruption = _describe_interruption(command.title, process, seconds)
         result = CommandResult(
@@ -138,7 +142,8 @@ class _RedactingProgress(CallProgress):
     """Forwards a command's output with secrets redacted."""
 
     def __init__(self, executor: CommandExecutor, progress: CallProgress) -> None:
-        self.executor, self.progress = executor, progress
+        self.executor = executor
+        self.progress = progress
 
     def report(self, line: str) -> None:
         for redacted_line in self.executor.format_output(line):
@@ -173,15 +178,22 @@ def _convert_errors() -> Iterator[None]:
 
 
 def _load_group_table(access: ConnectionConfig) -> dict[str, object]:
-    """Return the connection's table. An unknown group and a wrong key raise the same CommandNotAllowedError."""
+    """Return the allowlist table of the connection's command group.
+
+    An unknown group and a wrong key raise the same CommandNotAllowedError.
+    """
     if not commands_enabled():
         raise CommandNotAllowedError(COMMANDS_DISABLED_MESSAGE)
-    name = access.settings.get("place", "")
-    table = _load_allowlist(Path(os.environ.get("COMMANDS_FILE", "").strip())).get(name)
-    key_digest = hashlib.sha256(str(access.credentials.get("key", "")).encode()).hexdigest()
-    if not isinstance(table, dict) or not hmac.compare_digest(key_digest, str(table.get("key_sha256", "")).lower()):
-        raise CommandNotAllowedError(f"Command group “{name}” is not in the allowlist, or the key is incorrect.")
-    return table
+    group_name = access.settings.get("place", "")
+    allowlist_path = Path(os.environ.get("COMMANDS_FILE", "").strip())
+    table = _load_allowlist(allowlist_path).get(group_name)
+    key = str(access.credentials.get("key", ""))
+    key_digest = hashlib.sha256(key.encode()).hexdigest()
+    if isinstance(table, dict):
+        expected_digest = str(table.get("key_sha256", "")).lower()
+        if hmac.compare_digest(key_digest, expected_digest):
+            return table
+    raise CommandNotAllowedError(f"Command group “{group_name}” is not in the allowlist, or the key is incorrect.")
 
 
 def _load_allowlist(path: Path) -> dict[str, object]:

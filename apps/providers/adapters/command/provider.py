@@ -38,6 +38,7 @@ from rollback_portal.sdk.outcomes import always_returns_observation, always_retu
 from rollback_portal.sdk.runners import MAX_JOB_SECONDS, JobKind
 
 CHECK_TIMEOUT_SECONDS = 10.0
+MAX_CHECK_OUTPUT_LINES = 5
 COMMAND_PARAMETERS = (
     Parameter("command", "Command", help="The command's name in the allowlist file."),
     Parameter(
@@ -140,11 +141,12 @@ class CommandRunner(Provider):
     runner_kind = JobKind.COMMAND
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Return the command group and the databases named in its environment, which a runner does not reveal."""
+        """Return the command group (the "place" setting) and, except on a runner, the databases in its environment."""
         if access.runner:
-            return (Account.from_names(self.slug, place=f"{access.runner.runner_id} {access.settings.get('place')}"),)
-        accounts = [Account.from_names(self.slug, place=access.settings.get("place", "")), *iter_databases(access)]
-        return tuple(accounts)
+            runner_group = f"{access.runner.runner_id} {access.settings.get('place')}"
+            return (Account.from_names(self.slug, place=runner_group),)
+        group_account = Account.from_names(self.slug, place=access.settings.get("place", ""))
+        return (group_account, *iter_databases(access))
 
     def get_runner_requirement(self) -> str:
         """Require a runner unless the operator has configured an allowlist file for the workers."""
@@ -191,7 +193,8 @@ class CommandRunner(Provider):
     @always_returns_check_result
     def run_check(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
         """Run a read-only command and compare its exit code and output with the expected values."""
-        executor, parameters = command_run.get_executor(access), call.parameters
+        executor = command_run.get_executor(access)
+        parameters = call.parameters
         summary = executor.summarise(parameters["command"])
         if not summary.read_only:
             raise ProviderError(
@@ -202,15 +205,16 @@ class CommandRunner(Provider):
             raise ProviderError(result.message, cause=result.cause)
         if result.interruption:
             raise ProviderError(result.interruption)
+
         expected_code = int(parameters.get("exit_code") or 0)
         expected_text = parameters.get("contains") or ""
         passed = result.exit_code == expected_code and expected_text in result.output
-        lines = executor.format_output(result.output)[-5:]
+        lines = executor.format_output(result.output)[-MAX_CHECK_OUTPUT_LINES:]
         mark = "done" if passed else "failed"
-        message = f"“{summary.title}” exited with code {result.exit_code}; expected {expected_code}" + (
-            f" and output containing “{expected_text}”." if expected_text else "."
-        )
-        return CheckResult(passed, message, ((mark, message), *((mark, line) for line in lines)))
+        output_clause = f" and output containing “{expected_text}”" if expected_text else ""
+        message = f"“{summary.title}” exited with code {result.exit_code}; expected {expected_code}{output_clause}."
+        readings = tuple((mark, text) for text in [message, *lines])
+        return CheckResult(passed, message, readings)
 
     def call_seconds(self, access: ConnectionConfig, call: ActionCall) -> float:
         """Return the allowlist's timeout for this command plus that of its backup command."""
@@ -230,12 +234,12 @@ class CommandRunner(Provider):
             refusal = str(error)
         if refusal:
             return DestructivePreview(RUN.lost, "None: the command cannot run.", refusals=(refusal,))
-        return DestructivePreview(
-            f"Any data deleted by “{summary.title}” ({format_command_line(summary, call)}).",
-            f"“{backup.title}” runs first. If the backup fails, the command does not run."
-            if backup
-            else "None: the allowlist defines no backup command. Take a backup first.",
-        )
+        loss = f"Any data deleted by “{summary.title}” ({format_command_line(summary, call)})."
+        if backup:
+            backup_text = f"“{backup.title}” runs first. If the backup fails, the command does not run."
+        else:
+            backup_text = "None: the allowlist defines no backup command. Take a backup first."
+        return DestructivePreview(loss, backup_text)
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """State that the portal does not undo a command's changes."""

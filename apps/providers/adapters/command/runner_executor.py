@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
-from dataclasses import fields, replace
+from dataclasses import replace
 
 from apps.providers.adapters.command.executor import (
     CommandExecutor,
@@ -84,15 +84,19 @@ class RunnerExecutor(CommandExecutor):
         return Job(JobKind.COMMAND, self.group_name, operation, arguments, read_only, min(seconds, MAX_JOB_SECONDS))
 
     def _execute(self, call: ActionCall, job: Job, attempt: AttemptContext | None) -> CommandResult | Outcome:
+        """Run the job on the runner and log its result. Return an `Outcome` instead if it was not started."""
         summary = self.summarise(call.parameters["command"])
         self.log_start([format_command_line(summary, call)])
         started_at = time.monotonic()
-        job_result = self.runner.run(
-            replace(job, timeout_seconds=min(job.timeout_seconds, summary.timeout_seconds)), attempt
-        )
-        if job_result.status.changed_nothing and (outcome := runner_jobs.classify_unfinished_job(job_result)):
-            self.log(f"✕ {outcome.message}")
-            return outcome
+        timeout_seconds = min(job.timeout_seconds, summary.timeout_seconds)
+        job_result = self.runner.run(replace(job, timeout_seconds=timeout_seconds), attempt)
+        if job_result.status.changed_nothing:
+            outcome = runner_jobs.classify_unfinished_job(job_result)
+            if outcome:
+                self.log(f"✕ {outcome.message}")
+                return outcome
+
+        # A backup job returns a receipt, which the runner requires for the command that follows.
         self.backup_receipt = str(job_result.data.get("backup_receipt", ""))
         result = _parse_result(summary.title, job_result, time.monotonic() - started_at)
         self.log_result(result)
@@ -101,7 +105,8 @@ class RunnerExecutor(CommandExecutor):
 
 def _parse_result(title: str, result: JobResult, seconds: float) -> CommandResult:
     exit_kind = result.data.get("exit_kind")
-    if result.status is not JobStatus.FINISHED or result.exit_code is None or exit_kind not in list(ExitKind):
+    has_exited = result.status is JobStatus.FINISHED and result.exit_code is not None
+    if not has_exited or exit_kind not in list(ExitKind):
         interruption = f"“{title}” reported no exit code. {result.message}".strip()
         return CommandResult(None, result.output, seconds, interruption=interruption)
     meaning = sanitise_text(result.data.get("meaning"))
@@ -111,12 +116,18 @@ def _parse_result(title: str, result: JobResult, seconds: float) -> CommandResul
 def _parse_summary(values: object) -> CommandSummary:
     """Validate an entry of the inventory. Raises InvalidResponseError."""
     entry = values if isinstance(values, dict) else {}
-    title, argv, seconds, read_only, backup, fingerprint = (entry.get(field.name) for field in fields(CommandSummary))
-    if not (
-        isinstance(argv, list)
-        and all(isinstance(text, str) for text in (title, backup, fingerprint, *argv))
-        and isinstance(seconds, int | float)
-        and 0 < seconds <= MAX_JOB_SECONDS
-    ):
-        raise InvalidResponseError("The runner's description of the command is malformed.")
-    return CommandSummary(sanitise_text(title), argv, seconds, read_only is True, str(backup), str(fingerprint))
+    title = entry.get("title")
+    argv = entry.get("argv")
+    seconds = entry.get("timeout_seconds")
+    read_only = entry.get("read_only") is True
+    backup = entry.get("backup_command")
+    fingerprint = entry.get("fingerprint")
+
+    message = "The runner's description of the command is malformed."
+    if not isinstance(argv, list) or not isinstance(seconds, int | float):
+        raise InvalidResponseError(message)
+    has_valid_texts = all(isinstance(text, str) for text in (title, backup, fingerprint, *argv))
+    has_valid_timeout = 0 < seconds <= MAX_JOB_SECONDS
+    if not has_valid_texts or not has_valid_timeout:
+        raise InvalidResponseError(message)
+    return CommandSummary(sanitise_text(title), argv, seconds, read_only, str(backup), str(fingerprint))

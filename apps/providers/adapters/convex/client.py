@@ -76,7 +76,10 @@ def run_query(api: ApiClient, access: ConnectionConfig, path: str, args: Mapping
 
 
 def parse_function_result(api: ApiClient, access: ConnectionConfig, response: Response, path: str) -> object:
-    """Return the value in a 200 or 560 response. Raises FunctionFailedError or ProviderError."""
+    """Return a function's value. Convex reports a failed function with HTTP 200 or 560, and the status "error".
+
+    Raises FunctionFailedError or ProviderError.
+    """
     if not response.ok and response.status != UDF_FAILED_STATUS:
         raise api.build_read_error(access, response, f"Function {path}")
     body = response.json()
@@ -86,9 +89,8 @@ def parse_function_result(api: ApiClient, access: ConnectionConfig, response: Re
         raise ProviderError(f"Convex returned {response.status} for {path} with an unexpected response format.")
     error_text = dig(body, "errorMessage") or dig(body, "errorData") or "no error message"
     error_text = re.sub(r"^\[Request ID: \w+\] ", "", str(error_text))
-    raise FunctionFailedError(
-        f"{path} failed: “{sanitise_text(redact(error_text, extract_secrets(access.credentials)))}”."
-    )
+    safe_text = sanitise_text(redact(error_text, extract_secrets(access.credentials)))
+    raise FunctionFailedError(f"{path} failed: “{safe_text}”.")
 
 
 def run_system_query(access: ConnectionConfig, path: str, args: Mapping[str, object] | None = None) -> object:
@@ -104,9 +106,11 @@ def parse_int64(value: object) -> int | None:
         except ValueError:
             return None
         return int.from_bytes(raw, "little", signed=True) if len(raw) == 8 else None
-    if isinstance(value, bool) or not isinstance(value, int | float | str):
-        return None
-    return int(value) if isinstance(value, int | float) or re.fullmatch(r"\d{1,20}", value) else None
+    if isinstance(value, str) and re.fullmatch(r"\d{1,20}", value):
+        return int(value)
+    if isinstance(value, int | float) and not isinstance(value, bool):
+        return int(value)
+    return None
 
 
 def from_nanoseconds(nanoseconds: int) -> datetime:

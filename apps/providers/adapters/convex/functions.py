@@ -14,22 +14,23 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 def check_query(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     """Call the query function anonymously. A failing function fails the check. Raises ProviderError."""
     require_credential(access, "deploy_key", "Convex")  # not sent; only rejects an incomplete connection
-    parameters, function_name = call.parameters, call.parameters["function"]
+    parameters = call.parameters
+    function_name = parameters["function"]
     try:
         value = client.run_query(PUBLIC_API, access, function_name, parameters.get("args") or {})
     except client.FunctionFailedError as error:
         return CheckResult(False, str(error), (("failed", str(error)),))
     if isinstance(value, float) and value.is_integer():
         value = int(value)  # Convex numbers are floats, but users write 5, not 5.0
-    value_json, passed = json.dumps(value, ensure_ascii=False, sort_keys=True), True
+    value_json = json.dumps(value, ensure_ascii=False, sort_keys=True)
+
+    passed = True
     if parameters.get("equals") is not None:
         passed = value == parameters["equals"]
     if parameters.get("contains"):
         passed = passed and parameters["contains"] in value_json
-    message = (
-        f"{function_name} returned "
-        f"{sanitise_text(value_json)}{'.' if passed else ', which does not match the expected value.'}"
-    )
+    mismatch_clause = "" if passed else ", which does not match the expected value"
+    message = f"{function_name} returned {sanitise_text(value_json)}{mismatch_clause}."
     return CheckResult.from_message(passed, message)
 
 
@@ -38,7 +39,7 @@ def check_health(access: ConnectionConfig) -> CheckResult:
 
     A paused deployment also responds to this, so its state is checked separately.
     """
-    require_credential(access, "deploy_key", "Convex")
+    require_credential(access, "deploy_key", "Convex")  # not sent; only rejects an incomplete connection
     response = PUBLIC_API.read(
         access, "/api/query_ts", method="POST", body={}, base_url=client.get_deployment_url(access)
     )
@@ -50,7 +51,9 @@ def check_health(access: ConnectionConfig) -> CheckResult:
     timestamp_ns = client.parse_int64({"$integer": dig(response.json(), "ts")})
     if timestamp_ns is None:
         raise ProviderError("The Convex response has no data timestamp.")
-    if (state := _get_state_or_running(access)) != pause.RUNNING:
+
+    state = _get_state_or_running(access)
+    if state != pause.RUNNING:
         message = f"Convex is reachable, but the deployment is {sanitise_text(state)}. Functions are not running."
         return CheckResult.from_message(False, message)
     message = (

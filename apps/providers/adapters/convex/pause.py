@@ -44,8 +44,9 @@ def observe_state(access: ConnectionConfig, desired_state: str) -> Observation:
 
 def set_state(access: ConnectionConfig, attempt: AttemptContext, desired_state: str) -> Outcome:
     """Pause or resume the deployment. Raises NotSentError or ResponseLostError."""
-    path, verb = ("pause_deployment", "pause") if desired_state == PAUSED else ("unpause_deployment", "unpause")
-    response = API.mutate(access, attempt, "POST", f"/api/v1/{path}", base_url=client.get_deployment_url(access))
+    verb = "pause" if desired_state == PAUSED else "unpause"
+    path = f"/api/v1/{verb}_deployment"
+    response = API.mutate(access, attempt, "POST", path, base_url=client.get_deployment_url(access))
     if not response.ok:
         return classify_error_response(response, f"{verb} the deployment", API.extract_error_text(access, response))
     message = (

@@ -34,25 +34,19 @@ def _check_deployment(access: ConnectionConfig) -> list[Finding]:
     except ProviderError as error:
         return [Finding("warning", f"Could not identify the deployment: {error}", "deployment")]
     if not isinstance(payload, dict):  # older self-hosted versions lack this endpoint
-        return [
-            Finding(
-                "ok",
-                "The deployment did not report its name. Confirm that this is the correct deployment.",
-                "deployment",
-            )
-        ]
+        message = "The deployment did not report its name. Confirm that this is the correct deployment."
+        return [Finding("ok", message, "deployment")]
     if dig(payload, "kind") == "selfHosted":
         return [Finding("ok", "Connected to a self-hosted deployment, which has no name.", "deployment")]
+
     project = dig(payload, "projectSlug") or dig(payload, "projectName")
-    name = dig(payload, "reference") or dig(payload, "name")
+    name = dig(payload, "reference") or dig(payload, "name") or dig(payload, "deploymentName")
     kind = dig(payload, "deploymentType") or dig(payload, "type")
-    display_name = "/".join(
-        str(name_part) for name_part in (project, name or dig(payload, "deploymentName")) if name_part
-    )
-    message = f"Connected to deployment {sanitise_text(display_name or '(unnamed)')}" + (
-        f" ({sanitise_text(kind)})." if kind else "."
-    )
-    return [Finding("ok" if kind in (None, "prod") else "warning", message, "deployment")]
+    name_parts = [str(part) for part in (project, name) if part]
+    display_name = sanitise_text("/".join(name_parts) or "(unnamed)")
+    kind_suffix = f" ({sanitise_text(kind)})" if kind else ""
+    level = "ok" if kind in (None, "prod") else "warning"
+    return [Finding(level, f"Connected to deployment {display_name}{kind_suffix}.", "deployment")]
 
 
 def _check_version_query(access: ConnectionConfig) -> list[Finding]:
