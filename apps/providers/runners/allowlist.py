@@ -31,29 +31,44 @@ def lock_runner(runner: Runner) -> Runner:
 
 
 def set_patterns(runner: Runner, patterns: Sequence[str], *, by: Actor) -> None:
-    """Replace the patterns of a new or locked runner, without saving it. A widening may have to wait for approval."""
+    """Replace the patterns of a new or locked runner, without saving it.
+
+    Removals apply at once. Additions may have to wait for a second user's approval.
+    """
     candidates = environments.list_environments(runner.organisation)
     new_patterns = [pattern for pattern in patterns if pattern not in runner.environments]
+    # An exact `service/environment` pattern requests its environment even if the pattern is not new.
     exact_patterns = [pattern for pattern in patterns if "/" in pattern and not pattern.endswith("*")]
     requested = resolve_patterns([*new_patterns, *exact_patterns], candidates)
     added_environments = [environment for environment in requested if not is_allowed(runner, environment)]
     added_patterns = [pattern for pattern in new_patterns if not is_covered(pattern, runner.environments)]
-    is_widening = bool(added_patterns or added_environments)
-    is_pending = is_widening and _request_widening(runner, added_patterns, added_environments, by)
+
+    is_pending = False
+    if added_patterns or added_environments:
+        is_pending = _request_widening(runner, added_patterns, added_environments, by)
     if is_pending:
+        # Leave out the additions for now, and keep the old patterns that they would replace.
         retained = [pattern for pattern in runner.environments if is_covered(pattern, patterns)]
-        patterns = sorted({*patterns, *retained} - {*added_patterns})
-    old_patterns = [pattern for pattern in patterns if pattern in runner.environments]
+        patterns = sorted({*patterns, *retained} - set(added_patterns))
+
     runner.environment_ids = [
-        environment.id
-        for environment in candidates
-        if is_allowed(runner, environment)
-        if any(map(environment.matches, patterns)) or any(map(environment.has_matched, old_patterns))
+        environment.id for environment in candidates if _stays_allowed(runner, environment, patterns)
     ]
     runner.environments = list(patterns)
     runner.unused_patterns = [pattern for pattern in runner.unused_patterns if pattern in patterns]
     if not is_pending:
         widen(runner, added_patterns, [environment.id for environment in added_environments])
+
+
+def _stays_allowed(runner: Runner, environment: EnvironmentRef, patterns: Sequence[str]) -> bool:
+    """Return whether the environment is allowed now, and still will be once `patterns` replace the runner's."""
+    if not is_allowed(runner, environment):
+        return False
+    if any(environment.matches(pattern) for pattern in patterns):
+        return True
+    # A pattern that is not new also covers an environment that has since been renamed.
+    unchanged_patterns = [pattern for pattern in patterns if pattern in runner.environments]
+    return any(environment.has_matched(pattern) for pattern in unchanged_patterns)
 
 
 def widen(runner: Runner, patterns: Collection[str], environment_ids: Collection[UUID]) -> None:
@@ -65,7 +80,7 @@ def widen(runner: Runner, patterns: Collection[str], environment_ids: Collection
 
 def record_new_environments(runner: Runner, previous_ids: Collection[UUID], *, by: Actor) -> None:
     """Record an audit event if the runner allows environments other than `previous_ids`."""
-    added_ids = {*runner.environment_ids} - {*previous_ids}
+    added_ids = set(runner.environment_ids) - set(previous_ids)
     if not added_ids:
         return
     candidates = environments.list_environments(runner.organisation)
@@ -88,22 +103,34 @@ def authorise_assignment(
     if not is_allowed(runner, environment):
         if not matching_patterns:
             raise _build_denial(environments.get_denial(runner, environment), field)
-        if not _is_setup(runner, environment) and _request_widening(runner, [], [environment], by):
-            if not is_new:
-                raise _build_denial(environments.get_denial(runner, environment), field)
-            if environment.is_production or any(pattern.endswith("*") for pattern in matching_patterns):
+        if not _is_setup(runner, environment):
+            is_pending = _request_widening(runner, [], [environment], by)
+            if is_pending:
+                _validate_pending_assignment(runner, environment, matching_patterns, field=field, is_new=is_new)
                 return
-            raise _build_denial(
-                f"Allowing the runner “{runner}” in {environment} needs a second user's approval. Create the "
-                f"environment without this connection, then save the runner with “{environment}” among its "
-                "environments.",
-                field,
-            )
+
     previous_ids = runner.environment_ids
     widen(runner, [], [environment.id])
     runner.unused_patterns = [pattern for pattern in runner.unused_patterns if pattern not in matching_patterns]
     runner.save(update_fields=ALLOWLIST_FIELDS)
     record_new_environments(runner, previous_ids, by=by)
+
+
+def _validate_pending_assignment(
+    runner: Runner, environment: EnvironmentRef, matching_patterns: Sequence[str], *, field: str, is_new: bool
+) -> None:
+    """Raise InvalidInputError unless the environment may be assigned the runner while its approval is pending."""
+    if not is_new:
+        raise _build_denial(environments.get_denial(runner, environment), field)
+    is_whole_service_listed = any(pattern.endswith("*") for pattern in matching_patterns)
+    if environment.is_production or is_whole_service_listed:
+        return
+    raise _build_denial(
+        f"Allowing the runner “{runner}” in {environment} needs a second user's approval. Create the "
+        f"environment without this connection, then save the runner with “{environment}” among its "
+        "environments.",
+        field,
+    )
 
 
 def authorise_assignments(connection: Connection, *, by: Actor) -> None:
@@ -123,24 +150,32 @@ def list_unapproved_matches(runner: Runner) -> list[EnvironmentRef]:
 
 
 def _is_setup(runner: Runner, environment: EnvironmentRef) -> bool:
-    """Return whether this is the new environment that an unused pattern was written for.
+    """Return whether this is the new environment that an unused pattern was written for, which needs no approval.
 
-    Outside production, its name must be its kind, and the pattern must not cover any production environment.
+    Outside production, it must be named after its kind, such as "staging", and the pattern must not cover any
+    production environment.
     """
-    if environment.former_names or environment.former_services or environment.created_at < runner.created_at:
+    was_renamed = bool(environment.former_names or environment.former_services)
+    if was_renamed or environment.created_at < runner.created_at:
         return False
     patterns = [pattern for pattern in runner.unused_patterns if environment.matches(pattern)]
-    if not patterns or environment.is_production:
-        return bool(patterns)
+    if not patterns:
+        return False
+    if environment.is_production:
+        return True
     matches = resolve_patterns(patterns, environments.list_environments(runner.organisation))
-    return environment.name == environment.kind and not any(match.is_production for match in matches)
+    covers_production = any(match.is_production for match in matches)
+    return environment.name == environment.kind and not covers_production
 
 
 def _request_widening(
     runner: Runner, patterns: Sequence[str], added_environments: Sequence[EnvironmentRef], by: Actor
 ) -> bool:
-    """Return True if the widening awaits approval. The request has IDs, so a later rename cannot extend it."""
-    if runner.enrolled_at is None:
+    """Ask a second user to allow the runner in more environments, and return True if that approval is now pending.
+
+    The request stores environment IDs, so a later rename cannot extend it.
+    """
+    if runner.enrolled_at is None:  # no approval is needed before the runner enrols
         return False
     labels = [f"{environment} ({environment.kind})" for environment in added_environments]
     exact_names = {str(environment) for environment in added_environments}
@@ -158,7 +193,8 @@ def _request_widening(
         frozenset({APPROVE}),
         detail=f"Rollbacks in these environments could then run its jobs: {', '.join(labels)}.",
     )
-    return request_second_approval(change, by=by) is not None
+    pending_change = request_second_approval(change, by=by)
+    return pending_change is not None
 
 
 def _build_denial(message: str, field: str) -> InvalidInputError:

@@ -67,13 +67,20 @@ class DatabaseChannel:
         """Deliver a job and wait for its result. Call it outside a transaction, or the runner cannot see the job."""
         if attempt is None and not job.read_only:
             return JobResult(JobStatus.REJECTED, "A job that makes changes needs an approved attempt.")
+
         timeout_seconds = min(job.timeout_seconds, MAX_JOB_SECONDS)
-        wait_seconds = timeout_seconds + (0 if job.read_only else jobs.JOB_LIFETIME.total_seconds()) + RESULT_SECONDS
+        start_seconds = 0 if job.read_only else jobs.JOB_LIFETIME.total_seconds()  # to get permission to start
+        wait_seconds = timeout_seconds + start_seconds + RESULT_SECONDS
         if attempt is not None:
             wait_seconds = min(wait_seconds, attempt.deadline_seconds)
-            timeout_seconds = min(timeout_seconds, max(wait_seconds - RESULT_SECONDS, wait_seconds / 2))
-        deadline, changed = time.monotonic() + wait_seconds, threading.Event()
-        row = RunnerJob(id=new_id(), attempt_id=attempt.attempt_id if attempt and not job.read_only else "")
+            # Leave time for the result to arrive, but give the job at least half of the wait.
+            available_seconds = max(wait_seconds - RESULT_SECONDS, wait_seconds / 2)
+            timeout_seconds = min(timeout_seconds, available_seconds)
+        deadline = time.monotonic() + wait_seconds
+
+        attempt_id = attempt.attempt_id if attempt and not job.read_only else ""
+        row = RunnerJob(id=new_id(), attempt_id=attempt_id)
+        changed = threading.Event()
         with listener.subscribe(row.pk, changed.set):
             try:
                 with borrow_connection():
@@ -94,15 +101,29 @@ class DatabaseChannel:
         return runner, runner.now
 
     def _enqueue(self, row: RunnerJob, job: Job) -> None:
+        """Fill in the row with the signed job and insert it. Raises JobRefusedError if the job may not be sent."""
         runner, now = self._load_runner()
-        if denial := self._get_read_denial(runner) if job.read_only else self._get_write_denial(runner, row):
+        denial = self._get_read_denial(runner) if job.read_only else self._get_write_denial(runner, row)
+        if denial:
             raise JobRefusedError(JobStatus.REJECTED, denial)
-        if reason := _get_unavailable_reason(runner, now) or ("" if job.read_only else self._get_blocker(job, now)):
-            raise JobRefusedError(JobStatus.NOT_STARTED, reason)
-        row.organisation_id, row.runner, row.connection_id = runner.organisation_id, runner, self._connection.pk
-        row.kind, row.target, row.operation, row.read_only = job.kind, job.target, job.operation, job.read_only
-        row.timeout_seconds, row.expires_at = job.timeout_seconds, now + jobs.JOB_LIFETIME
-        key = bytes.fromhex(encryption.decrypt(runner.encrypted_signing_key, jobs.get_encryption_context(runner)))
+        unavailable_reason = _get_unavailable_reason(runner, now)
+        if not unavailable_reason and not job.read_only:
+            unavailable_reason = self._get_blocker(job, now)
+        if unavailable_reason:
+            raise JobRefusedError(JobStatus.NOT_STARTED, unavailable_reason)
+
+        row.organisation_id = runner.organisation_id
+        row.runner = runner
+        row.connection_id = self._connection.pk
+        row.kind = job.kind
+        row.target = job.target
+        row.operation = job.operation
+        row.read_only = job.read_only
+        row.timeout_seconds = job.timeout_seconds
+        row.expires_at = now + jobs.JOB_LIFETIME
+
+        key_hex = encryption.decrypt(runner.encrypted_signing_key, jobs.get_encryption_context(runner))
+        key = bytes.fromhex(key_hex)
         envelope = JobEnvelope(str(row.pk), self.runner_id, row.attempt_id, row.expires_at.timestamp(), job)
         row.encrypted_payload = encryption.encrypt(sign(envelope, key), jobs.get_encryption_context(row))
         try:
@@ -113,41 +134,54 @@ class DatabaseChannel:
             raise JobRefusedError(JobStatus.SILENT, "This attempt has already sent a job to the runner.") from None
 
     def _insert(self, row: RunnerJob) -> None:
+        """Insert the job. If it may carry secrets, first check that the same machine is still enrolled."""
         if not self._has_secrets:
             row.save(force_insert=True)
             return
         # The lock orders this against an enrolment, which withdraws the jobs that were queued before it.
         runners = Runner.objects.select_for_update(no_key=True).filter(pk=self.runner_id)
         with transaction.atomic():
-            if runners.values_list("enrolled_at", flat=True).get() != self._enrolled_at:
+            enrolled_at = runners.values_list("enrolled_at", flat=True).get()
+            if enrolled_at != self._enrolled_at:
                 message = f"Another machine has enrolled as the runner of “{self._connection}”. Nothing was sent."
                 raise JobRefusedError(JobStatus.REJECTED, message)
             row.save(force_insert=True)
 
     def _get_read_denial(self, runner: Runner) -> str:
-        """Allow a read if the connection is unassigned, or if any of its environments may use the runner."""
+        """Return a denial if the connection has environments and none of them may use the runner, otherwise ""."""
         denials = self._list_denials(runner)
         return denials[0] if denials and all(denials) else ""
 
     def _get_write_denial(self, runner: Runner, row: RunnerJob) -> str:
-        """Check the rollback's environment. Any other change needs all of the connection's environments."""
+        """Return why a job that makes changes is denied, or "" if it is allowed.
+
+        A rollback needs only its own environment to be allowed. Any other change needs all of the connection's.
+        """
         if not Connection.objects.filter(pk=self._connection.pk, version=self._connection.version).exists():
             return f"The connection “{self._connection}” or its runner changed while the rollback was running."
         if origin := attempts.find_origin(runner.organisation, row.attempt_id):
             return environments.get_denial(runner, origin.environment)
-        return next(filter(None, self._list_denials(runner)), "")
+        return next((denial for denial in self._list_denials(runner) if denial), "")
 
     def _list_denials(self, runner: Runner) -> list[str]:
-        if self._connection.pk is None:
+        """Return a denial message for each of the connection's environments, with "" for those that are allowed."""
+        if self._connection.pk is None:  # not saved yet
             return []
-        return [environments.get_denial(runner, name) for name in environments.list_assignments(self._connection)]
+        assigned_environments = environments.list_assignments(self._connection)
+        return [environments.get_denial(runner, environment) for environment in assigned_environments]
 
     def _get_blocker(self, job: Job, now: datetime) -> str:
         """Return why the connection can take no other change now, or "". HTTP requests may overlap."""
-        states = Q(state=JobState.SILENT) | (Q(state=JobState.STARTED) & ~Q(kind=JobKind.HTTP))
-        running = RunnerJob.objects.filter(states, connection=self._connection, collected_at=None)
+        is_unresponsive = Q(state=JobState.SILENT)
+        is_running_exclusively = Q(state=JobState.STARTED) & ~Q(kind=JobKind.HTTP)
+        running = RunnerJob.objects.filter(
+            is_unresponsive | is_running_exclusively, connection=self._connection, collected_at=None
+        )
         for started_at, timeout_seconds in running.values_list("started_at", "timeout_seconds"):
-            if started_at and (ends_at := started_at + timedelta(seconds=timeout_seconds)) > now:
+            if started_at is None:
+                continue
+            ends_at = started_at + timedelta(seconds=timeout_seconds)
+            if ends_at > now:
                 return f"An earlier job for “{job.target}” may still be running, until {ends_at:%H:%M:%S} UTC."
         return ""
 
@@ -155,7 +189,7 @@ class DatabaseChannel:
 def build_discovery_channel(runner: Runner) -> DatabaseChannel:
     """Return a channel for the reads that setup makes before a connection is saved."""
     connection = Connection(organisation_id=runner.organisation_id, runner=runner)
-    connection.pk = None
+    connection.pk = None  # drop the default ID, so that jobs do not refer to an unsaved row
     return DatabaseChannel(connection)
 
 

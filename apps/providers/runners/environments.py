@@ -41,7 +41,9 @@ class EnvironmentRef:
         service, _, name = pattern.rpartition("/")
         if not service:
             return name == self.name
-        return service in (self.service, *self.former_services) and name in ("*", self.name, *self.former_names)
+        matches_service = service in (self.service, *self.former_services)
+        matches_name = name in ("*", self.name, *self.former_names)
+        return matches_service and matches_name
 
     def has_matched(self, pattern: str) -> bool:
         """Return whether the pattern names this environment, or did before a rename."""
@@ -61,7 +63,7 @@ def list_assignments(connection: Connection) -> list[EnvironmentRef]:
 
 def clean_patterns(patterns: Sequence[str]) -> list[str]:
     """Return the patterns sorted and without duplicates. Raises InvalidInputError."""
-    cleaned = sorted({pattern.strip().lower() for pattern in patterns} - {""})
+    cleaned = sorted({pattern.strip().lower() for pattern in patterns if pattern.strip()})
     if not 1 <= len(cleaned) <= MAX_PATTERNS:
         raise InvalidInputError(f"Enter between 1 and {MAX_PATTERNS} environments.", field="environments")
     if not all(PATTERN.fullmatch(pattern) for pattern in cleaned):
@@ -74,8 +76,12 @@ def clean_patterns(patterns: Sequence[str]) -> list[str]:
 
 def is_covered(pattern: str, patterns: Sequence[str]) -> bool:
     """Return whether `patterns` already allows every environment that `pattern` names."""
+    if pattern in patterns:
+        return True
     service, _, name = pattern.rpartition("/")
-    return pattern in patterns or (bool(service) and (name in patterns or f"{service}/*" in patterns))
+    if not service:
+        return False
+    return name in patterns or f"{service}/*" in patterns
 
 
 def resolve_patterns(patterns: Sequence[str], candidates: Sequence[EnvironmentRef]) -> list[EnvironmentRef]:

@@ -39,7 +39,10 @@ def record_heartbeat(runner: Runner, poll: messages.Poll) -> None:
 
 
 def deliver_jobs(runner: Runner, known_ids: Collection[str], is_final: bool) -> dict[str, object] | None:
-    """Return the response to a poll, or None while there is no new job. A poll ends when its token is revoked."""
+    """Return the response to a long poll, or None to keep waiting.
+
+    The poll ends when there are new jobs, when its time is up (`is_final`), or when the runner's token is revoked.
+    """
     queued = runner.jobs.filter(
         state=JobState.QUEUED, collected_at=None, expires_at__gt=Now(), runner__token_hash=runner.token_hash
     )
@@ -47,9 +50,12 @@ def deliver_jobs(runner: Runner, known_ids: Collection[str], is_final: bool) -> 
     new_jobs = [job for job in candidates if str(job.pk) not in known_ids][:MAX_JOBS_PER_POLL]
     if new_jobs:
         queued.filter(pk__in=[job.pk for job in new_jobs], delivered_at=None).update(delivered_at=Now())
-    signed_jobs = [message for job in new_jobs if (message := _decrypt_payload(job))]
+    payloads = [_decrypt_payload(job) for job in new_jobs]
+    signed_jobs = [payload for payload in payloads if payload]
+
     current = Runner.objects.annotate(now=clock_timestamp()).values("token_hash", "now").get(pk=runner.pk)
-    if signed_jobs or is_final or current["token_hash"] != runner.token_hash:
+    is_token_revoked = current["token_hash"] != runner.token_hash
+    if signed_jobs or is_final or is_token_revoked:
         return {"jobs": signed_jobs, "now": current["now"].timestamp()}
     return None
 
@@ -60,19 +66,26 @@ def claim(job: RunnerJob, claim_id: str) -> None:
 
 
 def get_grant(job: RunnerJob, claim_id: str, is_final: bool) -> dict[str, object] | None:
-    """Return the response to a claim, or None while the worker has not decided. A final call withdraws the job."""
+    """Return the response to a runner's request to start the job, or None while the worker has not decided.
+
+    When the wait is over (`is_final`), a job that has not been permitted to start is withdrawn.
+    """
     rows = RunnerJob.objects.filter(pk=job.pk)
     if is_final:
         jobs.withdraw(rows.filter(claim=claim_id), "No worker permitted the job to start in time.")
+
     row = rows.annotate(now=clock_timestamp()).values("state", "claim", "result", "started_at", "now").first()
-    if row and row["claim"] == claim_id:
+    refusal = {"granted": False, "reason": "The job has expired, or has already been started."}
+    if row is None:
+        return refusal
+    if row["claim"] == claim_id:
         if row["state"] == JobState.CLAIMED:
             return None
         if row["state"] == JobState.STARTED and row["now"] - row["started_at"] < GRANT_LIFETIME:
             return {"granted": True}
-    if row and row["state"] == JobState.WITHDRAWN and row["result"]:
+    if row["state"] == JobState.WITHDRAWN and row["result"]:
         return {"granted": False, "reason": row["result"]["message"]}
-    return {"granted": False, "reason": "The job has expired, or has already been started."}
+    return refusal
 
 
 @transaction.atomic
@@ -83,11 +96,25 @@ def append_output(job: RunnerJob, chunk: messages.Output) -> dict[str, object]:
     end = chunk.offset + len(chunk.text)
     if row is None:  # read-only, never started or already finished
         return {"next_offset": end, "stop": ""}
-    length = row["length"]
-    has_gap = chunk.offset > length and length < MAX_OUTPUT_LENGTH
-    new_text = "" if chunk.offset > length else chunk.text[length - chunk.offset :][: MAX_OUTPUT_LENGTH - length]
-    rows.update(last_contact_at=Now(), **({"output": Concat("output", Value(new_text))} if new_text else {}))
-    return {"next_offset": length if has_gap else max(length, end), "stop": row["stop_reason"]}
+
+    stored_length = row["length"]
+    free_length = MAX_OUTPUT_LENGTH - stored_length
+    has_gap = chunk.offset > stored_length
+    if has_gap:
+        new_text = ""
+        # Ask for the missing output again, unless there is no room for it anyway.
+        next_offset = stored_length if free_length > 0 else end
+    else:
+        overlap = stored_length - chunk.offset
+        unseen_text = chunk.text[overlap:]
+        new_text = unseen_text[:free_length]
+        next_offset = max(stored_length, end)
+
+    if new_text:
+        rows.update(last_contact_at=Now(), output=Concat("output", Value(new_text)))
+    else:
+        rows.update(last_contact_at=Now())
+    return {"next_offset": next_offset, "stop": row["stop_reason"]}
 
 
 @transaction.atomic
@@ -98,15 +125,21 @@ def store_result(job: RunnerJob, result: messages.Result) -> None:
     is refused permission for a job that is already running, and its `not_started` would cause an automatic retry.
     """
     rows = RunnerJob.objects.filter(pk=job.pk)
-    state, claim_id = rows.select_for_update(no_key=True).values_list("state", "claim").first() or ("", "")
-    if result.status.changed_nothing and claim_id and claim_id != result.claim:
+    locked_row = rows.select_for_update(no_key=True).values_list("state", "claim").first()
+    state, claim_id = locked_row or ("", "")  # the job may have been deleted
+    is_claimed_by_other = bool(claim_id) and claim_id != result.claim
+    if result.status.changed_nothing and is_claimed_by_other:
         return
-    fields, encrypted_response = result.model_dump(mode="json", exclude={"claim", "data"}), ""
+
+    fields = result.model_dump(mode="json", exclude={"claim", "data"})
+    encrypted_response = ""
     if job.kind == JobKind.HTTP:
         encrypted_response = encryption.encrypt(result.data, jobs.get_encryption_context(job))
     else:
         fields["data"] = result.data
-    if jobs.finish(rows, fields, encrypted_response) and state == JobState.SILENT:
+    finished_count = jobs.finish(rows, fields, encrypted_response)
+    is_late = state == JobState.SILENT
+    if finished_count and is_late:
         late_results.record_late_result(rows.get())
 
 

@@ -47,11 +47,13 @@ def is_portal_url_accepted() -> bool:
 
 
 def list_steps(token: str, kind: JobKind | None, *, is_reinstall: bool) -> list[InstallStep]:
-    """Return the steps, with an example target of the given kind. They never overwrite a file that was edited."""
+    """Return the installation steps, with an example target of this kind. They never overwrite configuration files."""
     kind = kind or JobKind.COMPOSE
     table = EXAMPLE_TABLES.get(kind, EXAMPLE_TABLES[JobKind.COMPOSE])
     unit = (settings.BASE_DIR / "pipelines" / "runner" / f"{SERVICE}.service").read_text().strip()
-    unit = unit.replace("#ReadWritePaths=", "ReadWritePaths=-")  # "-": the example directory need not exist
+    # Enable the unit's example setting. Its "-" prefix tells systemd that the directory need not exist.
+    unit = unit.replace("#ReadWritePaths=", "ReadWritePaths=-")
+    create_unit_command = _format_file_creation(f"/etc/systemd/system/{SERVICE}.service", unit)
     return [
         _build_enrolment_step(token, needs_docker=kind == JobKind.COMPOSE, is_reinstall=is_reinstall),
         InstallStep(
@@ -66,8 +68,7 @@ def list_steps(token: str, kind: JobKind | None, *, is_reinstall: bool) -> list[
         ),
         InstallStep(
             "Start the service",
-            f"{_format_file_creation(f'/etc/systemd/system/{SERVICE}.service', unit)}\n"
-            f"sudo systemctl enable --now {SERVICE}",
+            f"{create_unit_command}\nsudo systemctl enable --now {SERVICE}",
             "Set ReadWritePaths to the directories that jobs change. If a job uses sudo, follow the unit's comment.",
         ),
     ]
@@ -75,13 +76,15 @@ def list_steps(token: str, kind: JobKind | None, *, is_reinstall: bool) -> list[
 
 def _build_enrolment_step(token: str, *, needs_docker: bool, is_reinstall: bool) -> InstallStep:
     portal_url = (settings.BASE_URL + with_base_path("/")).rstrip("/")
-    commands = [
-        *([f"sudo systemctl stop {SERVICE}"] if is_reinstall else []),
-        f"sudo curl -fsS -o {EXECUTABLE} {shlex.quote(settings.BASE_URL + reverse('runner_zipapp'))}",
-        f"sudo useradd --system --create-home --home-dir {STATE_DIRECTORY} {USER}",
-        *([f"sudo usermod --append --groups docker {USER}"] if needs_docker else []),
-        f"echo {token} | sudo -u {USER} python3 {EXECUTABLE} enrol --url {shlex.quote(portal_url)}",
-    ]
+    download_url = settings.BASE_URL + reverse("runner_zipapp")
+    commands = []
+    if is_reinstall:
+        commands.append(f"sudo systemctl stop {SERVICE}")
+    commands.append(f"sudo curl -fsS -o {EXECUTABLE} {shlex.quote(download_url)}")
+    commands.append(f"sudo useradd --system --create-home --home-dir {STATE_DIRECTORY} {USER}")
+    if needs_docker:
+        commands.append(f"sudo usermod --append --groups docker {USER}")
+    commands.append(f"echo {token} | sudo -u {USER} python3 {EXECUTABLE} enrol --url {shlex.quote(portal_url)}")
     note = "Only Compose projects need the docker group, which is equivalent to root." if needs_docker else ""
     return InstallStep("Download and enrol", "\n".join(commands), note)
 

@@ -10,6 +10,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -47,7 +48,7 @@ class JobRow(NamedTuple):
 
 @contextmanager
 def borrow_connection() -> Iterator[None]:
-    """Return a database connection that the block opened to the pool. Adapters' helper threads never close theirs."""
+    """Close the database connection on exit if the block opened it, as adapters' helper threads never do so."""
     was_closed = connection.connection is None
     try:
         yield
@@ -60,11 +61,15 @@ class JobWaiter:
     """Waits for one job until `deadline`, a `time.monotonic()` value."""
 
     def __init__(self, job: RunnerJob, attempt: JobAttempt | None, deadline: float) -> None:
-        self.job, self.attempt, self.deadline = job, attempt, deadline
+        self.job = job
+        self.attempt = attempt
+        self.deadline = deadline
         self.rows = RunnerJob.objects.filter(pk=job.pk)
         self.runner_label = f"The runner “{job.runner}”"
-        self.may_have_started = self.stop_requested = False
-        self.output_length, self.partial_line = 0, ""
+        self.may_have_started = False
+        self.stop_requested = False
+        self.output_length = 0
+        self.partial_line = ""
         self.result: JobResult | None = None
 
     def wait(self, changed: threading.Event) -> JobResult:
@@ -78,7 +83,7 @@ class JobWaiter:
                 log_database_error(logger, error, f"Waiting for runner job {self.job.pk}")
                 if not self.may_have_started:
                     return self.result or JobResult(JobStatus.NOT_STARTED, DATABASE_ERROR_MESSAGE)
-                connection.close()
+                connection.close()  # reconnect on the next iteration
                 if time.monotonic() >= self.deadline:
                     return self.result or JobResult(JobStatus.SILENT, DATABASE_ERROR_MESSAGE)
             if self.result is None:
@@ -86,7 +91,9 @@ class JobWaiter:
         return self.result
 
     def _advance(self) -> None:
-        annotated = self.rows.annotate(now=clock_timestamp(), new_output=Substr("output", self.output_length + 1))
+        """Reload the job, relay its new output and act on its state. Sets `result` once the job is over."""
+        unread_output = Substr("output", self.output_length + 1)  # SQL positions start at 1
+        annotated = self.rows.annotate(now=clock_timestamp(), new_output=unread_output)
         values = annotated.values_list(*JobRow._fields).first()
         if values is None:
             status = JobStatus.SILENT if self.may_have_started else JobStatus.NOT_STARTED
@@ -104,6 +111,7 @@ class JobWaiter:
             self._decide_start(row)
 
     def _expire_read(self, row: JobRow) -> None:
+        """Give up on a read-only job if the runner has not fetched or answered it in time."""
         queued_at = self.job.expires_at - jobs.JOB_LIFETIME  # by the database's clock, unlike `created_at`
         is_ignored = row.delivered_at is None and row.now - queued_at > READ_PICKUP_TIMEOUT
         if is_ignored or time.monotonic() >= self.deadline:
@@ -114,6 +122,7 @@ class JobWaiter:
             self.rows.delete()
 
     def _decide_start(self, row: JobRow) -> None:
+        """Permit a claimed job to start, or withdraw a job that was stopped, has expired or is no longer permitted."""
         assert self.attempt
         if stop_reason := self.attempt.progress.get_stop_reason():
             jobs.withdraw(self.rows, stop_reason)
@@ -127,9 +136,12 @@ class JobWaiter:
                 jobs.withdraw(self.rows, NOT_PERMITTED_MESSAGE)
 
     def _supervise(self, row: JobRow) -> None:
+        """Ask a running job to stop when needed, and stop waiting for it if it is unresponsive or overdue."""
         assert self.attempt
         is_overdue = time.monotonic() >= self.deadline
-        stop_reason = self.attempt.progress.get_stop_reason() or ("The time limit has passed." if is_overdue else "")
+        stop_reason = self.attempt.progress.get_stop_reason()
+        if not stop_reason and is_overdue:
+            stop_reason = "The time limit has passed."
         if stop_reason and not self.stop_requested:
             self.rows.update(stop_reason=stop_reason)
             self.stop_requested = True
@@ -139,16 +151,20 @@ class JobWaiter:
             jobs.mark_silent(self.rows, f"{self.runner_label} sent no result within the time limit.")
 
     def _report_output(self, text: str) -> None:
+        """Report the latest complete lines, and keep an unfinished last line for the next call."""
         self.output_length += len(text)
-        *lines, self.partial_line = (self.partial_line + text).replace("\r", "\n").split("\n")
+        pending_text = self.partial_line + text
+        lines = pending_text.replace("\r", "\n").split("\n")
+        self.partial_line = lines.pop()
         for line in lines[-MAX_REPORTED_LINES:]:
             if self.attempt and line.strip():
                 self.attempt.progress.report(sanitise_text(line))
 
     def _collect(self, row: JobRow) -> None:
-        self.result = JobResult(**{**row.result, "status": JobStatus(row.result["status"])})
+        """Take the job's result, then delete a transient job or mark any other as collected."""
+        self.result = _parse_result(row)
         if row.state == JobState.SILENT:
-            return
+            return  # the job stays open, because a late result may still arrive
         if row.encrypted_response:
             self.result = self._decrypt_response(row)
         if self.job.read_only or self.job.kind == JobKind.HTTP:
@@ -161,4 +177,10 @@ class JobWaiter:
             data = encryption.decrypt(row.encrypted_response, jobs.get_encryption_context(self.job))
         except encryption.DecryptionError:
             return JobResult(JobStatus.SILENT, "The runner's response cannot be decrypted with ENCRYPTION_KEYS.")
-        return JobResult(**{**row.result, "status": JobStatus(row.result["status"]), "data": data})
+        return replace(_parse_result(row), data=data)
+
+
+def _parse_result(row: JobRow) -> JobResult:
+    fields = dict(row.result)
+    fields["status"] = JobStatus(fields["status"])
+    return JobResult(**fields)

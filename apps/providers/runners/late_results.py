@@ -30,11 +30,10 @@ SUMMARIES = {
 def get_abandoned_jobs() -> QuerySet[RunnerJob]:
     """Return the jobs that a live worker would have dealt with by now."""
     overdue = Now() - COLLECTION_TIMEOUT
-    is_abandoned_change = Q(read_only=False) & (
-        Q(state__in=jobs.UNSTARTED_STATES, expires_at__lt=overdue)
-        | Q(state=JobState.STARTED, last_contact_at__lt=overdue - jobs.SILENCE_TIMEOUT)
-        | Q(state=JobState.FINISHED, finished_at__lt=overdue)
-    )
+    never_started = Q(state__in=jobs.UNSTARTED_STATES, expires_at__lt=overdue)
+    stopped_responding = Q(state=JobState.STARTED, last_contact_at__lt=overdue - jobs.SILENCE_TIMEOUT)
+    has_unread_result = Q(state=JobState.FINISHED, finished_at__lt=overdue)
+    is_abandoned_change = Q(read_only=False) & (never_started | stopped_responding | has_unread_result)
     is_abandoned_read = Q(read_only=True, expires_at__lt=Now() - MAX_READ_AGE)
     return RunnerJob.objects.filter(is_abandoned_change | is_abandoned_read, collected_at=None)
 
@@ -45,12 +44,14 @@ def close_abandoned_jobs() -> int:
 
 
 def _close_abandoned_job(job_id: UUID) -> int:
+    """Close the job and return the number of rows closed. Each step only matches jobs in its own state."""
     abandoned = get_abandoned_jobs().filter(pk=job_id)
     closed_count, _ = abandoned.filter(read_only=True).delete()
     closed_count += jobs.withdraw(abandoned, "No worker permitted the job to start in time.")
     closed_count += jobs.mark_silent(abandoned, "The runner stopped responding after the job had started.")
     with transaction.atomic():
-        if job := abandoned.filter(state=JobState.FINISHED).select_for_update(no_key=True, skip_locked=True).first():
+        job = abandoned.filter(state=JobState.FINISHED).select_for_update(no_key=True, skip_locked=True).first()
+        if job:
             record_late_result(job)
             closed_count += 1
     return closed_count

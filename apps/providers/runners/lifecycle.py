@@ -87,15 +87,23 @@ def enrol(enrolment_token: str, *, hostname: str, version: str) -> Enrolment:
     candidates = Runner.objects.filter(enrolment_token_hash=hash_token(enrolment_token), enrolment_expires_at__gt=Now())
     if candidate := candidates.first():
         allowlist.lock_runner(candidate)
-    runner = candidates.first()  # another request may have used the token in the meantime
+    runner = candidates.first()  # read it again under the lock, as another request may have used the token
     if runner is None:
         raise InvalidTokenError("The enrolment token is unknown, used or expired. Issue a new one in the portal.")
-    token, signing_key = RUNNER_TOKEN_PREFIX + secrets.token_urlsafe(32), secrets.token_bytes(32)
+
+    token = RUNNER_TOKEN_PREFIX + secrets.token_urlsafe(32)
+    signing_key = secrets.token_bytes(32)
     runner.encrypted_signing_key = encryption.encrypt(signing_key.hex(), jobs.get_encryption_context(runner))
-    runner.token_hash, runner.enrolment_token_hash, runner.enrolment_expires_at = hash_token(token), None, None
-    runner.hostname, runner.version, runner.inventory = hostname, version, {}
-    runner.enrolled_at, runner.last_seen_at = database_now(), None
+    runner.token_hash = hash_token(token)
+    runner.enrolment_token_hash = None
+    runner.enrolment_expires_at = None
+    runner.hostname = hostname
+    runner.version = version
+    runner.inventory = {}
+    runner.enrolled_at = database_now()
+    runner.last_seen_at = None
     runner.save()
+
     jobs.disconnect(runner, f"The runner “{runner}” was enrolled again.")
     connection_lifecycle.mark_runner_replaced(runner, by=runner.token_issued_by or SYSTEM)
     record_event(events.RUNNER_ENROLLED, runner, by=SYSTEM, name=runner.name, hostname=hostname)
@@ -123,11 +131,12 @@ def update_runner(
 
 def apply_approved_environments(by: Person, arguments: Mapping[str, Any]) -> None:
     """Add environments to a runner after a second person has approved them."""
-    runner = _lock_for_change(Runner.objects.get(pk=arguments["runner"], organisation_id=by.organisation_id), by)
+    runner = Runner.objects.get(pk=arguments["runner"], organisation_id=by.organisation_id)
+    runner = _lock_for_change(runner, by)
     previous = copy(runner)
     if "environment_ids" in arguments:
         environment_ids = [UUID(text) for text in arguments["environment_ids"]]
-    else:  # requested before the upgrade
+    else:  # requests made by older versions store only the added patterns
         matches = resolve_patterns(arguments["added"], list_environments(runner.organisation))
         environment_ids = [environment.id for environment in matches]
     allowlist.widen(runner, arguments["added"], environment_ids)
@@ -141,8 +150,11 @@ def revoke_runner(runner: Runner, *, by: Actor) -> Runner:
     Raises ForbiddenError, or ApplicationError if it is already revoked.
     """
     runner = _lock_for_change(runner, by)
-    runner.revoked_at, runner.encrypted_signing_key = database_now(), ""
-    runner.token_hash = runner.enrolment_token_hash = runner.enrolment_expires_at = None
+    runner.revoked_at = database_now()
+    runner.encrypted_signing_key = ""
+    runner.token_hash = None
+    runner.enrolment_token_hash = None
+    runner.enrolment_expires_at = None
     runner.save()
     jobs.disconnect(runner, f"The runner “{runner}” was revoked.")
     record_event(events.RUNNER_REVOKED, runner, by=by, name=runner.name)
@@ -170,16 +182,20 @@ def _clean_name(name: str) -> str:
 
 def _issue_enrolment_token(runner: Runner, by: Actor) -> str:
     token = ENROLMENT_TOKEN_PREFIX + secrets.token_urlsafe(32)
-    runner.enrolment_token_hash, runner.token_issued_by_id = hash_token(token), by.pk
+    runner.enrolment_token_hash = hash_token(token)
+    runner.token_issued_by_id = by.pk
     runner.enrolment_expires_at = database_now() + ENROLMENT_TOKEN_LIFETIME
     _save(runner)
     return token
 
 
 def _save_changes(runner: Runner, previous: Runner, by: Actor) -> None:
-    changes = [f"renamed from “{previous}”"] if runner.name != previous.name else []
+    changes = []
+    if runner.name != previous.name:
+        changes.append(f"renamed from “{previous}”")
     if runner.environments != previous.environments:
-        changes.append(f"environments set to {', '.join(runner.environments) or 'none'}")
+        patterns = ", ".join(runner.environments) or "none"
+        changes.append(f"environments set to {patterns}")
     _save(runner)
     if changes:
         record_event(events.RUNNER_CHANGED, runner, by=by, name=runner.name, changes=" and ".join(changes))

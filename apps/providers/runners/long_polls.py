@@ -31,7 +31,9 @@ _closing = threading.Event()
 
 def respond_when_ready(row_id: UUID, get_body: BodySource, *, wait_seconds: float) -> HttpResponseBase:
     """Respond as soon as `get_body` returns a body. It is called again whenever the row may have changed."""
-    if (body := get_body(wait_seconds <= 0)) is not None:
+    is_final = wait_seconds <= 0
+    body = get_body(is_final)
+    if body is not None:
         return JsonResponse(body, headers={"Cache-Control": "no-store"})
     return build_unbuffered_response(_stream_body(row_id, get_body, wait_seconds), "application/json")
 
@@ -43,9 +45,17 @@ def end_long_polls() -> None:
 
 
 async def _stream_body(row_id: UUID, get_body: BodySource, wait_seconds: float) -> AsyncIterator[str]:
-    loop, changed, deadline = asyncio.get_running_loop(), asyncio.Event(), time.monotonic() + wait_seconds
+    """Wait until `get_body` returns a body or the time is up, then yield the body as JSON."""
+    loop = asyncio.get_running_loop()
+    changed = asyncio.Event()
+    deadline = time.monotonic() + wait_seconds
+
+    def notify_from_listener_thread() -> None:
+        if not loop.is_closed():
+            loop.call_soon_threadsafe(changed.set)
+
     body = None
-    with listener.subscribe(row_id, lambda: loop.is_closed() or loop.call_soon_threadsafe(changed.set)):
+    with listener.subscribe(row_id, notify_from_listener_thread):
         while True:
             changed.clear()
             remaining_seconds = deadline - time.monotonic()

@@ -15,6 +15,7 @@ from rollback_portal.sdk.runners import PROTOCOL_VERSION, JobKind, JobStatus
 MAX_JSON_DEPTH = 20
 MAX_WAIT_SECONDS = 20.0
 MAX_MESSAGE_LENGTH = 2_000
+MAX_FIELD_PATH_LENGTH = 200
 UNSTORABLE_CHARACTERS = re.compile("[\x00\ud800-\udfff]")
 
 
@@ -99,13 +100,15 @@ def parse(message_class: type[Message], body: bytes) -> Message:
         return message_class.model_validate(values)
     except ValidationError as error:
         first_error = error.errors(include_input=False)[0]
-        field = ".".join(map(str, first_error["loc"]))[:200] or "body"
+        field_path = ".".join(map(str, first_error["loc"]))
+        field = field_path[:MAX_FIELD_PATH_LENGTH] or "body"
         raise InvalidInputError(f"Invalid “{field}”: {first_error['msg']}.", field=field) from None
 
 
 def _make_storable(node: object, depth: int) -> Any:
-    """Replace each character that Postgres cannot store with one that it can, so that offsets stay valid."""
-    if depth > MAX_JSON_DEPTH or (isinstance(node, float) and not math.isfinite(node)):
+    """Replace each character that Postgres cannot store, one for one so that output offsets stay valid."""
+    is_non_finite = isinstance(node, float) and not math.isfinite(node)
+    if depth > MAX_JSON_DEPTH or is_non_finite:
         raise ValueError("The value cannot be stored.")
     if isinstance(node, dict):
         return {_make_storable(name, depth): _make_storable(child, depth + 1) for name, child in node.items()}

@@ -45,8 +45,10 @@ def get_reportable() -> QuerySet[Runner]:
 
 def track_outages() -> int:
     """Close the outages of reconnected runners and open new ones. Return how many changed."""
-    closed_count = sum(process_each(get_reconnected().values_list("pk", flat=True), _close_outage))
-    return closed_count + get_unnoticed().update(outage_noticed_at=Now())
+    reconnected_ids = get_reconnected().values_list("pk", flat=True)
+    closed_count = sum(process_each(reconnected_ids, _close_outage))
+    opened_count = get_unnoticed().update(outage_noticed_at=Now())
+    return closed_count + opened_count
 
 
 @transaction.atomic

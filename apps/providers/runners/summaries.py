@@ -77,7 +77,9 @@ class JobSummary:
     @property
     def result(self) -> Mapping[str, Any]:
         """The result, or nothing while the job is open."""
-        return {} if self.is_open else self.job.result or {}
+        if self.is_open:
+            return {}
+        return self.job.result or {}
 
     @property
     def mark(self) -> str:
@@ -105,12 +107,16 @@ class JobSummary:
 
     def list_output_lines(self) -> list[str]:
         """Return the streamed output, followed by the end of the result's output if that was not streamed."""
-        streamed, stored = _split_lines(self.job.output), _split_lines(str(self.result.get("output") or ""))
-        if not streamed or not stored:
-            return streamed or stored
-        if streamed[-1].endswith(stored[-1]):
-            return streamed
-        return [*streamed, "[End of the output, from the job's result]", *stored[-MAX_RESULT_TAIL_LINES:]]
+        streamed_lines = _split_lines(self.job.output)
+        result_lines = _split_lines(str(self.result.get("output") or ""))
+        if not streamed_lines:
+            return result_lines
+        if not result_lines:
+            return streamed_lines
+        is_fully_streamed = streamed_lines[-1].endswith(result_lines[-1])
+        if is_fully_streamed:
+            return streamed_lines
+        return [*streamed_lines, "[End of the output, from the job's result]", *result_lines[-MAX_RESULT_TAIL_LINES:]]
 
     def _classify(self) -> JobMark:
         if self.is_unresolved:
@@ -118,7 +124,8 @@ class JobSummary:
         if self.is_open:
             is_started = self.job.state == JobState.STARTED
             return JobMark("running", "Running") if is_started else JobMark("pending", "Waiting to start")
-        status, exit_code = self.result.get("status", ""), self.result.get("exit_code")
+        status = self.result.get("status", "")
+        exit_code = self.result.get("exit_code")
         if status != JobStatus.FINISHED or exit_code is None:
             return RESULT_MARKS.get(status, JobMark("unknown", "Ended without an exit code"))
         return JobMark("failed" if exit_code else "succeeded", f"Exited with code {exit_code}")
@@ -137,11 +144,13 @@ def list_recent_jobs(runner: Runner, now: datetime) -> list[JobSummary]:
 
 def list_targets(runner: Runner) -> list[TargetSummary]:
     """Return the targets that the runner last reported."""
-    return [
-        TargetSummary(kind, label, name, str(target.get("title") or ""), _list_allowed(target))
-        for kind, label in KIND_LABELS.items()
-        for name, target in sorted(runner.inventory.get(kind, {}).items())
-    ]
+    summaries = []
+    for kind, label in KIND_LABELS.items():
+        targets = runner.inventory.get(kind, {})
+        for name, target in sorted(targets.items()):
+            title = str(target.get("title") or "")
+            summaries.append(TargetSummary(kind, label, name, title, _list_allowed(target)))
+    return summaries
 
 
 def _list_allowed(target: Mapping[str, object]) -> list[str]:
@@ -152,4 +161,10 @@ def _list_allowed(target: Mapping[str, object]) -> list[str]:
 def _split_lines(output: str) -> list[str]:
     """Split terminal output into lines, without colour codes and with only the last state of a progress bar."""
     text = ANSI_SEQUENCE.sub("", output).rstrip()
-    return [line.rstrip("\r").rpartition("\r")[2] for line in text.split("\n")] if text else []
+    if not text:
+        return []
+    lines = []
+    for line in text.split("\n"):
+        _overwritten, _, visible_text = line.rstrip("\r").rpartition("\r")
+        lines.append(visible_text)
+    return lines

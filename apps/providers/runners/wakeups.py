@@ -54,20 +54,22 @@ class Listener:
     def wake(self, key: str | None = None) -> None:
         """Call the subscribers of one row, or all of them."""
         with self._lock:
-            for subscribed_key in self._callbacks if key is None else [key]:
+            keys = list(self._callbacks) if key is None else [key]
+            for subscribed_key in keys:
                 for callback in self._callbacks.get(subscribed_key, ()):
                     callback()
 
     def _run(self) -> None:
-        while True:
+        """Listen until no subscribers are left, reconnecting after errors."""
+        is_stopped = False
+        while not is_stopped:
             try:
                 self._listen()
+                is_stopped = True
             except (psycopg.Error, OSError) as error:
                 log_database_error(logger, error, "Listening for runner jobs")
                 time.sleep(RECONNECT_SECONDS)
-                if not self._stop_if_idle():
-                    continue
-            return
+                is_stopped = self._stop_if_idle()
 
     def _listen(self) -> None:
         with psycopg.connect(
@@ -82,12 +84,13 @@ class Listener:
             while not self._stop_if_idle():
                 for notification in listen_connection.notifies(timeout=KEEPALIVE_SECONDS):
                     self.wake(notification.payload)
-                listen_connection.execute("SELECT 1")
+                listen_connection.execute("SELECT 1")  # raises if the connection has died
 
     def _stop_if_idle(self) -> bool:
-        """Give up the thread if nothing has subscribed since the last call."""
+        """Give up the thread and return True if there has been no subscriber since the last call."""
         with self._lock:
-            is_idle, self._was_used = not (self._callbacks or self._was_used), False
+            is_idle = not self._callbacks and not self._was_used
+            self._was_used = False
             if is_idle:
                 self._thread = None
             return is_idle

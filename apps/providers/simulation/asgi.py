@@ -44,8 +44,9 @@ class SimulatorApp:
         if body is None:
             return
         request = _build_request(scope, body)
-        slug = self.ports.get((scope.get("server") or ("", 0))[1], "")
-        if not slug:
+        _host, port = scope.get("server") or ("", 0)
+        slug = self.ports.get(port, "")
+        if not slug:  # on the shared port, the first path segment names the simulator
             prefix, _, remainder = request.path.lstrip("/").partition("/")
             request.path = f"/{remainder}"
             request.base_url += f"/{prefix}"
@@ -59,7 +60,9 @@ class SimulatorApp:
     def handle_direct_request(self, slug: str, request: Request) -> Response:
         """Handle and journal a provider request that arrived on a dedicated connection, outside ASGI."""
         simulator = self.world.simulators[slug]
-        journal_id = self._journal_request(slug, request, None) if self._is_mutating(simulator, request) else None
+        journal_id = None
+        if self._is_mutating(simulator, request):
+            journal_id = self._journal_request(slug, request, fault=None)
         response = self._execute_and_commit(simulator, request, journal_id)
         if journal_id is not None:
             self.world.storage.record_response(journal_id, response.status, "answered")
@@ -85,6 +88,7 @@ class SimulatorApp:
         receive: wire.Receive,
         send: wire.Send,
     ) -> Ending:
+        """Run the request and send its response, injecting the fault before, instead of or after the handler."""
         kind = fault.kind if fault else ""
         if fault and kind == "hang_before":
             await wire.hang(receive, fault.seconds)
@@ -93,11 +97,14 @@ class SimulatorApp:
         if kind in ("hang_before", "reset_before"):
             wire.reset_connection(send)
             return Ending(None, kind)
+
         if fault and kind in ("status", "redirect"):
             response = self._build_fault_response(simulator, request, fault)
         else:
             response = self._execute_and_commit(simulator, request, journal_id)
-            await asyncio.sleep((self.world.settings(simulator.slug)["latency_ms"] + response.delay_ms) / 1000)
+            latency_ms = self.world.settings(simulator.slug)["latency_ms"] + response.delay_ms
+            await asyncio.sleep(latency_ms / 1000)
+
         if fault and kind in AFTER_EFFECT_KINDS:
             return await self._fail_after_effect(simulator, request, fault, receive, send)
         if fault and kind in CORRUPT_RESPONSE_KINDS:
@@ -109,13 +116,14 @@ class SimulatorApp:
     async def _fail_after_effect(
         self, simulator: Simulator, request: Request, fault: Fault, receive: wire.Receive, send: wire.Send
     ) -> Ending:
+        """Fail a request that has already taken effect, with an error status or by dropping the connection."""
+        if fault.kind == "status_after":
+            await wire.send_response(send, self._build_fault_response(simulator, request, fault))
+            return Ending(fault.status, fault.kind)
         if fault.kind == "hang_after":
             await wire.hang(receive, fault.seconds)
-        if fault.kind != "status_after":
-            wire.reset_connection(send)
-            return Ending(None, fault.kind)
-        await wire.send_response(send, self._build_fault_response(simulator, request, fault))
-        return Ending(fault.status, fault.kind)
+        wire.reset_connection(send)
+        return Ending(None, fault.kind)
 
     def _build_fault_response(self, simulator: Simulator, request: Request, fault: Fault) -> Response:
         """Build the response that a fault rule substitutes, by default in the provider's error format."""
@@ -129,18 +137,21 @@ class SimulatorApp:
     def _execute_and_commit(self, simulator: Simulator, request: Request, journal_id: int | None) -> Response:
         """Run the handler and commit its effects before returning the response. Reads may get stale state."""
         slug = simulator.slug
-        requires_attempt_id = journal_id is not None and self.world.settings(slug)["require_attempt_id"]
+        is_write = journal_id is not None  # only writes are journalled
+        requires_attempt_id = is_write and self.world.settings(slug)["require_attempt_id"]
         if requires_attempt_id and not request.headers.get("x-attempt-id"):
             return simulator.error_response(
                 ErrorDetails(428, "This simulator requires the X-Attempt-Id header on write requests.")
             )
-        stale_state = self.faults.get_stale_state(slug, request) if journal_id is None else None
+
+        stale_state = None if is_write else self.faults.get_stale_state(slug, request)
         if stale_state is not None:
             with self.world.use_stale_state(slug, stale_state):
                 return self._call_handler(simulator, request)
-        previous_state = (
-            self.world.copy_state(slug) if journal_id is not None and self.faults.needs_stale_state(slug) else None
-        )
+
+        previous_state = None
+        if is_write and self.faults.needs_stale_state(slug):  # a fault will serve this state to later reads
+            previous_state = self.world.copy_state(slug)
         response = self._call_handler(simulator, request)
         if request.effects:
             self.world.save(slug, journal_id=journal_id, effects=request.effects)
@@ -154,7 +165,8 @@ class SimulatorApp:
         An unexpected exception is logged, and the state is reloaded to discard its partial changes.
         """
         try:
-            response = simulator.authorize(self.world, request) or self._dispatch(simulator, request)
+            denial = simulator.authorize(self.world, request)
+            response = denial or self._dispatch(simulator, request)
         except HttpError as rejection:
             response = rejection.response
         except MalformedRequestError as error:
@@ -175,10 +187,9 @@ class SimulatorApp:
         if route_match:
             route, path_params = route_match
             return route.handler(self.world, request, **path_params)
-        path_exists = simulator.routes.has_path(request.path)
-        return simulator.error_response(
-            ErrorDetails(405, "Method not allowed") if path_exists else ErrorDetails(404, "Not Found")
-        )
+        if simulator.routes.has_path(request.path):
+            return simulator.error_response(ErrorDetails(405, "Method not allowed"))
+        return simulator.error_response(ErrorDetails(404, "Not Found"))
 
     def _is_mutating(self, simulator: Simulator, request: Request) -> bool:
         if simulator.mutates is not None:
@@ -219,12 +230,12 @@ class SimulatorApp:
 
 def _build_request(scope: dict[str, Any], body: bytes) -> Request:
     headers = {name.decode("latin-1").lower(): value.decode("latin-1") for name, value in scope["headers"]}
-    host = headers.get("host") or ":".join(str(part) for part in scope.get("server") or ("127.0.0.1", 0))
+    server_host, server_port = scope.get("server") or ("127.0.0.1", 0)
+    host = headers.get("host") or f"{server_host}:{server_port}"
     query = parse_qs(scope["query_string"].decode("latin-1"), keep_blank_values=True)
     raw_path = scope.get("raw_path") or scope["path"].encode()
-    return Request(
-        scope["method"], raw_path.decode("latin-1").partition("?")[0], query, headers, body, f"http://{host}"
-    )
+    path, _, _ = raw_path.decode("latin-1").partition("?")
+    return Request(scope["method"], path, query, headers, body, f"http://{host}")
 
 
 def _redact_headers(request: Request) -> dict[str, str]:
