@@ -26,6 +26,7 @@ DraftRecords = dict[str, dict[str, str]]
 DEFAULT_DOCUMENT_NAME = "Untitled document"
 UNTITLED_NAMES = (DEFAULT_DOCUMENT_NAME, "A document")  # earlier versions stored the latter
 MIN_SHARED_LINE_RATIO = 0.5  # below this, two documents with the same name are unrelated
+MAX_BASE_SLUG_LENGTH = 56  # leaves room for a numeric suffix
 
 
 @dataclass(frozen=True)
@@ -51,16 +52,16 @@ def list_drafts(document: Document) -> Sequence[Revision]:
 
 
 def find_detached(document: Document, revisions: Collection[Revision]) -> set[Revision]:
-    """Return the revisions that choices no longer change, because they were edited, sent for review or published."""
+    """Return the revisions that an import must not overwrite: those edited, sent for review or published since."""
     records = {record["slug"]: record for record in document.import_report.get("drafts", {}).values()}
-    in_review = {open_review.revision.pk for open_review in review.list_open_reviews([r.playbook for r in revisions])}
-    return {
-        revision
-        for revision in revisions
-        if revision.state != "draft"
-        or _is_edited(revision, records.get(revision.playbook.slug, {}))
-        or revision.pk in in_review
-    }
+    playbooks = [revision.playbook for revision in revisions]
+    ids_in_review = {open_review.revision.pk for open_review in review.list_open_reviews(playbooks)}
+    detached = set()
+    for revision in revisions:
+        record = records.get(revision.playbook.slug, {})
+        if revision.state != "draft" or _is_edited(revision, record) or revision.pk in ids_in_review:
+            detached.add(revision)
+    return detached
 
 
 def find_deleted_keys(document: Document) -> set[int]:
@@ -72,57 +73,75 @@ def find_deleted_keys(document: Document) -> set[int]:
 def list_stored_drafts(document: Document, outline: Outline | None) -> list[StoredDraft]:
     """Return the remaining revisions of a document, each with the part of the outline that describes it."""
     revisions = list_drafts(document)
-    detached, keys = find_detached(document, revisions), get_draft_keys(document)
-    current: dict[int | None, Draft] = {
-        draft.key: draft for draft in (outline.drafts if outline else ()) if _is_up_to_date(document, draft)
-    }
+    detached = find_detached(document, revisions)  # edited, in review or published since the import
+    keys_by_slug = get_draft_keys(document)
+    drafts_by_key: dict[int | None, Draft] = {}
+    if outline:
+        drafts_by_key = {draft.key: draft for draft in outline.drafts if _is_up_to_date(document, draft)}
+
     stored_drafts = []
     for revision in revisions:
-        key, is_detached = keys.get(revision.playbook.slug), revision in detached
-        stored_drafts.append(StoredDraft(revision, key, None if is_detached else current.get(key), is_detached))
+        key = keys_by_slug.get(revision.playbook.slug)
+        is_detached = revision in detached
+        current_draft = None if is_detached else drafts_by_key.get(key)
+        stored_drafts.append(StoredDraft(revision, key, current_draft, is_detached))
     return stored_drafts
 
 
 def sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> DraftRecords:
-    """Create, update or discard the draft of each procedure, and return the new records.
+    """Create, update or discard the draft of each imported procedure, and return a record of each by draft key.
 
-    A detached draft is never overwritten. Raises `ApplicationError` if the choices would change nothing else.
+    A draft that was edited, sent for review or published is detached, and is never overwritten. Raises
+    `ApplicationError` if only detached drafts would change.
     """
     playbooks = Playbook.objects.filter(pk__in=document.revisions.values("playbook_id")).order_by("pk")
-    list(playbooks.select_for_update(no_key=True))  # a draft must not be edited between its check and its removal
+    list(playbooks.select_for_update(no_key=True))  # locks them, so that no draft is edited after it was checked
     revisions = {revision.playbook.slug: revision for revision in list_drafts(document)}
     detached = find_detached(document, revisions.values())
-    digests = {draft.key: _digest_steps(draft) for draft in imported.outline.drafts} if imported.outline else {}
+
+    # Keep or discard the existing drafts.
     records: dict[int, dict[str, str]] = {}
-    blocked, has_changed = [], False
+    blocked = []  # detached drafts that this import would have changed
+    has_changed = False
     for key, record in _match_records(document, imported).items():
-        revision, definition = revisions.get(record["slug"]), imported.definitions.get(key)
+        revision = revisions.get(record["slug"])
+        definition = imported.definitions.get(key)
+        if revision is None:
+            continue
         if revision in detached:
+            # "hash" is what the import stored. "latest" is what it would have stored last time.
             latest_hash = content_hash(replace(definition, slug=record["slug"])) if definition else ""
             records[key] = record | {"latest": latest_hash}
             if latest_hash not in (record["hash"], record.get("latest")):
                 blocked.append(revision)
-        elif revision and definition and record.get("name", definition.name) == definition.name:
+        elif definition and record.get("name", definition.name) == definition.name:
             records[key] = record
-        elif revision:  # a renamed draft is created again, so that its slug matches its name
+        else:  # removed or renamed; a renamed draft is created again, so that its slug matches its name
             lifecycle.discard(revision, by=by)
             has_changed = True
+
+    # Create or update a draft for each procedure.
+    digests = {draft.key: _digest_steps(draft) for draft in imported.outline.drafts} if imported.outline else {}
     for key, definition in imported.definitions.items():
-        previous = records.get(key)
-        slug = previous["slug"] if previous else definition.slug
-        if previous is None and imported.outline:
-            slug = _get_unique_slug(document, slug, {record["slug"] for record in records.values()})
-        revision = revisions[slug] if previous else None
-        if revision not in detached:
-            revision = _write_draft(document, revision, replace(definition, slug=slug), by=by)
-            records[key] = {
-                "slug": slug,
-                "name": definition.name,
-                "hash": revision.content_hash,
-                "steps": digests.get(key, ""),
-                "text": _digest_text(revision),
-            }
-            has_changed = has_changed or records[key] != previous
+        old_record = records.get(key)
+        slug = old_record["slug"] if old_record else definition.slug
+        if old_record is None and imported.outline:
+            used_slugs = {record["slug"] for record in records.values()}
+            slug = _get_unique_slug(document, slug, used_slugs)
+        old_revision = revisions[slug] if old_record else None
+        if old_revision in detached:
+            continue
+        new_revision = _write_draft(document, old_revision, replace(definition, slug=slug), by=by)
+        records[key] = {
+            "slug": slug,
+            "name": definition.name,
+            "hash": new_revision.content_hash,
+            "steps": digests.get(key, ""),
+            "text": _digest_text(new_revision),
+        }
+        if records[key] != old_record:
+            has_changed = True
+
     if blocked and not has_changed:
         raise ApplicationError(
             f"“{blocked[0].playbook.name}” has changed since the import. Make further changes in the editor. "
@@ -133,13 +152,17 @@ def sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> Dr
 
 
 def _match_records(document: Document, imported: ImportResult) -> dict[int, dict[str, str]]:
-    """Return the stored records by key. If a procedure now starts at another line, its record follows it."""
+    """Return the stored draft records by their procedure's first line, re-keying those whose procedure has moved."""
     records = {int(key): record for key, record in document.import_report.get("drafts", {}).items()}
     for key, definition in imported.definitions.items():
-        for old_key in records.keys() - imported.definitions.keys():
-            record = records[old_key]
-            if key not in records and (definition.slug == record["slug"] or definition.name == record.get("name")):
-                records[key] = records.pop(old_key)
+        if key in records:
+            continue
+        stale_keys = records.keys() - imported.definitions.keys()
+        for stale_key in stale_keys:
+            record = records[stale_key]
+            if definition.slug == record["slug"] or definition.name == record.get("name"):
+                records[key] = records.pop(stale_key)
+                break
     return records
 
 
@@ -159,8 +182,12 @@ def _digest_text(revision: Revision) -> str:
 
 
 def _digest_steps(draft: Draft) -> str:
-    steps = [(step.name, step.markdown, step.accepted_offer and step.accepted_offer.key) for step in draft.steps]
-    # Drafts without such steps keep the digest that earlier versions stored.
+    """Return a hash of the draft's steps, used to detect that the document is now read differently."""
+    steps = []
+    for step in draft.steps:
+        offer_key = step.accepted_offer.key if step.accepted_offer else None
+        steps.append((step.name, step.markdown, offer_key))
+    # These are appended separately, so that drafts without them keep the digest that earlier versions stored.
     adjustments = [step.line for step in draft.steps if step.is_named_restore or step.covered]
     return hashlib.sha256(repr([*steps, *adjustments]).encode()).hexdigest()
 
@@ -182,13 +209,16 @@ def _get_unique_slug(document: Document, base_slug: str, used_slugs: Collection[
     """Return the draft's slug, with a numeric suffix if another procedure uses it."""
     if base_slug == DEFAULT_SLUG:
         base_slug = f"rollback-{timezone.localdate()}"  # the name has no URL-safe letters
-    slug, suffix = base_slug, 2
+    slug = base_slug
+    suffix = 2
     while slug in used_slugs or _is_slug_taken(document, slug):
-        slug, suffix = f"{base_slug[:56]}-{suffix}", suffix + 1
+        slug = f"{base_slug[:MAX_BASE_SLUG_LENGTH]}-{suffix}"
+        suffix += 1
     return slug
 
 
 def _is_slug_taken(document: Document, slug: str) -> bool:
+    """Return True if the slug is reserved or in use, unless by an import of an earlier version of this document."""
     if slug in lifecycle.RESERVED_SLUGS:
         return True
     same_slug = Playbook.objects.filter(organisation=document.organisation, slug=slug)
@@ -202,7 +232,8 @@ def _is_slug_taken(document: Document, slug: str) -> bool:
 
 def _are_same_document(content: bytes, other_content: bytes) -> bool:
     """Return True if at least half of the shorter text's lines also occur in the other text."""
-    lines, other_lines = (
-        {line.strip() for line in text.splitlines() if line.strip()} for text in (content, other_content)
-    )
-    return len(lines & other_lines) >= MIN_SHARED_LINE_RATIO * max(1, min(len(lines), len(other_lines)))
+    lines = {line.strip() for line in content.splitlines() if line.strip()}
+    other_lines = {line.strip() for line in other_content.splitlines() if line.strip()}
+    shorter_count = min(len(lines), len(other_lines))
+    shared_count = len(lines & other_lines)
+    return shared_count > 0 and shared_count >= MIN_SHARED_LINE_RATIO * shorter_count

@@ -85,13 +85,18 @@ def choose(document: Document, *, by: Person, changes: ChoiceChanges) -> Documen
             "This document is a complete playbook, or was imported by an older version. Edit its draft or import it "
             "again. Nothing was changed."
         )
-    choices = _apply_changes(load_choices(document), changes, outline, list_questions(document, outline, by))
+
+    questions = list_questions(document, outline, by)
+    choices = _apply_changes(load_choices(document), changes, outline, questions)
     try:
         imported = import_source(decode_source(bytes(document.original)), choices)
     except UnreadableDocumentError as error:
         raise InvalidInputError(NO_DRAFT_MESSAGE, code="invalid_document", field="document") from error
-    _check_roles(imported.outline or outline, {**_list_answered_roles(outline, changes), **changes.roles})
-    _check_offers(imported.outline or outline, changes)
+
+    new_outline = imported.outline or outline
+    changed_roles = {**_list_answered_roles(outline, changes), **changes.roles}
+    _check_roles(new_outline, changed_roles)
+    _check_offers(new_outline, changes)
     _save(document, choices, imported, by=by)
     return document
 
@@ -112,9 +117,9 @@ def load_choices(document: Document) -> Choices:
 
 
 def get_outline(document: Document) -> Outline | None:
-    """Return the document as read with its choices, or None if it takes no choices.
+    """Return the document's outline with the author's choices applied.
 
-    A complete playbook has no outline, and the first version of the importer did not record which drafts it made.
+    Return None for a document that is already a complete playbook, or whose import predates the "drafts" record.
     """
     if "drafts" not in document.import_report:
         return None
@@ -125,8 +130,17 @@ def list_questions(document: Document, outline: Outline, viewer: Person | None) 
     """Return all questions, starting with the service. Its options are the services that the viewer can see."""
     services = Service.objects.active().visible_to(viewer).order_by("name", "slug") if viewer else ()
     options = {service.slug: service.name for service in services} | {ANY_SERVICE: "Any service"}
-    kind, answer = QuestionKind.SERVICE, document.choices.get("answers", {}).get(QuestionKind.SERVICE)
-    return [ImportQuestion(kind.value, kind, 0, SERVICE_QUESTION, options, ANY_SERVICE, answer), *outline.questions]
+    answers = document.choices.get("answers", {})
+    service_question = ImportQuestion(
+        id=QuestionKind.SERVICE.value,
+        kind=QuestionKind.SERVICE,
+        line=0,
+        text=SERVICE_QUESTION,
+        options=options,
+        default=ANY_SERVICE,
+        answer=answers.get(QuestionKind.SERVICE),
+    )
+    return [service_question, *outline.questions]
 
 
 def list_block_lines(outline: Outline) -> set[int]:
@@ -141,13 +155,20 @@ def count_line_outcomes(document: Document) -> dict[str, int]:
 
 
 def _preselect_service(lines: Collection[str], person: Person) -> dict[str, str]:
-    """Return the answer about the service if there is only one, or if the document's title names exactly one."""
+    """Answer the service question in advance if the title names exactly one service, or if only one exists."""
     services = list(Service.objects.active().filter(organisation_id=person.organisation_id))
     title = next((line for line in lines if line.startswith("# ")), "")
-    named = [service for service in services if re.search(rf"(?i)(?<![\w-]){re.escape(service.name)}(?![\w-])", title)]
-    candidates = named or services
-    is_unambiguous = len(candidates) == 1 and Service.objects.visible_to(person).filter(pk=candidates[0].pk).exists()
-    return {QuestionKind.SERVICE.value: candidates[0].slug} if is_unambiguous else {}
+    named_services = [service for service in services if _contains_word(title, service.name)]
+    candidates = named_services or services
+    if len(candidates) != 1:
+        return {}
+    [candidate] = candidates
+    is_visible = Service.objects.visible_to(person).filter(pk=candidate.pk).exists()
+    return {QuestionKind.SERVICE.value: candidate.slug} if is_visible else {}
+
+
+def _contains_word(text: str, word: str) -> bool:
+    return bool(re.search(rf"(?i)(?<![\w-]){re.escape(word)}(?![\w-])", text))
 
 
 def _apply_changes(
@@ -155,56 +176,81 @@ def _apply_changes(
 ) -> Choices:
     """Validate the changes against the outline that the author saw, and return the resulting choices."""
     sections = {section.line: section for section in outline.root.walk()}
-    roles, discarded = dict(changes.roles), set(changes.discard)
+    roles = dict(changes.roles)  # by section line; None restores the preselected role
+    discarded = set(changes.discard)
+
     questions_by_id = {question.id: question for question in questions}
     for question_id, answer in changes.answers.items():
         question = questions_by_id.get(question_id)
         if question is None or answer not in question.options:
             raise _build_error("This is not an answer to one of the document's questions.", f"answers.{question_id}")
-        if question.kind in SECTION_QUESTIONS and (answer != question.default or question.line in choices.roles):
-            roles |= dict.fromkeys(question.lines, None if answer == question.default else Role(answer))
+        if question.kind in SECTION_QUESTIONS:  # the answer is a role
+            if answer != question.default:
+                roles |= dict.fromkeys(question.lines, Role(answer))
+            elif question.line in choices.roles:
+                roles |= dict.fromkeys(question.lines, None)
         if answer == DISCARD:
             discarded.add(question.line)
         else:
             choices = choices.with_answer(question, answer)
-    block_lines = list_block_lines(outline)
+
+    _validate_corrections(changes.corrections, outline)
     for line, correction in changes.corrections.items():
-        if line not in block_lines:
-            raise _build_error(f"No block starts at line {line}.", "line")
-        if correction not in {*BlockCategory, MANUAL_CHOICE} and not is_offer_key(correction):
-            raise _build_error("Invalid correction for this line.", "wish")
         if line in sections and correction in ROLES_BY_CATEGORY:
             roles[line] = ROLES_BY_CATEGORY[correction]
-    if unknown_lines := sorted(roles.keys() - sections.keys()):
+
+    unknown_lines = sorted(roles.keys() - sections.keys())
+    if unknown_lines:
         raise _build_error(f"No section starts at line {unknown_lines[0]}.", "roles")
-    if {*discarded, *changes.restore} - {draft.key for draft in (*outline.drafts, *outline.discarded_drafts)}:
+    draft_keys = {draft.key for draft in (*outline.drafts, *outline.discarded_drafts)}
+    if any(key not in draft_keys for key in (*discarded, *changes.restore)):
         raise _build_error("The document has no such draft.", "discard" if changes.discard else "restore")
+
     for line, role in sorted(roles.items()):
-        choices = choices.with_role(sections[line].lines, role, keeps_corrections=role is None or role in STEP_ROLES)
+        may_have_steps = role is None or role in STEP_ROLES
+        choices = choices.with_role(sections[line].lines, role, keeps_corrections=may_have_steps)
+
+    # Making a section a procedure again restores its discarded draft.
     procedure_keys = {line for line, role in roles.items() if role in (Role.PROCEDURE, Role.ALTERNATIVE)}
-    return replace(
-        choices,
-        corrections={**choices.corrections, **changes.corrections},
-        discarded=((choices.discarded - procedure_keys) | discarded) - frozenset(changes.restore),
-    )
+    discarded.update(choices.discarded - procedure_keys)
+    discarded.difference_update(changes.restore)
+    return replace(choices, corrections={**choices.corrections, **changes.corrections}, discarded=frozenset(discarded))
+
+
+def _validate_corrections(corrections: Mapping[int, str], outline: Outline) -> None:
+    block_lines = list_block_lines(outline)
+    for line, correction in corrections.items():
+        if line not in block_lines:
+            raise _build_error(f"No block starts at line {line}.", "line")
+        is_valid = correction in {*BlockCategory, MANUAL_CHOICE} or is_offer_key(correction)
+        if not is_valid:
+            raise _build_error("Invalid correction for this line.", field_name="wish")
 
 
 def _list_answered_roles(outline: Outline, changes: ChoiceChanges) -> dict[int, Role]:
-    """Return the roles that the answers give to single sections. A merged answer need not change all of its own."""
-    return {
-        question.line: Role(changes.answers[question.id])
-        for question in outline.questions
-        if question.kind in SECTION_QUESTIONS and question.id in changes.answers and not question.other_lines
-    }
+    """Return the roles that the new answers assign, by section line.
+
+    Questions about several sections are left out, because their answer need not take effect in each of them.
+    """
+    roles = {}
+    for question in outline.questions:
+        is_about_single_section = question.kind in SECTION_QUESTIONS and not question.other_lines
+        if is_about_single_section and question.id in changes.answers:
+            roles[question.line] = Role(changes.answers[question.id])
+    return roles
 
 
 def _check_roles(outline: Outline, roles: Mapping[int, Role | None]) -> None:
     """Reject a role that is meant to add steps but adds none."""
     drafts = (*outline.drafts, *outline.discarded_drafts)
-    step_lines = {part.block.first_line for draft in drafts for step in draft.steps for part in step.blocks}
+    steps = [step for draft in drafts for step in draft.steps]
+    step_lines = {part.block.first_line for step in steps for part in step.blocks}
     for section in outline.root.walk():
         role = roles.get(section.line)
-        if role not in (*STEP_ROLES, Role.GROUP) or not step_lines.isdisjoint(section.lines):
+        if role not in (*STEP_ROLES, Role.GROUP):
+            continue
+        has_steps = any(line in step_lines for line in section.lines)
+        if has_steps:
             continue
         if role is Role.GROUP:
             reason = "A group needs subsections with steps. Make this section a procedure instead."
@@ -217,19 +263,19 @@ def _check_roles(outline: Outline, roles: Mapping[int, Role | None]) -> None:
 
 def _check_offers(outline: Outline, changes: ChoiceChanges) -> None:
     """Reject a newly accepted offer that does not apply to its step, or that is destructive and unconfirmed."""
-    offers = {
-        step.line: step.accepted_offer
-        for draft in (*outline.drafts, *outline.discarded_drafts)
-        for step in draft.steps
-        if step.line in changes.corrections
-    }
+    offers = {}
+    for draft in (*outline.drafts, *outline.discarded_drafts):
+        for step in draft.steps:
+            if step.line in changes.corrections:
+                offers[step.line] = step.accepted_offer
+
     for line, correction in changes.corrections.items():
         offer = offers.get(line)
-        if correction in {*BlockCategory, MANUAL_CHOICE}:
+        if correction in {*BlockCategory, MANUAL_CHOICE}:  # any other correction is the key of an offer
             continue
         if offer is None or offer.key != correction:
             advice = "Keep it manual, or convert it in the editor."
-            raise _build_error(f"This action cannot replace the step at line {line}. {advice}", "wish")
+            raise _build_error(f"This action cannot replace the step at line {line}. {advice}", field_name="wish")
         if offer.destructive and not changes.allows_destructive:
             raise _build_error(
                 f"“{offer.title}” can permanently delete data. Confirm it to automate the step.", "confirm"
@@ -243,25 +289,24 @@ def _build_error(message: str, field_name: str) -> InvalidInputError:
 def _save(document: Document, choices: Choices, imported: ImportResult, *, by: Person) -> None:
     """Rebuild the drafts, and store the choices with the outcome of every line."""
     records = document_drafts.sync_drafts(document, imported, by=by)
-    slugs = {definition.slug: records[str(key)]["slug"] for key, definition in imported.definitions.items()}
+    # A draft may be stored under another slug than the importer proposed.
+    stored_slugs = {definition.slug: records[str(key)]["slug"] for key, definition in imported.definitions.items()}
     document.corrections = {str(line): correction for line, correction in choices.corrections.items()}
     document.choices = {
         "roles": {str(line): role for line, role in choices.roles.items()},
         "answers": dict(choices.answers),
         "discarded": sorted(choices.discarded),
     }
-    questions = list_questions(document, imported.outline, None) if imported.outline else []
+
+    questions = list_questions(document, imported.outline, viewer=None) if imported.outline else []
+    question_reports = []
+    for question in questions:
+        draft_slugs = [records[str(key)]["slug"] for key in question.draft_keys]
+        question_reports.append({"id": question.id, "answer": question.answer, "drafts": draft_slugs})
     document.import_report = {
-        "lines": [asdict(entry) | {"draft": slugs.get(entry.draft, "")} for entry in imported.entries],
+        "lines": [asdict(entry) | {"draft": stored_slugs.get(entry.draft, "")} for entry in imported.entries],
         "left_out": list(imported.omissions),
         "drafts": records,
-        "questions": [
-            {
-                "id": question.id,
-                "answer": question.answer,
-                "drafts": [records[str(key)]["slug"] for key in question.draft_keys],
-            }
-            for question in questions
-        ],
+        "questions": question_reports,
     }
     document.save(update_fields=["import_report", "corrections", "choices"])

@@ -91,7 +91,9 @@ class _BlockReader:
     def iter_blocks(self, nodes: Sequence[SyntaxTreeNode]) -> Iterator[Block]:
         for node in nodes:
             if node.type == "heading":
-                yield Block(BlockKind.HEADING, *_get_line_range(node), node.children[0].content, level=int(node.tag[1]))
+                title = node.children[0].content
+                level = int(node.tag.removeprefix("h"))
+                yield Block(BlockKind.HEADING, *_get_line_range(node), title, level=level)
             elif node.type in ("bullet_list", "ordered_list"):
                 yield from self._iter_list_items(node)
             elif node.type == "table":
@@ -104,16 +106,21 @@ class _BlockReader:
     def _iter_text_blocks(
         self, kind: BlockKind, first_line: int, last_line: int, *, number: int = 0, group: int = 0
     ) -> Iterator[Block]:
+        """Yield the blocks of a paragraph or list item, without trailing blank lines. Line numbers are 1-based."""
         while last_line > first_line and not self.source[last_line - 1].strip():
             last_line -= 1
         if kind is BlockKind.TEXT:  # a bold label is a block of its own, even without a blank line after it
             while first_line < last_line and self._starts_with_label(first_line):
                 yield Block(kind, first_line, first_line, self.source[first_line - 1].strip())
                 first_line += 1
+
         raw = "\n".join(self.source[first_line - 1 : last_line])
-        if kind is BlockKind.ITEM and (marker := LIST_MARKER_RE.match(raw)):
+        marker = LIST_MARKER_RE.match(raw)
+        if kind is BlockKind.ITEM and marker:
+            # Blank out the list marker, so that the item's lines are dedented evenly.
             raw = " " * marker.end() + raw[marker.end() :]
-        text = _fence_commands(textwrap.dedent(BLOCKQUOTE_RE.sub("", raw)).strip("\n").strip())
+        unquoted = BLOCKQUOTE_RE.sub("", raw)
+        text = _fence_commands(textwrap.dedent(unquoted).strip())
         if kind is BlockKind.TEXT and text.startswith("```"):
             yield Block(BlockKind.CODE, first_line, last_line, text, group=first_line)
         elif text:
@@ -121,33 +128,48 @@ class _BlockReader:
 
     def _starts_with_label(self, line_number: int) -> bool:
         """Return True if the line is only a bold label, or if it and the next line both start with one."""
-        line, next_line = (text.strip() for text in self.source[line_number - 1 : line_number + 1])
+        line = self.source[line_number - 1].strip()  # line numbers are 1-based
+        next_line = self.source[line_number].strip()
         label = BOLD_LABEL_RE.match(line)
-        return bool(label and (line[label.end() :] in ("", ":") or BOLD_LABEL_RE.match(next_line)))
+        if label is None:
+            return False
+        is_only_label = line[label.end() :] in ("", ":")
+        return is_only_label or bool(BOLD_LABEL_RE.match(next_line))
 
     def _iter_list_items(self, node: SyntaxTreeNode) -> Iterator[Block]:
         """Yield the items of a list. A numbered list of several items in a bullet is treated as a separate list."""
         group = _get_line_range(node).first
         for item in node.children:
             first_line, last_line = _get_line_range(item)
-            number = max(1, int(item.info)) if node.type == "ordered_list" else 0
-            steps = next((child for child in item.children if child.type == "ordered_list"), None)
-            if number or steps is None or len(steps.children) < 2:
+            if node.type == "ordered_list":
+                number = max(1, int(item.info))  # at least 1, because 0 marks an unnumbered block
                 yield from self._iter_text_blocks(BlockKind.ITEM, first_line, last_line, number=number, group=group)
+                continue
+
+            sublist = next((child for child in item.children if child.type == "ordered_list"), None)
+            if sublist is None or len(sublist.children) < 2:
+                yield from self._iter_text_blocks(BlockKind.ITEM, first_line, last_line, group=group)
             else:
-                steps_line = _get_line_range(steps).first
-                yield from self._iter_text_blocks(BlockKind.ITEM, first_line, steps_line - 1, group=group)
-                yield from self.iter_blocks(item.children[item.children.index(steps) :])
+                sublist_line = _get_line_range(sublist).first
+                sublist_index = item.children.index(sublist)
+                yield from self._iter_text_blocks(BlockKind.ITEM, first_line, sublist_line - 1, group=group)
+                yield from self.iter_blocks(item.children[sublist_index:])
 
     def _iter_table_rows(self, table: SyntaxTreeNode) -> Iterator[Block]:
         group = _get_line_range(table).first
         headers: tuple[str, ...] = ()
-        for row in (row for part in table.children for row in part.children):
+        rows = [row for head_or_body in table.children for row in head_or_body.children]
+        for row in rows:
             cells = tuple(cell.children[0].content.strip() for cell in row.children)
             first_line = _get_line_range(row).first
-            last_line = first_line if headers else first_line + 1  # include the delimiter row
-            text = "\n".join(map(str.strip, self.source[first_line - 1 : last_line]))
-            kind, headers = (BlockKind.ROW, headers) if headers else (BlockKind.HEAD, cells)
+            if headers:
+                kind = BlockKind.ROW
+                last_line = first_line
+            else:  # the first row is the header
+                kind = BlockKind.HEAD
+                headers = cells
+                last_line = first_line + 1  # include the delimiter row
+            text = "\n".join(line.strip() for line in self.source[first_line - 1 : last_line])
             yield Block(kind, first_line, last_line, text, group=group, cells=cells, headers=headers)
 
 
@@ -155,15 +177,23 @@ def _split_code_block(node: SyntaxTreeNode) -> Iterator[Block]:
     """Yield a code block, or one block per step if the steps are numbered or several commented commands roll back."""
     lines = node.content.removesuffix("\n").split("\n")
     first_line, last_line = _get_line_range(node)
-    content_line = first_line + 1 if node.type == "fence" else first_line
-    numbers = {start: number for number, start in enumerate(_find_step_starts(lines), start=1)}
-    starts = list(numbers) or _find_rollback_starts(lines, node.info.strip().lower())
-    for start, stop in pairwise(sorted({0, *starts, len(lines)})):
-        top = content_line + start if start else first_line
-        bottom = content_line + stop - 1 if stop < len(lines) else last_line
-        if text := _format_code_block(node.info.strip().lower(), lines[start:stop], is_step=start in starts):
-            kind = BlockKind.CODE if text.startswith("```") or "\n```" in text else BlockKind.TEXT
-            yield Block(kind, top, bottom, text, number=numbers.get(start, 0), group=first_line)
+    first_content_line = first_line + 1 if node.type == "fence" else first_line
+    language = node.info.strip().lower()
+    numbered_starts = _find_step_starts(lines)
+    step_numbers = {start: number for number, start in enumerate(numbered_starts, start=1)}
+    step_starts = numbered_starts or _find_rollback_starts(lines, language)
+
+    boundaries = sorted({0, *step_starts, len(lines)})
+    for start, stop in pairwise(boundaries):
+        text = _format_code_block(language, lines[start:stop], is_step=start in step_starts)
+        if not text:
+            continue
+        # The first and last parts also span the opening and closing fences.
+        top = first_line if start == 0 else first_content_line + start
+        bottom = last_line if stop == len(lines) else first_content_line + stop - 1
+        has_code = text.startswith("```") or "\n```" in text
+        kind = BlockKind.CODE if has_code else BlockKind.TEXT
+        yield Block(kind, top, bottom, text, number=step_numbers.get(start, 0), group=first_line)
 
 
 def _find_step_starts(lines: Sequence[str]) -> list[int]:
@@ -171,21 +201,31 @@ def _find_step_starts(lines: Sequence[str]) -> list[int]:
     if lines[0].startswith("#!"):  # a script runs as a whole
         return []
     step_comments = [index for index, line in enumerate(lines) if STEP_COMMENT_RE.match(line)]
-    if step_comments and (number := re.search(r"\d+", lines[step_comments[0]])) and int(number[0]) == 1:
-        return step_comments
-    if any(ALTERNATIVE_COMMENT_RE.match(line) for line in lines):
+    if step_comments:
+        first_number = re.search(r"\d+", lines[step_comments[0]])
+        if first_number and int(first_number.group()) == 1:
+            return step_comments
+    if any(ALTERNATIVE_COMMENT_RE.match(line) for line in lines):  # the numbers may list alternatives
         return []
-    nonblank_lines = [line for line in lines if line.strip()]
-    patterns = [NUMBERED_COMMENT_RE]
-    if nonblank_lines and NUMBERED_LINE_RE.match(nonblank_lines[0]):
-        patterns.append(NUMBERED_LINE_RE)
-    for pattern in patterns:
-        number_by_index = {index: int(match[1]) for index, line in enumerate(lines) if (match := pattern.match(line))}
-        numbers = list(number_by_index.values())
-        if len(numbers) > 1 and numbers == list(range(1, len(numbers) + 1)):
-            starts = list(number_by_index)
-            return [] if pattern is NUMBERED_COMMENT_RE and _describes_command(lines, starts) else starts
+
+    if numbered_comments := _find_numbered_lines(lines, NUMBERED_COMMENT_RE):
+        return [] if _describes_command(lines, numbered_comments) else numbered_comments
+    first_nonblank_line = next((line for line in lines if line.strip()), "")
+    if NUMBERED_LINE_RE.match(first_nonblank_line):
+        return _find_numbered_lines(lines, NUMBERED_LINE_RE)
     return []
+
+
+def _find_numbered_lines(lines: Sequence[str], pattern: re.Pattern[str]) -> list[int]:
+    """Return the indexes of the matching lines if there are several and the pattern captures 1, 2, 3 … in order."""
+    indexes: list[int] = []
+    for index, line in enumerate(lines):
+        if match := pattern.match(line):
+            expected_number = len(indexes) + 1
+            if int(match[1]) != expected_number:
+                return []
+            indexes.append(index)
+    return indexes if len(indexes) > 1 else []
 
 
 def _describes_command(lines: Sequence[str], starts: Sequence[int]) -> bool:
@@ -194,25 +234,30 @@ def _describes_command(lines: Sequence[str], starts: Sequence[int]) -> bool:
 
 
 def _find_rollback_starts(lines: Sequence[str], language: str) -> list[int]:
-    """Return the indexes of the comments that title commands, if several of those commands roll back.
+    """Return the indexes of the comments that introduce commands, if several of those commands roll back.
 
-    They may be alternatives, which one step would run one after the other.
+    The block is split there, because the commands may be alternatives that must not all run in one step.
     """
     code = "\n".join(line for line in lines if _is_code(line) or line.startswith("#!"))
-    if COMPOUND_COMMAND_RE.search(code) or any(map(ALTERNATIVE_COMMENT_RE.match, lines)):
+    has_marked_alternatives = any(ALTERNATIVE_COMMENT_RE.match(line) for line in lines)
+    if COMPOUND_COMMAND_RE.search(code) or has_marked_alternatives:
         return []
+
     starts = []
     comment_start = None
     for index, line in enumerate(lines):
-        is_continuation = index > 0 and lines[index - 1].endswith("\\")  # “--wait” is no SQL comment
-        if COMMENT_RE.match(line) and comment_start is None and not is_continuation:
+        # On a continuation line, a leading “--” is an option and not an SQL comment.
+        is_continuation = index > 0 and lines[index - 1].endswith("\\")
+        is_comment = COMMENT_RE.match(line) and not is_continuation
+        if is_comment and comment_start is None:
             comment_start = index
         elif _is_code(line) and comment_start is not None:
             starts.append(comment_start)
             comment_start = None
-    parts = ("\n".join(lines[start:stop]) for start, stop in pairwise([*starts, len(lines)]))
-    rollback_count = sum(assess(fence_code(part, language)).rolls_back for part in parts)
-    return starts if rollback_count > 1 else []
+
+    parts = ["\n".join(lines[start:stop]) for start, stop in pairwise([*starts, len(lines)])]
+    rollback_parts = [part for part in parts if assess(fence_code(part, language)).rolls_back]
+    return starts if len(rollback_parts) > 1 else []
 
 
 def _is_code(line: str) -> bool:
@@ -221,20 +266,29 @@ def _is_code(line: str) -> bool:
 
 def _format_code_block(language: str, lines: Sequence[str], *, is_step: bool) -> str:
     """Format code lines as Markdown. A numbered comment becomes the step title; comment-only code becomes prose."""
-    lines = textwrap.dedent("\n".join(lines)).split("\n")
+    body_lines = textwrap.dedent("\n".join(lines)).split("\n")
     title = ""
     if is_step:
-        title, lines = LIST_MARKER_RE.sub("", COMMENT_RE.sub("", lines[0], count=1), count=1).strip(), lines[1:]
-        while lines and COMMENT_CONTINUATION_RE.match(lines[0]):
-            title, lines = f"{title} {COMMENT_RE.sub('', lines[0], count=1).strip()}", lines[1:]
-    nonblank_lines = [line for line in lines if line.strip()]
-    if nonblank_lines and all(COMMENT_RE.match(line) for line in nonblank_lines) and not lines[0].startswith("#!"):
-        prose = "\n".join(COMMENT_RE.sub("", line, count=1) for line in lines).strip("\n")
-        return f"{title}\n\n{prose}" if title else prose
+        title_line = body_lines.pop(0)
+        title = LIST_MARKER_RE.sub("", _uncomment(title_line), count=1).strip()
+        while body_lines and COMMENT_CONTINUATION_RE.match(body_lines[0]):
+            continuation = body_lines.pop(0)
+            title += " " + _uncomment(continuation).strip()
+
+    nonblank_lines = [line for line in body_lines if line.strip()]
     if not nonblank_lines:
         return title
-    code = fence_code("\n".join(lines).strip("\n"), re.sub(r"[^a-z0-9+#-].*", "", language))
-    return f"{title}\n\n{code}" if title else code
+    has_only_comments = all(COMMENT_RE.match(line) for line in nonblank_lines)
+    if has_only_comments and not body_lines[0].startswith("#!"):
+        body = "\n".join(_uncomment(line) for line in body_lines).strip("\n")
+    else:
+        language_name = re.sub(r"[^a-z0-9+#-].*", "", language)  # without any attributes that follow it
+        body = fence_code("\n".join(body_lines).strip("\n"), language_name)
+    return f"{title}\n\n{body}" if title else body
+
+
+def _uncomment(line: str) -> str:
+    return COMMENT_RE.sub("", line, count=1)
 
 
 def _fence_commands(text: str) -> str:
@@ -244,14 +298,16 @@ def _fence_commands(text: str) -> str:
     output_lines: list[str] = []
     in_fence = False
     for line in text.split("\n"):
-        is_code = bool(is_command(line) and COMMAND_ARGUMENTS_RE.search(line)) or (
-            in_fence and output_lines[-1].rstrip().endswith("\\")
-        )
+        starts_command = is_command(line) and bool(COMMAND_ARGUMENTS_RE.search(line))
+        continues_command = in_fence and output_lines[-1].rstrip().endswith("\\")
+        is_code = starts_command or continues_command
         if is_code != in_fence:
             output_lines.append("```bash" if is_code else "```")
         in_fence = is_code
         output_lines.append(line)
-    return "\n".join([*output_lines, "```"] if in_fence else output_lines)
+    if in_fence:
+        output_lines.append("```")
+    return "\n".join(output_lines)
 
 
 class _LineRange(NamedTuple):

@@ -57,9 +57,11 @@ class Choices:
         if kind in SECTION_QUESTIONS and line in self.roles:
             return self.roles[line].value
         if kind is QuestionKind.COMMAND and line in self.corrections:
-            is_step = self.corrections[line] not in set(BlockCategory) - {BlockCategory.STEP, BlockCategory.PART}
-            return BlockCategory.STEP.value if is_step else default
-        return default if answer and kind in MERGED_QUESTIONS else answer
+            non_step_categories = set(BlockCategory) - {BlockCategory.STEP, BlockCategory.PART}
+            return default if self.corrections[line] in non_step_categories else BlockCategory.STEP.value
+        if answer and kind in MERGED_QUESTIONS:
+            return default  # it was answered, but no role or correction overrides the default now
+        return answer
 
     def get_role(self, section: Section) -> Role | None:
         """Return the role that the author chose for the section, or else for the nearest enclosing one."""
@@ -67,23 +69,36 @@ class Choices:
         return next(filter(None, roles), None)
 
     def with_answer(self, question: ImportQuestion, answer: str) -> Choices:
-        """Return the choices with an answer. A merged question is answered for each of its lines."""
-        is_merged = question.kind in MERGED_QUESTIONS
-        question_ids = map(question.kind.make_id, question.lines) if is_merged else [question.id]
+        """Return a copy with the answer. A question about several sections or commands is answered for each one."""
+        answers = dict(self.answers)
+        if question.kind in MERGED_QUESTIONS:
+            for line in question.lines:
+                answers[question.kind.make_id(line)] = answer
+        else:
+            answers[question.id] = answer
+
+        # An answer about a command takes effect as a correction of its block.
         corrections = dict(self.corrections)
-        if question.kind is QuestionKind.COMMAND and answer != (question.answer or question.default):
+        previous_answer = question.answer or question.default
+        if question.kind is QuestionKind.COMMAND and answer != previous_answer:
             corrections |= dict.fromkeys(question.lines, answer)
-        return replace(self, answers={**self.answers, **dict.fromkeys(question_ids, answer)}, corrections=corrections)
+        return replace(self, answers=answers, corrections=corrections)
 
     def with_role(self, lines: range, role: Role | None, *, keeps_corrections: bool) -> Choices:
-        """Return the choices with a role for the section that spans `lines`, which replaces the choices inside it."""
+        """Return a copy in which `role` replaces the choices inside the section that spans `lines`. None clears them.
+
+        With `keeps_corrections`, the choices between manual and automated execution inside the section remain.
+        """
         roles = {line: other for line, other in self.roles.items() if line not in lines}
-        corrections = {
-            line: correction
-            for line, correction in self.corrections.items()
-            if line not in lines or (keeps_corrections and correction not in set(BlockCategory))
-        }
-        return replace(self, roles=roles | ({lines.start: role} if role else {}), corrections=corrections)
+        if role:
+            roles[lines.start] = role
+        corrections = {}
+        for line, correction in self.corrections.items():
+            is_execution_choice = correction not in set(BlockCategory)
+            is_exempt = keeps_corrections and is_execution_choice
+            if line not in lines or is_exempt:
+                corrections[line] = correction
+        return replace(self, roles=roles, corrections=corrections)
 
 
 class QuestionKind(StrEnum):

@@ -54,21 +54,26 @@ class Entry:
 
 
 def classify_blocks(root: Section, index: ProcedureIndex, corrections: Mapping[int, str]) -> list[Entry]:
-    """Return the entries of a document. `corrections` overrides the category of a block by its first line."""
+    """Group a document's blocks into steps and pieces of guidance. `corrections` overrides categories by line."""
     entries: list[Entry] = []
     last_step: Entry | None = None
     for section, classified in _Classifier(index, corrections).classify(root):
         correction = corrections.get(classified.block.first_line, "")
-        if correction and classified.block.kind is not BlockKind.HEADING:  # choosing an executor makes it a step
+        if correction and classified.block.kind is not BlockKind.HEADING:
+            # A correction that is not a category says how to execute the block, which makes it a step.
             category = BlockCategory(correction) if correction in set(BlockCategory) else BlockCategory.STEP
             classified = replace(classified, category=category)
-        previous = entries[-1] if entries and correction == BlockCategory.PART else last_step
-        if classified.category is BlockCategory.PART and previous:
-            previous.blocks.append(classified)
+
+        # A PART block continues the last step or, if the author marked it so, whichever entry precedes it.
+        continued_entry = last_step
+        if entries and correction == BlockCategory.PART:
+            continued_entry = entries[-1]
+        if classified.category is BlockCategory.PART and continued_entry:
+            continued_entry.blocks.append(classified)
             continue
         entries.append(Entry(section, [classified]))
         if classified.category is BlockCategory.STEP or correction:
-            last_step = entries[-1]  # what continued a corrected block follows it
+            last_step = entries[-1]  # a corrected block keeps its continuation, even if it is no longer a step
     return entries
 
 
@@ -80,54 +85,86 @@ class _Classifier:
 
     def classify(self, section: Section) -> Iterator[tuple[Section, ClassifiedBlock]]:
         """Yield the blocks of a subtree with the section that each belongs to."""
-        is_head = section in self.index.heads
-        if section.role in STEP_ROLES and not is_head and self._is_single_step(section):
+        starts_procedure = section in self.index.heads
+        has_steps = section.role in STEP_ROLES
+        if has_steps and not starts_procedure and self._is_single_step(section):
             yield from self._classify_single_step(section)
             return
+
         if section.heading:
-            is_text = section.role in (Role.BACKGROUND, Role.EXCLUDED)
-            category = GUIDANCE_CATEGORIES[section.role] if is_text else BlockCategory.HEADING
-            yield section, _classify(section.heading, BlockCategory.PROCEDURE if is_head else category, section)
-        self.expects_summary = is_head or (self.expects_summary and section.role not in STEP_ROLES)
-        blocks = self._classify_steps(section) if section.role in STEP_ROLES else self._classify_guidance(section)
-        yield from ((section, classified) for classified in blocks)
-        self.expects_summary = self.expects_summary and not is_head
+            if starts_procedure:
+                category = BlockCategory.PROCEDURE
+            elif section.role in (Role.BACKGROUND, Role.EXCLUDED):
+                category = GUIDANCE_CATEGORIES[section.role]
+            else:
+                category = BlockCategory.HEADING
+            yield section, _classify(section.heading, category, section)
+
+        # A summary can only come before the document's first steps, or directly under a procedure's heading.
+        if starts_procedure:
+            self.expects_summary = True
+        elif has_steps:
+            self.expects_summary = False
+        blocks = self._classify_steps(section) if has_steps else self._classify_guidance(section)
+        for classified in blocks:
+            yield section, classified
+        if starts_procedure:
+            self.expects_summary = False
+
         for child in section.sections:
             yield from self.classify(child)
 
     def _is_single_step(self, section: Section) -> bool:
-        """Return True if a part of a procedure is one step, named by its heading."""
+        """Return True if a section of a procedure becomes one step named by its heading, rather than several."""
         if section.heading is None or section in self.index.containers:
             return False
-        if correction := self.corrections.get(section.line):
+        if correction := self.corrections.get(section.line):  # the author's choice takes priority
             return correction != BlockCategory.HEADING
-        parts = [child for child in section.sections if child.role in STEP_ROLES]
-        if section.role is Role.ALTERNATIVE or (parts and parts == section.alternatives) or _is_conditional(section):
+
+        # Splitting would separate instructions from the choice or condition that governs them.
+        subsections = [child for child in section.sections if child.role in STEP_ROLES]
+        has_only_alternatives = bool(subsections) and subsections == section.alternatives
+        if section.role is Role.ALTERNATIVE or has_only_alternatives or _is_conditional(section):
             return True
-        has_instructions = section.has_instructions or any(part.has_instructions or part.is_numbered for part in parts)
-        if section.role in (Role.STEPS, Role.SHARED) and section.is_numbered and not has_instructions:
+
+        has_nested_instructions = any(child.has_instructions or child.is_numbered for child in subsections)
+        has_instructions = section.has_instructions or has_nested_instructions
+        is_numbered_step = section.role in (Role.STEPS, Role.SHARED) and section.is_numbered
+        if is_numbered_step and not has_instructions:
             return True  # such as only a heading, or settings under subheadings
-        has_list = sum(is_instruction(block) and bool(block.ordered or block.cells) for block in section.blocks) > 1
+        if not section.blocks and not subsections:
+            return False
+
+        items_and_rows = [block for block in section.blocks if block.ordered or block.cells]
+        listed_instructions = [block for block in items_and_rows if is_instruction(block)]
+        has_list = len(listed_instructions) > 1
         if section.role is Role.STEPS and not section.is_step:
-            return bool(section.blocks) and not parts and not has_list
-        has_substeps = any(part.is_numbered or not section.is_step for part in parts)
+            return not subsections and not has_list
+        # Under a heading that names a step, only numbered subsections are steps of their own.
+        has_substeps = any(child.is_numbered for child in subsections) if section.is_step else bool(subsections)
         has_rollback_list = has_list and bool(section.own_effects)
-        return bool(section.blocks or parts) and not has_substeps and not has_rollback_list
+        return not has_substeps and not has_rollback_list
 
     def _classify_single_step(self, section: Section) -> Iterator[tuple[Section, ClassifiedBlock]]:
-        """Yield a subtree as one step. Alternatives that are not expanded share a step that offers the choice."""
+        """Yield the blocks of a subtree as one step. Sibling alternatives share a step named “Choose one: …”."""
         assert section.heading is not None
         assert section.parent is not None
-        group = section.parent.alternatives if section.role is Role.ALTERNATIVE else []
-        is_first = not group or group[0] is section
-        continues = not is_first or self.corrections.get(section.line) == BlockCategory.PART
-        heading = _classify(section.heading, BlockCategory.PART if continues else BlockCategory.STEP, section)
-        name = f"Choose one: {' or '.join(option.title for option in group)}" if is_first and len(group) > 1 else ""
+        alternatives = section.parent.alternatives if section.role is Role.ALTERNATIVE else []
+        is_later_alternative = bool(alternatives) and alternatives[0] is not section
+        continues_step = is_later_alternative or self.corrections.get(section.line) == BlockCategory.PART
+        category = BlockCategory.PART if continues_step else BlockCategory.STEP
+        heading = _classify(section.heading, category, section)
+
+        name = ""
+        if len(alternatives) > 1 and not is_later_alternative:
+            name = "Choose one: " + " or ".join(alternative.title for alternative in alternatives)
         yield section, replace(heading, name=name)
         yield from self._classify_step_body(section, section)
 
     def _classify_step_body(self, step: Section, section: Section) -> Iterator[tuple[Section, ClassifiedBlock]]:
-        yield from ((step, _classify(block, BlockCategory.PART, section)) for block in section.blocks)
+        """Yield the blocks of `section` and its subsections as parts of `step`. Other subsections stay separate."""
+        for block in section.blocks:
+            yield step, _classify(block, BlockCategory.PART, section)
         for child in section.sections:
             if child.heading and child.role in STEP_ROLES:
                 yield step, _classify(child.heading, BlockCategory.PART, child)
@@ -136,20 +173,27 @@ class _Classifier:
                 yield from self.classify(child)
 
     def _classify_steps(self, section: Section) -> Iterator[ClassifiedBlock]:
-        """Classify the text of a procedure, or of a part with several steps, without its subsections."""
-        is_head = section in self.index.heads
-        segmenter = _StepSegmenter(section, is_head=is_head)
-        has_specific_title = not is_head and not is_generic_title(section.title)
-        for (block, label), following in zip_longest(_iter_labelled_blocks(section), section.blocks[1:]):
-            category = segmenter.classify(block, following) or self._categorise_prose(block)
+        """Classify the blocks of a section that has several steps, without its subsections."""
+        starts_procedure = section in self.index.heads
+        segmenter = _StepSegmenter(section, is_head=starts_procedure)
+        has_specific_title = not starts_procedure and not is_generic_title(section.title)
+        next_blocks = section.blocks[1:]
+        for (block, label), next_block in zip_longest(_iter_labelled_blocks(section), next_blocks):
+            category = segmenter.classify(block, next_block)
+            if category is None:
+                category = self._categorise_prose(block)
             classified = _classify(block, category, section, label)
-            if category is BlockCategory.STEP and has_specific_title:  # the heading would otherwise be lost
+            if category is BlockCategory.STEP and has_specific_title:
+                # Put the heading in the step's name, because it would otherwise be lost.
+                name = section.title
                 is_intro = block.is_paragraph and block is section.blocks[0]
-                name = section.title if is_intro else f"{section.title}: {derive_step_name(_get_action(block))}"
+                if not is_intro:
+                    name += ": " + derive_step_name(_get_action(block))
                 classified = replace(classified, name=name)
             yield classified
 
     def _classify_guidance(self, section: Section) -> Iterator[ClassifiedBlock]:
+        """Classify a section without steps. A lead-in can switch between when to roll back and when not to."""
         role = section.role
         for block, label in _iter_labelled_blocks(section):
             if is_lead_in(block) and section.role in (Role.CRITERIA, Role.WHEN_NOT):
@@ -162,21 +206,27 @@ class _Classifier:
             return BlockCategory.OUT
         if role in (Role.BACKGROUND, Role.GROUP) or is_toc_entry(block) or _is_decision_row(block):
             return self._categorise_prose(block)
-        if role in (Role.CRITERIA, Role.WHEN_NOT) and any(map(ACTION_HEADER_RE.search, block.headers)):
-            return BlockCategory.BACKGROUND  # not every row calls for a rollback
+        has_action_column = any(ACTION_HEADER_RE.search(header) for header in block.headers)
+        if role in (Role.CRITERIA, Role.WHEN_NOT) and has_action_column:
+            return BlockCategory.BACKGROUND  # each row has its own action, which need not be a rollback
         return BlockCategory.HEADING if block.kind is BlockKind.HEAD else GUIDANCE_CATEGORIES[role]
 
     def _categorise_prose(self, block: Block) -> BlockCategory:
+        """Categorise a block outside any step. The first plain paragraph becomes the summary, if one is expected."""
         if is_toc_entry(block):
             return BlockCategory.OUT
         if _is_decision_row(block):
             return BlockCategory.RULE if block.kind is BlockKind.ROW else BlockCategory.HEADING
-        if self.expects_summary and WARNING_RE.match(block.text) and not is_lead_in(block):
+        if not self.expects_summary:
+            return BlockCategory.BACKGROUND
+
+        if WARNING_RE.match(block.text) and not is_lead_in(block):
             return BlockCategory.NEEDED
-        if self.expects_summary and has_only_facts(block.text):
+        if has_only_facts(block.text):
             return BlockCategory.SUMMARY
         is_sentence = block.kind is BlockKind.TEXT and not block.group and not is_lead_in(block)
-        if self.expects_summary and is_sentence and not FACT_RE.match(strip_markup(block.text.partition("\n")[0])):
+        first_line, _, _ = block.text.partition("\n")
+        if is_sentence and not FACT_RE.match(strip_markup(first_line)):
             self.expects_summary = False
             return BlockCategory.SUMMARY
         return BlockCategory.BACKGROUND
@@ -186,91 +236,133 @@ class _StepSegmenter:
     """Decides which blocks of a section start a step and which continue one."""
 
     def __init__(self, section: Section, *, is_head: bool) -> None:
-        self.is_head = is_head
-        self.is_prose_only = not any(is_instruction(block) for part in section.body for block in part.blocks)
-        has_parts = any(child.role in STEP_ROLES for child in section.sections)
-        has_introduction = is_head and not all(block.is_paragraph for block in section.blocks)
-        self.may_open_with_listing = self.is_prose_only and not (is_head and has_parts)  # a table or any code
-        self.may_open_with_prose = not has_parts and not has_introduction
-        self.last_instruction = next(filter(is_instruction, reversed(section.blocks)), None)
+        self.is_head = is_head  # the section starts a procedure
+        body_blocks = (block for part in section.body for block in part.blocks)
+        self.is_prose_only = not any(is_instruction(block) for block in body_blocks)
+        instructions = [block for block in section.blocks if is_instruction(block)]
+        self.last_instruction = instructions[-1] if instructions else None
+
+        # Whether a table, code block or paragraph that is not an instruction can start the first step.
+        has_step_subsections = any(child.role in STEP_ROLES for child in section.sections)
+        is_overview = is_head and has_step_subsections
+        prose_is_introduction = is_head and not all(block.is_paragraph for block in section.blocks)
+        self.may_open_with_listing = self.is_prose_only and not is_overview
+        self.may_open_with_prose = not has_step_subsections and not prose_is_introduction
+
         self.opener: Block | None = None  # the block that started the current step
         self.awaits_instruction = False  # the current step has only its introduction so far
         self.label_category: BlockCategory | None = None  # set by a label such as “**When to use:**”
         self.label_group = -1  # the list, table or code block that the label introduces
 
     def classify(self, block: Block, following: Block | None) -> BlockCategory | None:
-        """Return the block's category, or None for prose outside any step."""
-        if self.label_category and (block.group or block.first_line) == self.label_group:
+        """Return whether the block starts a step, continues one (PART) or is guidance. None means outside any step."""
+        group = block.group or block.first_line  # identifies its list, table or code block
+        if self.label_category and group == self.label_group:  # a label such as “When to use:” introduced it
             return BlockCategory.HEADING if block.kind is BlockKind.HEAD else self.label_category
         if block.is_paragraph:
             return self._classify_paragraph(block, following)
         if block.kind is BlockKind.HEAD and is_step_table(block.headers):
             return BlockCategory.HEADING
-        if is_instruction(block) or (self.is_prose_only and block.kind is BlockKind.ITEM and not is_toc_entry(block)):
+        # Without explicit instructions in the section, its list items take their place.
+        is_implied_instruction = self.is_prose_only and block.kind is BlockKind.ITEM and not is_toc_entry(block)
+        if is_instruction(block) or is_implied_instruction:
             return self._classify_instruction(block)
         if _is_decision_row(block):
             return None
-        if self.opener:
+        if self.opener:  # a step is open
             return BlockCategory.PART
         if not self.may_open_with_listing:
             return None
         if block.kind is BlockKind.HEAD:
             return BlockCategory.HEADING
-        return self._open_step(block) if block.kind in (BlockKind.CODE, BlockKind.ROW) else None
+        if block.kind in (BlockKind.CODE, BlockKind.ROW):
+            return self._open_step(block)
+        return None
 
     def _classify_instruction(self, block: Block) -> BlockCategory:
-        if self.opener and (self.awaits_instruction or _belongs_to(block, self.opener)):
+        """Add the instruction to the open step if it belongs there, otherwise start a new step."""
+        if self.opener is None:
+            return self._open_step(block)
+        if self.awaits_instruction or _belongs_to(block, self.opener):
             self.awaits_instruction = False
             return BlockCategory.PART
         return self._open_step(block)
 
     def _classify_paragraph(self, block: Block, following: Block | None) -> BlockCategory | None:
+        """Return the paragraph's category, starting a new step if it introduces one. None means outside any step."""
         if self.is_head and has_only_facts(block.text):
             return BlockCategory.SUMMARY
-        label = BOLD_LABEL_RE.match(block.text)
-        title = label[1] if label else block.text
-        role = detect_role(clean_title(title)) if label or is_lead_in(block) else None
-        if category := self._apply_label(block, following, role):
-            return category
+
+        role = _detect_label_role(block)
+        guidance_category = self._apply_label(block, following, role)
+        if guidance_category:
+            return guidance_category
         if following is not None and is_instruction(following):
             return self._classify_introduction(block, following)
+
         introduces_checks = role is Role.VERIFICATION and is_lead_in(block) and following is not None
-        if introduces_checks or (self.is_prose_only and find_commands(block.text)):
+        is_implied_instruction = self.is_prose_only and find_commands(block.text)
+        if introduces_checks or is_implied_instruction:
             return self._open_step(block, awaits_instruction=is_lead_in(block))
-        if self.opener:
+        if self.opener:  # a step is open
             return BlockCategory.PART
-        return self._open_step(block, awaits_instruction=True) if self.may_open_with_prose else None
+        if self.may_open_with_prose:
+            return self._open_step(block, awaits_instruction=True)
+        return None
 
     def _classify_introduction(self, block: Block, instruction: Block) -> BlockCategory | None:
-        """Classify the paragraph before an instruction."""
+        """Classify the paragraph before an instruction. It usually starts that instruction's step."""
+        has_open_step = self.opener is not None
         introduces_code = instruction.kind is BlockKind.CODE and not instruction.ordered
-        is_case = CONDITIONAL_RE.search(block.text) or ALTERNATIVE_RE.match(block.text)
-        if self.opener and introduces_code and OUTPUT_RE.search(block.text) and not find_effects(instruction.text):
-            self.awaits_instruction = True  # sample output of the current step
+        announces_output = introduces_code and OUTPUT_RE.search(block.text)
+        if has_open_step and announces_output and not find_effects(instruction.text):
+            self.awaits_instruction = True  # the code is sample output, so it joins the open step too
             return BlockCategory.PART
-        is_preamble = self.is_head and not self.opener and not (introduces_code and is_lead_in(block))
-        if is_preamble and is_case:
-            return BlockCategory.WHEN
-        if is_lead_in(block) and not introduces_code and not is_case:
+
+        states_condition = CONDITIONAL_RE.search(block.text) or ALTERNATIVE_RE.match(block.text)
+        is_code_caption = is_lead_in(block) and introduces_code
+        is_list_caption = is_lead_in(block) and not introduces_code
+        precedes_first_step = self.is_head and not has_open_step
+        if is_list_caption and not states_condition:
             return BlockCategory.HEADING
-        return None if is_preamble else self._open_step(block, awaits_instruction=True)
+        if precedes_first_step and not is_code_caption:  # it is about the whole procedure
+            return BlockCategory.WHEN if states_condition else None
+        return self._open_step(block, awaits_instruction=True)
 
     def _apply_label(self, block: Block, following: Block | None, role: Role | None) -> BlockCategory | None:
-        """Return the category of a label that marks guidance, and apply it to the list that the label introduces."""
+        """Return the category for a guidance label such as “When to use:”, or None if the block is not one.
+
+        If the label introduces the following list, remember the category for that list's blocks.
+        """
         if role is None or role not in GUIDANCE_CATEGORIES:
             return None
         category = GUIDANCE_CATEGORIES[role]
-        if not is_lead_in(block):  # “**When to use**: …”; inside a step, a warning stays with the step
-            return None if self.opener or role is Role.BACKGROUND else category
-        is_only_instruction = following is self.last_instruction and not self.opener
-        if following is None or is_only_instruction or (role is not Role.BACKGROUND and find_commands(following.text)):
+        if not is_lead_in(block):  # the text follows in the same paragraph: “**When to use**: …”
+            is_inside_step = self.opener is not None  # there, a warning stays with the step
+            return None if is_inside_step or role is Role.BACKGROUND else category
+        if following is None:
             return None
-        self.label_category, self.label_group = category, following.group or following.first_line
+
+        # The label must not turn the section's only instruction, or commands to run, into guidance.
+        is_only_instruction = following is self.last_instruction and not self.opener
+        has_commands_to_run = role is not Role.BACKGROUND and find_commands(following.text)
+        if is_only_instruction or has_commands_to_run:
+            return None
+        self.label_category = category
+        self.label_group = following.group or following.first_line
         return category
 
     def _open_step(self, block: Block, *, awaits_instruction: bool = False) -> BlockCategory:
-        self.opener, self.awaits_instruction = block, awaits_instruction
+        self.opener = block
+        self.awaits_instruction = awaits_instruction
         return BlockCategory.STEP
+
+
+def _detect_label_role(block: Block) -> Role | None:
+    """Return the role that a paragraph's bold label names, or that its whole text names if it is a lead-in."""
+    if label := BOLD_LABEL_RE.match(block.text):
+        return detect_role(clean_title(label[1]))
+    return detect_role(clean_title(block.text)) if is_lead_in(block) else None
 
 
 def _classify(block: Block, category: BlockCategory, section: Section, label: str = "") -> ClassifiedBlock:
@@ -281,12 +373,13 @@ def _iter_labelled_blocks(section: Section) -> Iterator[tuple[Block, str]]:
     """Yield each block with its label: the latest lead-in, or else the section's title."""
     label = section.title
     for block in section.blocks:
-        label = clean_title(block.text) if is_lead_in(block) else label
+        if is_lead_in(block):
+            label = clean_title(block.text)
         yield block, label
 
 
 def _belongs_to(instruction: Block, opener: Block) -> bool:
-    """Return True for a numbered step's code, a prohibition, or another way to perform the step."""
+    """Return True if the instruction continues the step that `opener` began: its code, a prohibition or a variant."""
     is_code_of_step = opener.ordered and instruction.kind is BlockKind.CODE and not instruction.ordered
     is_remark = PROHIBITION_RE.match(instruction.text) or ALTERNATIVE_RE.match(instruction.text)
     are_options = all(OPTION_RE.match(derive_step_name(block.text)) for block in (opener, instruction))

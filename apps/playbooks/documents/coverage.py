@@ -33,12 +33,15 @@ class _Omission:
 
     @property
     def scope(self) -> Section | None:
-        """The section whose omissions are asked about together, or None for the document's reference material."""
+        """The parent section, whose omissions share a question, or None to share one with all reference material."""
         section = self.section
+        if self.rolls_back:
+            return section.parent
         is_guidance = any(ancestor.guidance_role for ancestor in section.path)
-        is_chapter = section.is_subchapter or (section.parent is not None and section.parent.is_document)
-        is_reference = is_guidance or (is_chapter and not section.has_commands and not section.has_instructions)
-        return None if is_reference and not self.rolls_back else section.parent
+        is_top_level = section.parent is not None and section.parent.is_document
+        is_chapter = section.is_subchapter or is_top_level
+        is_prose_chapter = is_chapter and not (section.has_commands or section.has_instructions)
+        return None if is_guidance or is_prose_chapter else section.parent
 
 
 @dataclass(frozen=True)
@@ -62,31 +65,38 @@ class CoverageChecker:
         self.choices = choices
         self.step_lines = step_lines
         self.asked_lines = {question.line for question in questions if question.kind in SECTION_QUESTIONS}
-        self.shown_lines = {part.block.first_line for entry in entries for part in entry.blocks if _is_shown(part)}
+        blocks = (part for entry in entries for part in entry.blocks)
+        self.shown_lines = {part.block.first_line for part in blocks if _is_shown(part)}  # displayed as guidance
 
     def list_questions(self, root: Section) -> list[ImportQuestion]:
-        """Return the questions about the omissions that no other question or choice accounts for."""
+        """Return one question for each group of similar sections or commands that no draft includes."""
         groups: dict[_MergeKey, list[_Omission]] = defaultdict(list)
-        omissions = (omission for section in root.walk() for omission in self._find_omissions(section))
-        for omission in omissions:
-            answer = self.choices.get_answer(omission.kind, omission.line, Role.BACKGROUND)
-            groups[_MergeKey(omission.kind, omission.scope, omission.rolls_back, answer)].append(omission)
+        for section in root.walk():
+            for omission in self._find_omissions(section):
+                answer = self.choices.get_answer(omission.kind, omission.line, default=Role.BACKGROUND)
+                key = _MergeKey(omission.kind, omission.scope, omission.rolls_back, answer)
+                groups[key].append(omission)
         return [self._build_question(group) for group in groups.values()]
 
     def _find_omissions(self, section: Section) -> Iterator[_Omission]:
-        is_asked = section.line in self.asked_lines
-        is_chosen = section.line in self.choices.roles
-        is_answered = is_chosen and QuestionKind.SECTION.make_id(section.line) in self.choices.answers
-        if is_answered and not is_asked:  # the question stays, so that the answer can be changed
-            yield _Omission(QuestionKind.SECTION, section.line, section, bool(section.own_effects))
-        if section.role in GUIDANCE_CATEGORIES and self._is_accounted_for(section):
+        """Yield what to ask the author about: the whole section, or those of its commands that are in no step."""
+        has_other_question = section.line in self.asked_lines
+        has_chosen_role = section.line in self.choices.roles
+        is_answered = has_chosen_role and QuestionKind.SECTION.make_id(section.line) in self.choices.answers
+        if is_answered and not has_other_question:  # the question stays, so that the answer can be changed
+            yield _Omission(QuestionKind.SECTION, section.line, section, rolls_back=bool(section.own_effects))
+
+        is_guidance = section.role in GUIDANCE_CATEGORIES
+        if is_guidance and self._is_accounted_for(section):
             return
         blocks = self._list_omitted_blocks(section)
-        if section.role not in GUIDANCE_CATEGORIES or section.is_document or _has_steps(section):
+        is_wholly_omitted = is_guidance and not section.is_document and not _has_steps(section)
+        if not is_wholly_omitted:
             for block in blocks:
-                yield _Omission(QuestionKind.COMMAND, block.first_line, section, bool(find_effects(block.text)))
+                rolls_back = bool(find_effects(block.text))
+                yield _Omission(QuestionKind.COMMAND, block.first_line, section, rolls_back)
         elif blocks or _is_skipped(section):
-            yield _Omission(QuestionKind.SECTION, section.line, section, bool(section.own_effects))
+            yield _Omission(QuestionKind.SECTION, section.line, section, rolls_back=bool(section.own_effects))
 
     def _is_accounted_for(self, section: Section) -> bool:
         """Return True if the author chose a guidance section's role, or is asked about it or an enclosing one."""
@@ -94,15 +104,18 @@ class CoverageChecker:
         return any(ancestor.line in self.asked_lines or ancestor.line in self.choices.roles for ancestor in enclosing)
 
     def _list_omitted_blocks(self, section: Section) -> list[Block]:
-        """Return the rollback commands that are in no step, and every other command if the section has no step."""
+        """Return the section's blocks with commands that are in no step, and about which the author is asked."""
         is_in_draft = any(block.first_line in self.step_lines for block in section.blocks)
-        is_rollback = has_rollback_title(section) and not any(ancestor.guidance_role for ancestor in section.path)
+        is_guidance = any(ancestor.guidance_role for ancestor in section.path)
+        is_rollback = has_rollback_title(section) and not is_guidance
         blocks = []
         for block in section.blocks:
             line = block.first_line
             if line in self.step_lines or line in self.choices.corrections:
+                # Already settled. If an answer settled it, the question stays so that the answer can be changed.
                 is_omitted = QuestionKind.COMMAND.make_id(line) in self.choices.answers
             elif is_in_draft or line in self.shown_lines:
+                # The playbook uses this section or displays this block, so only a rollback command matters.
                 is_omitted = bool(find_effects(block.text))
             else:
                 is_code_to_run = is_rollback and block.kind is BlockKind.CODE and not _has_steps(section)
@@ -112,6 +125,7 @@ class CoverageChecker:
         return blocks
 
     def _build_question(self, omissions: Sequence[_Omission]) -> ImportQuestion:
+        """Build one question for several similar omissions. The default answer leaves them out of the steps."""
         first, *others = omissions
         sections = dict.fromkeys(omission.section for omission in omissions)
         titles = list_titles([section.full_title or "Untitled section" for section in sections])
@@ -131,10 +145,12 @@ class CoverageChecker:
 def _is_shown(classified: ClassifiedBlock) -> bool:
     """Return True if the playbook shows the block as guidance of its own, rather than as background."""
     block = classified.block
-    if classified.category is BlockCategory.NEEDED:
-        return block.kind is not BlockKind.CODE
+    is_code = block.kind is BlockKind.CODE
+    if classified.category is BlockCategory.NEEDED:  # a prerequisite
+        return not is_code
     if classified.category is BlockCategory.MESSAGE:
-        return block.kind is not BlockKind.CODE or block.text.startswith("```\n")  # a template names no language
+        is_template = block.text.startswith("```\n")  # unlike code, a fenced message template names no language
+        return not is_code or is_template
     return classified.category in (BlockCategory.PROHIBITION, BlockCategory.AFTER)
 
 

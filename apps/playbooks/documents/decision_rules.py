@@ -45,11 +45,12 @@ BOUND_RE = re.compile(
     rf"|{NUMBER_PATTERN} ?%? ?(?:-|–|to) ?{NUMBER_PATTERN} ?%",
     re.IGNORECASE,
 )
-SUBJECT_RE = re.compile(r"(error|5xx)|user|customer|affected", re.IGNORECASE)
+SUBJECT_RE = re.compile(r"(?P<errors>error|5xx)|user|customer|affected", re.IGNORECASE)
 USER_WORDS_RE = re.compile(r"\b(?:all|any|of|the|users?|customers?|affected|impacted)\b|\W", re.IGNORECASE)
 DEFER_RE = re.compile(r"\b(?:later|next (?:sprint|release|day)|scheduled|backlog|fix it|no action)\b", re.IGNORECASE)
 HOTFIX_RE = re.compile(r"hot ?fix|fix forward|forward fix|patch", re.IGNORECASE)
 STOP_WORDS = frozenset(["immediate", "deployment", "procedure", "option", "switch", "from", "with", "instant", "steps"])
+STEM_LENGTH = 6
 
 
 @dataclass(frozen=True)
@@ -76,21 +77,39 @@ class _Action(NamedTuple):
     draft_name: str = ""
 
 
-@cache_per_block
-def parse_row(block: Block, severity_from_zero: bool, draft_names: tuple[str, ...]) -> ParsedRow:
-    """Convert a row of a decision table."""
+class _RowCells(NamedTuple):
+    """A row's text by recognised column, and its other cells, which are conditions."""
+
+    columns: dict[str, str]
+    conditions: list[_Cell]
+
+
+def _read_cells(block: Block) -> _RowCells:
+    """Sort a table row's cells into recognised columns, such as "severity", and conditions."""
     columns: dict[str, str] = {}
     conditions: list[_Cell] = []
-    for header, cell in zip(map(strip_markdown, block.headers), map(strip_markdown, block.cells), strict=False):
+    for raw_header, raw_text in zip(block.headers, block.cells, strict=False):
+        header = strip_markdown(raw_header)
+        text = strip_markdown(raw_text)
         column = next((name for name, pattern in COLUMN_PATTERNS if re.search(pattern, header.lower())), "")
-        is_latency = column == "time" and re.match(r">|.{0,20}[0-9] ?(?:x|ms)\b", cell)
-        if THRESHOLD_HEADER_RE.fullmatch(header) and conditions:
+        # A time such as “> 500 ms” or “2x” is a latency condition, not a deadline.
+        is_latency = column == "time" and re.match(r">|.{0,20}[0-9] ?(?:x|ms)\b", text)
+        if THRESHOLD_HEADER_RE.fullmatch(header) and conditions:  # it completes the preceding condition
             previous = conditions.pop()
-            conditions.append(_Cell(previous.header, f"{previous.text} {cell}"))
+            conditions.append(_Cell(previous.header, f"{previous.text} {text}"))
+        elif column == "action" and text.lower() == "yes":  # the header names the action, as in “Roll back?”
+            columns.setdefault(column, header)
         elif column and not is_latency:
-            columns.setdefault(column, header if column == "action" and cell.lower() == "yes" else cell)
-        elif cell:
-            conditions.append(_Cell(header, cell))
+            columns.setdefault(column, text)
+        elif text:
+            conditions.append(_Cell(header, text))
+    return _RowCells(columns, conditions)
+
+
+@cache_per_block
+def parse_row(block: Block, severity_from_zero: bool, draft_names: tuple[str, ...]) -> ParsedRow:
+    """Convert a row of a decision table to a rule, or report why it cannot be. A row without a severity is ignored."""
+    columns, conditions = _read_cells(block)
     action = _parse_action(columns.get("action", ""), draft_names)
     severity = parse_severity(columns.get("severity", ""), from_zero=severity_from_zero, is_cell=True)
     if not severity:
@@ -100,11 +119,13 @@ def parse_row(block: Block, severity_from_zero: bool, draft_names: tuple[str, ..
         return ParsedRow(action.draft_name, problem="The portal cannot evaluate this condition.")
     if not action.recommendation:
         return ParsedRow(action.draft_name, problem="Could not determine which playbook this row recommends.")
+
     rule["severity"] = severity
-    if action.recommendation != "this":
+    if action.recommendation != "this":  # the default is to recommend the playbook that has the rule
         rule["choose"] = action.recommendation
     response_time = columns.get("time", "")
-    minutes = 0 if re.match("immediate|at once", response_time, re.IGNORECASE) else parse_max_minutes(response_time)
+    is_immediate = re.match("immediate|at once", response_time, re.IGNORECASE)
+    minutes = 0 if is_immediate else parse_max_minutes(response_time)
     if minutes is not None:
         rule["respond_minutes"] = minutes
     return ParsedRow(action.draft_name, rule)
@@ -125,20 +146,26 @@ def _parse_conditions(cells: list[_Cell]) -> Fields:
         descriptions.append(_describe_condition(cell, cell_symptoms))
     if not symptoms and not bounds:
         return {}
-    if any(name.startswith("error_rate") for name in bounds) and set(symptoms) <= {"errors"}:
+
+    bounds_error_rate = any(name.startswith("error_rate") for name in bounds)
+    has_other_symptom = any(symptom != "errors" for symptom in symptoms)
+    if bounds_error_rate and not has_other_symptom:
+        # Without an upper bound, the rule also covers a complete outage.
         symptoms = ["errors"] if "error_rate_up_to_percent" in bounds else ["errors", "outage"]
     rule: Fields = {"issue": ", ".join(descriptions)}
     if symptoms:
-        rule["wrong"] = list(dict.fromkeys(symptoms))
+        rule["wrong"] = list(dict.fromkeys(symptoms))  # the playbook key for symptoms
     return rule | bounds
 
 
 def _has_unknown_condition(text: str, symptoms: list[str]) -> bool:
     """Return True if the text has a threshold other than a percentage, or words that name no symptom."""
-    rest = BOUND_RE.sub("", text)
-    if re.search(r"\d", rest.replace("5xx", "")) or RELATIVE_RE.search(text):
+    without_bounds = BOUND_RE.sub("", text)
+    has_other_number = re.search(r"\d", without_bounds.replace("5xx", ""))
+    if has_other_number or RELATIVE_RE.search(text):
         return True
-    return not symptoms and bool(USER_WORDS_RE.sub("", rest))
+    unrecognised_words = USER_WORDS_RE.sub("", without_bounds)
+    return not symptoms and bool(unrecognised_words)
 
 
 def _parse_bounds(cell: _Cell, symptoms: list[str]) -> Fields | None:
@@ -149,48 +176,62 @@ def _parse_bounds(cell: _Cell, symptoms: list[str]) -> Fields | None:
     subject = SUBJECT_RE.search(cell.text) or SUBJECT_RE.search(cell.header)
     if subject is None:
         return None
-    is_error_rate = bool(subject[1])
-    if is_error_rate and set(symptoms) - {"errors"}:  # such as payment errors
+    is_error_rate = bool(subject["errors"])
+    has_other_symptom = any(symptom != "errors" for symptom in symptoms)
+    if is_error_rate and has_other_symptom:  # such as payment errors, which are not the overall error rate
         return None
     limits = {}
     for match in matches:
         is_lower_bound, limit, range_start, range_end = match.groups()
-        if limit:
-            limits["above_percent" if is_lower_bound else "up_to_percent"] = limit
+        if not limit:  # a range, such as “5–10%”
+            limits["above_percent"] = range_start
+            limits["up_to_percent"] = range_end
+        elif is_lower_bound:
+            limits["above_percent"] = limit
         else:
-            limits |= {"above_percent": range_start, "up_to_percent": range_end}
+            limits["up_to_percent"] = limit
     prefix = "error_rate_" if is_error_rate else ""
     return {prefix + name: round_amount(parse_number(limit)) for name, limit in limits.items()}
 
 
 def _describe_condition(cell: _Cell, symptoms: list[str]) -> str:
-    if not symptoms and BOUND_RE.search(cell.text) and re.search(r"users?$", cell.text):
+    """Return the cell as a phrase that stands alone, such as “>10% of users affected” or “Error rate >5%”."""
+    is_share_of_users = BOUND_RE.search(cell.text) and re.search(r"users?$", cell.text)
+    if is_share_of_users and not symptoms:
         return f"{cell.text} affected"
     is_only_a_bound = not BOUND_RE.sub("", cell.text).strip()
     return f"{cell.header} {cell.text}" if is_only_a_bound else cell.text
 
 
 def _parse_action(text: str, draft_names: tuple[str, ...]) -> _Action:
-    hotfix, rollback = HOTFIX_RE.search(text), ROLLBACK_RE.search(text)
-    is_hotfix_first = hotfix and not (rollback and rollback.start() < hotfix.start())
-    is_deferred = not rollback and DEFER_RE.search(text)
-    if is_hotfix_first or is_deferred:
-        return _Action("hotfix" if hotfix else "later", next(iter(draft_names), ""))
+    """Read an action cell as "hotfix", "later" or "this" (run the playbook). The result is empty if it is unclear."""
+    hotfix = HOTFIX_RE.search(text)
+    rollback = ROLLBACK_RE.search(text)
+    first_draft = draft_names[0] if draft_names else ""
+    if hotfix:
+        is_mentioned_first = rollback is None or hotfix.start() <= rollback.start()
+        if is_mentioned_first:
+            return _Action("hotfix", first_draft)
+    if not rollback and DEFER_RE.search(text):
+        return _Action("later", first_draft)
     if NEGATION_RE.search(text):
         return _Action()
     if draft_name := _find_named_draft(text, draft_names):
         return _Action("this", draft_name)
-    return _Action("this") if rollback and len(draft_names) < 2 else _Action()
+    is_unambiguous = len(draft_names) <= 1
+    return _Action("this") if rollback and is_unambiguous else _Action()
 
 
 def _find_named_draft(text: str, draft_names: tuple[str, ...]) -> str:
     """Return the draft name that shares the most keywords with the text, or "" if there is no single one."""
     overlaps = [len(_get_keyword_stems(text) & _get_keyword_stems(name)) for name in draft_names]
     best = max(overlaps, default=0)
-    return draft_names[overlaps.index(best)] if best and overlaps.count(best) == 1 else ""
+    if best == 0 or overlaps.count(best) > 1:
+        return ""
+    return draft_names[overlaps.index(best)]
 
 
 @lru_cache(maxsize=64)
 def _get_keyword_stems(text: str) -> frozenset[str]:
     words = re.findall(r"[^\W\d_]{4,}", ROLLBACK_RE.sub("", text.lower()))
-    return frozenset(word[:6] for word in words if word not in STOP_WORDS)
+    return frozenset(word[:STEM_LENGTH] for word in words if word not in STOP_WORDS)
