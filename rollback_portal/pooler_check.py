@@ -36,9 +36,9 @@ def detect_pooler(alias: str = "default") -> str:
             closing(open_raw_connection(alias)) as second_connection,
         ):
             return diagnose_sessions(
-                _get_session_info(first_connection),
-                _get_session_info(second_connection),
-                _get_session_info(first_connection),
+                first=_get_session_info(first_connection),
+                second=_get_session_info(second_connection),
+                first_again=_get_session_info(first_connection),
                 expects_timeouts=expects_timeouts,
             )
     except psycopg.OperationalError as error:
@@ -56,9 +56,12 @@ def diagnose_sessions(
 
     With direct connections, two connections have different PIDs, and one connection keeps its PID between queries.
     """
-    if first.backend_pid == second.backend_pid or first.backend_pid != first_again.backend_pid:
+    shares_backend = first.backend_pid == second.backend_pid
+    has_switched_backend = first.backend_pid != first_again.backend_pid
+    if shares_backend or has_switched_backend:
         return f"The URL points to a connection pooler that shares connections between clients. {DIRECT_URL_ADVICE}"
-    if expects_timeouts and "0" in (first.statement_timeout, first.lock_timeout):
+    has_disabled_timeout = first.statement_timeout == "0" or first.lock_timeout == "0"
+    if expects_timeouts and has_disabled_timeout:
         return f"A proxy is dropping the required timeout settings (`options`). {DIRECT_URL_ADVICE}"
     return ""
 

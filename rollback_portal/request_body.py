@@ -21,6 +21,7 @@ from apps.providers.views import runner_protocol
 from rollback_portal import webhooks
 
 TOO_LARGE_SCOPE_KEY = "portal.too_large"  # set in the ASGI scope of a truncated request
+BYTES_PER_MEGABYTE = 1_048_576
 Message = dict[str, Any]
 
 
@@ -29,14 +30,15 @@ class BodyTooLargeError(RequestDataTooBig):
 
     def __init__(self, limit: int) -> None:
         super().__init__(f"The request body exceeds {limit} bytes.")
-        self.megabytes = limit // 1_048_576
+        self.megabytes = limit // BYTES_PER_MEGABYTE
 
 
 def get_limit_megabytes(error: object) -> int:
-    """Return the limit that `error` refers to, in megabytes. Django's own errors are for bodies without files."""
-    return (
-        error.megabytes if isinstance(error, BodyTooLargeError) else settings.DATA_UPLOAD_MAX_MEMORY_SIZE // 1_048_576
-    )
+    """Return the size limit that `error` refers to, in megabytes."""
+    if isinstance(error, BodyTooLargeError):
+        return error.megabytes
+    # Django's own error refers to its limit for bodies without files.
+    return settings.DATA_UPLOAD_MAX_MEMORY_SIZE // BYTES_PER_MEGABYTE
 
 
 class SizeLimitedRequest(ASGIRequest):
@@ -61,23 +63,31 @@ class LimitedReceiver:
     """An ASGI `receive` wrapper that truncates the body one byte past the limit, so size checks still fail."""
 
     def __init__(self, scope: Message, receive: Callable[[], Awaitable[Message]]) -> None:
-        self.scope, self.receive = scope, receive
-        self.limit, self.received_bytes, self.upload_checked = settings.DATA_UPLOAD_MAX_MEMORY_SIZE, 0, False
+        self.scope = scope
+        self.receive = receive
+        self.limit = settings.DATA_UPLOAD_MAX_MEMORY_SIZE
+        self.received_bytes = 0
+        self.upload_checked = False
 
     async def __call__(self) -> Message:
         """Return the next message, with its body truncated once the limit is exceeded."""
         message = await self.receive()
         chunk = message.get("body", b"") if message["type"] == "http.request" else b""
-        previous_bytes, self.received_bytes = self.received_bytes, self.received_bytes + len(chunk)
-        if self.received_bytes <= self.limit:
-            return message
-        if not self.upload_checked:
+        previous_bytes = self.received_bytes
+        self.received_bytes += len(chunk)
+        if self.received_bytes > self.limit and not self.upload_checked:
+            # Some requests qualify for a higher limit. Look it up once, and only when it matters.
             self.upload_checked = True
-            self.limit = await sync_to_async(_resolve_limit, thread_sensitive=False)(self.scope) or self.limit
+            higher_limit = await sync_to_async(_resolve_limit, thread_sensitive=False)(self.scope)
+            if higher_limit:
+                self.limit = higher_limit
         if self.received_bytes <= self.limit:
             return message
+
         self.scope[TOO_LARGE_SCOPE_KEY] = self.limit
-        return {**message, "body": chunk[: max(0, self.limit + 1 - previous_bytes)]}
+        # Pass on one byte more than the limit, so that later size checks still fail.
+        allowed_bytes = max(0, self.limit + 1 - previous_bytes)
+        return {**message, "body": chunk[:allowed_bytes]}
 
 
 def _is_multipart(scope: Message) -> bool:

@@ -56,18 +56,22 @@ class ThreadPoolHandler(ASGIHandler):
             from rollback_portal import lifespan  # imports models, so Django must be set up first
 
             await lifespan.handle_lifespan(receive, send)
-        elif scope["type"] != "http":
+            return
+        if scope["type"] != "http":
             raise ValueError(f"Unsupported ASGI scope type {scope['type']}: only HTTP is supported.")
-        elif without_base_path(scope["path"]) == LIVENESS_PATH:
+
+        path = without_base_path(scope["path"])
+        if path == LIVENESS_PATH:
             await self.send_response(JsonResponse({"status": "alive"}), send)
-        else:
-            if without_base_path(scope["path"]) in (READINESS_PATH, METRICS_PATH):
-                # Probes and scrapes address one process by IP, and neither response depends on the host or a session.
-                headers = [header for header in scope["headers"] if header[0] in MONITORING_HEADERS]
-                scope = {**scope, "headers": [(b"host", b"localhost"), *headers]}
-            scope = {**scope, "path": with_base_path(without_base_path(scope["path"]))}  # the proxy may strip it
-            limited_receive: Any = LimitedReceiver(scope, receive)  # its messages are plain dicts
-            await self.handle(scope, limited_receive, send)
+            return
+
+        scope = {**scope, "path": with_base_path(path)}  # a proxy may have stripped the base path
+        if path in (READINESS_PATH, METRICS_PATH):
+            # Probes and scrapes address one process by IP, and neither response depends on the host or a session.
+            headers = [(name, value) for name, value in scope["headers"] if name in MONITORING_HEADERS]
+            scope["headers"] = [(b"host", b"localhost"), *headers]
+        limited_receive: Any = LimitedReceiver(scope, receive)  # its messages are plain dicts
+        await self.handle(scope, limited_receive, send)
 
 
 def _get_response(handler: Callable[[HttpRequest], HttpResponseBase], request: HttpRequest) -> HttpResponseBase:

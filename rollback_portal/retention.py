@@ -66,32 +66,36 @@ def delete_expired() -> int:
             total_deleted += deleted_count
         return total_deleted
 
-    return sum(process_each(RETENTION_RULES.keys(), apply_rule))
+    deleted_counts = process_each(RETENTION_RULES.keys(), apply_rule)
+    return sum(deleted_counts)
 
 
 def get_retention_days() -> Mapping[str, int]:
     """Return the retention period of each rule, with RETENTION_DAYS applied. Raises ImproperlyConfigured."""
     overrides: dict[str, int] = {}
     for entry in settings.RETENTION_DAYS:
-        name, _, days = entry.partition("=")
-        name = DEPRECATED_RULE_NAMES.get(name.strip(), name)
-        if name.strip() not in RETENTION_RULES or not days.strip().isdecimal():
+        name_text, _, days_text = entry.partition("=")
+        name = name_text.strip()
+        name = DEPRECATED_RULE_NAMES.get(name, name)
+        if name not in RETENTION_RULES or not days_text.strip().isdecimal():
             valid_names = ", ".join(RETENTION_RULES)
             raise ImproperlyConfigured(
                 f"Invalid RETENTION_DAYS entry “{entry}”: expected name=days. Valid names: {valid_names}."
             )
-        if int(days) < (min_days := RETENTION_RULES[name.strip()].min_days):
+        days = int(days_text)
+        min_days = RETENTION_RULES[name].min_days
+        if days < min_days:
             raise ImproperlyConfigured(f"Invalid RETENTION_DAYS entry “{entry}”: the minimum is {min_days}.")
-        overrides[name.strip()] = min(int(days), MAX_RETENTION_DAYS)
+        overrides[name] = min(days, MAX_RETENTION_DAYS)
     return {name: overrides.get(name, rule.default_days) for name, rule in RETENTION_RULES.items()}
 
 
 def _delete_sessions(before: datetime) -> int:
     deleted_count = _delete_batch(Session.objects.filter(expire_date__lt=before))
     live_keys = Session.objects.values("session_key")
-    return deleted_count + _delete_batch(
-        UserSession.objects.filter(created_at__lt=before).exclude(session_key__in=live_keys)
-    )
+    orphaned_user_sessions = UserSession.objects.filter(created_at__lt=before).exclude(session_key__in=live_keys)
+    deleted_count += _delete_batch(orphaned_user_sessions)
+    return deleted_count
 
 
 def _delete_attempt_counters(before: datetime) -> int:

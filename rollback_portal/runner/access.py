@@ -64,16 +64,21 @@ def get_user_name() -> str:
         return str(os.geteuid())
 
 
+def _list_directories_to_test(state_directory: Path) -> list[Path]:
+    """Return the directories that the runner writes its state to."""
+    if not state_directory.exists():  # enrolment will create it
+        nearest_ancestor = next(parent for parent in state_directory.parents if parent.exists())
+        return [nearest_ancestor]
+    candidates = [*state_directory.glob("journal"), *state_directory.glob("targets/*/*")]
+    subdirectories = [path for path in candidates if path.is_dir()]
+    return [state_directory, *subdirectories]
+
+
 def list_state_problems(state_directory: Path) -> list[AccessProblem]:
-    """Write a temporary file in each directory of the state, which also detects a full or read-only file system."""
-    directory = state_directory
+    """Report the first state directory in which a test write fails, as on a full or read-only file system."""
+    directory = state_directory  # named in the message if listing the directories fails
     try:
-        if not state_directory.exists():  # enrolment creates it
-            directories = [next(parent for parent in state_directory.parents if parent.exists())]
-        else:
-            subdirectories = [*state_directory.glob("journal"), *state_directory.glob("targets/*/*")]
-            directories = [state_directory, *filter(Path.is_dir, subdirectories)]
-        for directory in directories:
+        for directory in _list_directories_to_test(state_directory):
             with tempfile.TemporaryFile(dir=directory, buffering=0) as file:
                 file.write(b"\n")
     except OSError as error:
@@ -101,9 +106,12 @@ def get_executable_problem(path: str) -> str:
             first_line = file.readline(MAX_SHEBANG_BYTES)
     except OSError:  # a binary needs no read permission
         return ""
-    command = os.fsdecode(first_line[2:]).split() if first_line.startswith(b"#!") else []
-    if command and not _is_executable(command[0]):
-        return f"The runner cannot execute {command[0]}, the interpreter of {path}."
+    if not first_line.startswith(b"#!"):
+        return ""
+    shebang_words = os.fsdecode(first_line.removeprefix(b"#!")).split()
+    interpreter = shebang_words[0] if shebang_words else ""
+    if interpreter and not _is_executable(interpreter):
+        return f"The runner cannot execute {interpreter}, the interpreter of {path}."
     return ""
 
 

@@ -102,6 +102,7 @@ def _list_grants(acl: str) -> str:
 
 
 def _list_columns(table: str, numbers: str) -> str:
+    """Return SQL for a JSON array of column names, given SQL for a table's OID and an array of column numbers."""
     return f"""(
         SELECT jsonb_agg((SELECT attname FROM pg_attribute WHERE attrelid = {table} AND attnum = number) ORDER BY place)
         FROM unnest({numbers}) WITH ORDINALITY AS key_column(number, place) WHERE number > 0
@@ -110,6 +111,7 @@ def _list_columns(table: str, numbers: str) -> str:
 
 def _is_user_object(catalogue: str, oid: str) -> str:
     """Return SQL that excludes the members of extensions, and objects that are internal to a type or a function."""
+    # The dependency types are 'e' for an extension's member and 'i' for internal. OFFSET 0 prevents inlining.
     return f"""NOT EXISTS (
         SELECT FROM pg_depend WHERE classid = '{catalogue}'::regclass AND objid = {oid} AND objsubid = 0
         AND (deptype = 'e' OR deptype = 'i' AND refclassid <> 'pg_class'::regclass) OFFSET 0

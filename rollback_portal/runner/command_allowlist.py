@@ -36,6 +36,17 @@ def format_unknown_command(name: str, allowed_names: Sequence[str]) -> str:
     return f"Command “{name}” is not in the allowlist. Allowed commands: {', '.join(allowed_names) or 'none'}."
 
 
+def _is_valid_argument(value: object, pattern: str) -> bool:
+    """Return True for a short, printable string that matches `pattern` and cannot be mistaken for an option."""
+    if not isinstance(value, str):
+        return False
+    if len(value) > MAX_ARGUMENT_LENGTH or not value.isprintable():
+        return False
+    if value.startswith("-"):
+        return False
+    return re.fullmatch(pattern, value) is not None
+
+
 @dataclass(frozen=True)
 class CommandSummary:
     """What planning needs to know about a command. `fingerprint` changes with anything that affects how it runs."""
@@ -65,15 +76,15 @@ class Command:
 
     def build_argv(self, arguments: Mapping[str, Any]) -> list[str]:
         """Return argv with the placeholders filled in. Raises JobRejectedError."""
-        if mismatched := set(arguments) ^ set(self.patterns):
+        missing_or_unexpected = set(arguments).symmetric_difference(self.patterns)
+        if missing_or_unexpected:
+            expected = sorted(self.patterns) or "no arguments"
             raise JobRejectedError(
-                f"Missing or unexpected arguments for “{self.name}”: {sorted(mismatched)}. Expected "
-                f"{sorted(self.patterns) or 'no arguments'}."
+                f"Missing or unexpected arguments for “{self.name}”: {sorted(missing_or_unexpected)}. "
+                f"Expected {expected}."
             )
         for name, pattern in self.patterns.items():
-            value = arguments[name]
-            is_well_formed = isinstance(value, str) and len(value) <= MAX_ARGUMENT_LENGTH and value.isprintable()
-            if not is_well_formed or value.startswith("-") or not re.fullmatch(pattern, value):
+            if not _is_valid_argument(arguments[name], pattern):
                 raise JobRejectedError(
                     f"Argument “{name}” of “{self.name}” must match {pattern} and must not start with “-”."
                 )
@@ -85,8 +96,8 @@ class Command:
     def classify_exit(self, argv: Sequence[str], exit_code: int, output: str) -> ExitClassification:
         """Return what an exit means, and an explanation. Reads the scripts that `argv` names."""
         # psql exits with 1 on its own fatal error and 3 on a script error. Both normally roll the transaction back.
-        rolled_back = self.tool.name == "psql" and exit_code in (1, 3)
-        if rolled_back and psql_scripts.may_commit_partially(argv, self.directory):
+        is_psql_failure = self.tool.name == "psql" and exit_code in (1, 3)
+        if is_psql_failure and psql_scripts.may_commit_partially(argv, self.directory):
             return ExitClassification(
                 ExitKind.AMBIGUOUS, f"The script manages its own transactions. {PARTIAL_CHANGE_MESSAGE}"
             )
@@ -126,49 +137,61 @@ class CommandGroup:
     def summarise(self, name: str) -> CommandSummary:
         """Return the summary of a command. Raises JobRejectedError."""
         command = self.get_command(name)
+        # The fingerprint covers all that affects a run: the backup command, the command and the secrets' sources.
+        # Titles are blanked, so that editing one does not invalidate a plan.
         steps = [self.commands[step_name] for step_name in (command.backup_command, name) if step_name]
         definitions = [{**vars(step), "title": "", "tool": step.tool.name} for step in steps]
-        digest = hashlib.sha256(json.dumps([definitions, self.secret_sources], sort_keys=True).encode()).hexdigest()
+        canonical_json = json.dumps([definitions, self.secret_sources], sort_keys=True)
+        fingerprint = hashlib.sha256(canonical_json.encode()).hexdigest()[:FINGERPRINT_LENGTH]
         return CommandSummary(
             command.title,
             command.argv,
             command.timeout_seconds,
             command.read_only,
             command.backup_command,
-            digest[:FINGERPRINT_LENGTH],
+            fingerprint,
         )
 
 
 def parse_group(table: Table) -> CommandGroup:
-    """Build a group from its table. Raises ConfigurationError."""
+    """Build a command group from its TOML table. Raises ConfigurationError."""
     command_tables = table.values.get("commands", {})
     if not isinstance(command_tables, Mapping):
         raise table.build_error("commands", "a table of commands")
-    variables = tuple(sorted(f"{name}={value}" for name, value in table.get_mapping("set").items()))
+    fixed_variables = table.get_mapping("set")
+    variables = tuple(sorted(f"{name}={value}" for name, value in fixed_variables.items()))
     directory = table.get_text("directory", "")
-    commands = {
-        name: _parse_command(name, Table(f"{table.label}.commands.{name}", values, COMMAND_KEYS), directory, variables)
-        for name, values in command_tables.items()
-    }
+
+    commands = {}
+    for name, values in command_tables.items():
+        command_table = Table(f"{table.label}.commands.{name}", values, COMMAND_KEYS)
+        commands[name] = _parse_command(name, command_table, directory, variables)
     for command in commands.values():
         if command.backup_command and command.backup_command not in commands:
             raise ConfigurationError(
                 f"Backup command “{command.backup_command}” for “{command.name}” is not in the allowlist."
             )
-    secret_files = (f"{name}={path}" for name, path in table.get_mapping("secret_files").items())
-    return CommandGroup(commands, tuple(sorted([*table.get_list("environment"), *secret_files])))
+
+    secret_files = [f"{name}={path}" for name, path in table.get_mapping("secret_files").items()]
+    secret_sources = sorted([*table.get_list("environment"), *secret_files])
+    return CommandGroup(commands, tuple(secret_sources))
 
 
 def _parse_command(name: str, table: Table, directory: str, variables: tuple[str, ...]) -> Command:
-    argv, tool = table.get_argv("argv"), TOOLS.get(table.get_text("tool", "other"))
+    """Build a command from its TOML table and its group's directory and variables. Raises ConfigurationError."""
+    argv = table.get_argv("argv")
+    tool = TOOLS.get(table.get_text("tool", "other"))
     if tool is None:
         raise table.build_error("tool", f"one of: {', '.join(TOOLS)}")
     patterns = table.get_mapping("arguments")
     placeholders = {placeholder for arg in argv for placeholder in _PLACEHOLDER_RE.findall(arg)}
-    if placeholders != set(patterns) or _PLACEHOLDER_RE.search(argv[0]):
+    executable = argv[0]
+    if placeholders != set(patterns) or _PLACEHOLDER_RE.search(executable):
         raise table.build_error("arguments", "one pattern per {placeholder}, with no placeholder in the executable")
     pattern_table = Table(f"{table.label}.arguments", patterns, placeholders)
-    if not isinstance(read_only := table.values.get("reads", False), bool):
+
+    read_only = table.values.get("reads", False)
+    if not isinstance(read_only, bool):
         raise table.build_error("reads", "true or false")
     if problem := get_denial_reason(tool, argv, variables):
         raise ConfigurationError(f"The command “{name}” is not allowed: {problem}")

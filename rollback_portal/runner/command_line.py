@@ -94,24 +94,29 @@ def _enrol(options: argparse.Namespace) -> ExitCode:
         raise ConfigurationError("Give the portal's URL with --url or PORTAL_URL.")
     client = PortalClient(options.url, options.ca_file or "")
     with lock_state_directory(options.state_dir):
-        _create_identity(client, _read_token(options) or _prompt_for_token(), options)
+        token = _read_token(options) or _prompt_for_token()
+        _create_identity(client, token, options)
     return ExitCode.OK
 
 
 def _run(options: argparse.Namespace) -> ExitCode:
+    """Run the runner service until it stops, enrolling first if the state directory has no identity."""
     configuration = _load_configuration(options.config)
     with lock_state_directory(options.state_dir):
         identity = load_identity(options.state_dir)
         if identity is None:
-            if not options.url or not (token := _read_token(options)):
+            token = _read_token(options) if options.url else ""
+            if not token:
                 raise StateError(
                     f"No runner is enrolled in {options.state_dir}. Run “enrol” first, or set PORTAL_URL and "
                     f"{TOKEN_VARIABLE}."
                 )
-            identity = _create_identity(PortalClient(options.url, options.ca_file or ""), token, options)
+            client = PortalClient(options.url, options.ca_file or "")
+            identity = _create_identity(client, token, options)
         elif options.url and options.url.rstrip("/") != identity.url:
             logger.warning("Using %s, the URL that this runner enrolled with. Enrol again to change it.", identity.url)
-        identity = replace(identity, ca_file=options.ca_file or identity.ca_file)
+        if options.ca_file:
+            identity = replace(identity, ca_file=options.ca_file)
         return RunnerService(configuration, identity, options.state_dir).run()
 
 
@@ -119,7 +124,8 @@ def _check(options: argparse.Namespace) -> ExitCode:
     configuration = _load_configuration(options.config)
     print(f"{options.config} is valid.")
     for (kind, name), target in configuration.targets.items():
-        print(f"  [{kind}.{name}] {target.describe().get('title', '')}".rstrip())
+        title = target.describe().get("title", "")
+        print(f"  [{kind}.{name}] {title}".rstrip())
     if options.config_only:
         return ExitCode.OK
     problems = _list_access_problems(configuration, options.state_dir)
@@ -134,10 +140,11 @@ def _check(options: argparse.Namespace) -> ExitCode:
 
 
 def _list_access_problems(configuration: Configuration, state_directory: Path) -> list[str]:
-    """Test each target in a temporary directory, so that a check as root leaves no file that the runner cannot use."""
+    """Return a message for each access problem of the state directory and the targets."""
     messages = [problem.message for problem in access.list_state_problems(state_directory)]
     masker = Masker(configuration.list_secrets())
     for (kind, name), target in configuration.targets.items():
+        # Use a temporary state directory, so that a check as root leaves no file that the runner cannot use.
         with tempfile.TemporaryDirectory() as directory:
             context = RunningJob(
                 state_directory=Path(directory),
@@ -147,9 +154,8 @@ def _list_access_problems(configuration: Configuration, state_directory: Path) -
                 started_at=time.monotonic(),
                 timeout_seconds=access.CHECK_TIMEOUT_SECONDS,
             )
-            messages += [
-                f"[{kind}.{name}] {problem.message}" for problem in access.list_target_problems(target, context)
-            ]
+            for problem in access.list_target_problems(target, context):
+                messages.append(f"[{kind}.{name}] {problem.message}")
     return messages
 
 
@@ -166,10 +172,18 @@ def _load_configuration(path: Path) -> Configuration:
 def _create_identity(client: PortalClient, token: str, options: argparse.Namespace) -> Identity:
     """Exchange the token for an identity and store it. Never retried, because the token works only once."""
     response = client.post("enrol", {**describe_runner(), "token": token})
-    values = {key: response.get(key) for key in ("id", "name", "token", "signing_key")}
-    if not all(isinstance(value, str) and value for value in values.values()):
-        raise PortalError("The response is not a runner's identity. Check the URL.")
-    identity = Identity(client.url, options.ca_file or "", *map(str, values.values()))
+    for key in ("id", "name", "token", "signing_key"):
+        value = response.get(key)
+        if not isinstance(value, str) or not value:
+            raise PortalError("The response is not a runner's identity. Check the URL.")
+    identity = Identity(
+        client.url,
+        options.ca_file or "",
+        str(response["id"]),
+        str(response["name"]),
+        str(response["token"]),
+        str(response["signing_key"]),
+    )
     save_identity(options.state_dir, identity)
     logger.info("Enrolled with %s as “%s”.", identity.url, identity.name)
     return identity

@@ -40,35 +40,42 @@ class CommandTarget:
     def describe(self) -> dict[str, object]:
         """Return the summary of each command, with secrets masked in its command line."""
         masker = Masker(self.secrets)
-        summaries = {name: self.group.summarise(name) for name in self.group.commands}
-        return {
-            "commands": {
-                name: asdict(replace(summary, argv=[masker.mask(arg) for arg in summary.argv]))
-                for name, summary in summaries.items()
-            }
-        }
+        commands = {}
+        for name in self.group.commands:
+            summary = self.group.summarise(name)
+            masked_argv = [masker.mask(arg) for arg in summary.argv]
+            commands[name] = asdict(replace(summary, argv=masked_argv))
+        return {"commands": commands}
 
     def prepare(self, job: Job) -> PreparedJob:
-        """Accept the operations in `ARGUMENT_TYPES`. Only `backup` and `run` may change anything."""
-        if {name: type(value) for name, value in job.arguments.items()} != ARGUMENT_TYPES.get(job.operation):
+        """Validate a job and return it ready to execute. Raises JobRejectedError."""
+        argument_types = {name: type(value) for name, value in job.arguments.items()}
+        if argument_types != ARGUMENT_TYPES.get(job.operation):
             raise JobRejectedError("Command groups do not support this operation or its arguments.")
         if job.operation == "check":
-            return PreparedJob(self._check, True, CHECK_TIMEOUT_SECONDS)
-        command, arguments = self.group.get_command(job.arguments["command"]), job.arguments["arguments"]
+            return PreparedJob(self._check, read_only=True, timeout_seconds=CHECK_TIMEOUT_SECONDS)
+
+        command = self.group.get_command(job.arguments["command"])
+        arguments = job.arguments["arguments"]
         self.group.validate_call(command.name, arguments)
-        if job.operation == "preflight":
-            return PreparedJob(lambda context: JobResult(JobStatus.FINISHED, exit_code=0), True, CHECK_TIMEOUT_SECONDS)
+        if job.operation == "preflight":  # consists only of the validation above
+            success = JobResult(JobStatus.FINISHED, exit_code=0)
+            return PreparedJob(lambda context: success, read_only=True, timeout_seconds=CHECK_TIMEOUT_SECONDS)
         if job.operation == "read":
             if not command.read_only:
                 raise JobRejectedError(f"“{command.name}” is not marked read-only.")
-            return PreparedJob(partial(self._execute, command, arguments), True, command.timeout_seconds)
+            execute = partial(self._execute, command, arguments)
+            return PreparedJob(execute, read_only=True, timeout_seconds=command.timeout_seconds)
+
+        # "backup" and "run" make changes, so the command's definition must be the one that was planned.
         if job.arguments["fingerprint"] != self.group.summarise(command.name).fingerprint:
             raise JobRejectedError(DEFINITION_CHANGED_MESSAGE)
         if job.operation == "backup":
             backup = self.group.get_command(command.backup_command)
-            return PreparedJob(partial(self._back_up, command, backup), False, backup.timeout_seconds)
+            execute = partial(self._back_up, command, backup)
+            return PreparedJob(execute, read_only=False, timeout_seconds=backup.timeout_seconds)
         execute = partial(self._run, command, arguments, job.arguments["backup_receipt"])
-        return PreparedJob(execute, False, command.timeout_seconds)
+        return PreparedJob(execute, read_only=False, timeout_seconds=command.timeout_seconds)
 
     def list_access_problems(self, context: JobContext) -> list[AccessProblem]:
         """Test each command's executable and directory, without running it."""
@@ -80,6 +87,7 @@ class CommandTarget:
         return JobResult(JobStatus.FINISHED, exit_code=0, data={"problems": problems})
 
     def _back_up(self, command: Command, backup: Command, context: JobContext) -> JobResult:
+        """Run the backup. If it succeeds, store and return a single-use receipt that allows `command` to run."""
         receipt_path = context.state_directory / RECEIPT_FILE
         receipt_path.unlink(missing_ok=True)
         result = self._execute(backup, {}, context)
@@ -90,9 +98,11 @@ class CommandTarget:
         return replace(result, data={**result.data, "backup_receipt": receipt})
 
     def _run(self, command: Command, arguments: Mapping[str, object], receipt: str, context: JobContext) -> JobResult:
+        """Run the command. If it requires a backup, first verify and consume that backup's receipt."""
         if command.backup_command:
             receipt_path = context.state_directory / RECEIPT_FILE
-            if not receipt_path.exists() or receipt_path.read_text(encoding="utf-8") != f"{receipt} {command.name}":
+            stored_receipt = receipt_path.read_text(encoding="utf-8") if receipt_path.exists() else None
+            if stored_receipt != f"{receipt} {command.name}":
                 raise JobRejectedError(f"“{command.title}” runs only after its backup command has succeeded.")
             receipt_path.unlink()
         return self._execute(command, arguments, context)
@@ -109,5 +119,6 @@ class CommandTarget:
 def parse_target(name: str, table: Mapping[str, object]) -> CommandTarget:
     """Build the target from its table. Raises ConfigurationError."""
     values = Table(f"command.{name}", table, ("directory", "commands", *ENVIRONMENT_KEYS))
-    group, environment = parse_group(values), values.get_environment()
+    group = parse_group(values)
+    environment = values.get_environment()
     return CommandTarget(group, environment, environment.secrets)
