@@ -6,7 +6,7 @@ rollback must suspend the HelmRelease itself.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, ClassVar
 
@@ -86,7 +86,8 @@ class FluxRef:
     def fetch(self, access: ConnectionConfig) -> Any:
         """Return the object, or None if it does not exist. Raises ProviderError (AccessDeniedError if denied)."""
         for version in self.kind.versions:
-            if body := client.read_optional(access, self.get_path({"apiVersion": f"{self.kind.group}/{version}"})):
+            path = self.get_path({"apiVersion": f"{self.kind.group}/{version}"})
+            if body := client.read_optional(access, path):
                 return body
         return None
 
@@ -119,9 +120,9 @@ class HelmRelease(HoldTarget):
         return "The whole HelmRelease is suspended: none of the chart's objects are upgraded or corrected."
 
     def build_suspension(self) -> Suspension:
-        return Suspension(
-            {"spec": {"suspend": True}}, "false" if dig(self.body, "spec", "suspend") is False else "true"
-        )
+        # The saved setting records an explicit `suspend: false`, so that resuming can restore it.
+        setting = "false" if dig(self.body, "spec", "suspend") is False else "true"
+        return Suspension({"spec": {"suspend": True}}, setting)
 
     def build_resumption(self) -> MergePatch:
         return {"spec": {"suspend": False if self.is_suspend_declared else None}}
@@ -149,7 +150,7 @@ class ExcludedWorkload(HoldTarget):
     @property
     def is_active(self) -> bool:
         name = self.owner.kind.exclusion
-        return "disabled" not in (self.annotations.get(name), dig(self.body, "metadata", "labels", name))
+        return self.annotations.get(name) != "disabled" and dig(self.body, "metadata", "labels", name) != "disabled"
 
     def describe_scope(self) -> str:
         if self.owner.kind is HELM_RELEASE:
@@ -169,7 +170,8 @@ class ExcludedWorkload(HoldTarget):
         revision = _read_artifact_revision(access, dig(owner, "spec", "sourceRef"), self.owner.namespace)
         revision = revision or _get_attempted_revision(owner)
         description = f"revision {_shorten(revision)}" if revision else "a revision that Flux has not reported"
-        return GitState(revision, description, bool(dig(owner, "spec", "postBuild")))
+        substitutes_variables = bool(dig(owner, "spec", "postBuild"))
+        return GitState(revision, description, has_hidden_inputs=substitutes_variables)
 
     def read_deployed_revision(self, access: ConnectionConfig) -> str:
         if self.owner.kind is HELM_RELEASE:
@@ -229,30 +231,38 @@ def get_owner(resource: dict[str, object], kind: FluxKind, default_namespace: st
 
 def _read_helm_release_state(access: ConnectionConfig, body: dict[str, Any]) -> GitState:
     """Identify what a HelmRelease deploys by its chart's artifact and its spec, which contains the values."""
-    spec, namespace = body["spec"], body["metadata"]["namespace"]
-    chart_namespace, _, chart_name = str(dig(body, "status", "helmChart") or "").partition("/")
+    spec = body["spec"]
+    namespace = body["metadata"]["namespace"]
+    helm_chart = str(dig(body, "status", "helmChart") or "")
+    chart_namespace, _, chart_name = helm_chart.partition("/")
     chart_ref = spec.get("chartRef") or {"kind": "HelmChart", "namespace": chart_namespace, "name": chart_name}
     artifact = _read_artifact_revision(access, chart_ref, namespace)
     settings_hash = hash_settings({name: value for name, value in spec.items() if name != "suspend"})
-    # While the HelmRelease is suspended, its HelmChart keeps the previous version constraint.
+    revision = f"{artifact}/{settings_hash}" if artifact else ""
+
+    # Prefer the spec's version: while the HelmRelease is suspended, its HelmChart keeps the previous constraint.
     version = sanitise_text(dig(spec, "chart", "spec", "version") or "")
-    chart = (
-        f"chart version {version}" if version not in ("", "*") else f"chart {_shorten(artifact) or '(unknown version)'}"
-    )
-    description = f"{chart} with the current values of the HelmRelease"
-    owner = get_owner(body, KUSTOMIZATION, namespace)
-    if owner and (commit := _get_attempted_revision(owner.fetch_if_readable(access))):
-        description += f" (revision {_shorten(commit)})"
-    return GitState(f"{artifact}/{settings_hash}" if artifact else "", description, bool(spec.get("valuesFrom")))
+    if version in ("", "*"):
+        chart_version = _shorten(artifact) or "(unknown version)"
+    else:
+        chart_version = f"version {version}"
+    description = f"chart {chart_version} with the current values of the HelmRelease"
+    if owner := get_owner(body, KUSTOMIZATION, namespace):
+        commit = _get_attempted_revision(owner.fetch_if_readable(access))
+        if commit:
+            description += f" (revision {_shorten(commit)})"
+    return GitState(revision, description, has_hidden_inputs=bool(spec.get("valuesFrom")))
 
 
 def _read_artifact_revision(access: ConnectionConfig, source_ref: object, namespace: str) -> str:
     """Return the latest revision that Flux has fetched for a source, or "" if it cannot be read."""
-    kind, name = SOURCE_KINDS.get(dig(source_ref, "kind")), dig(source_ref, "name")
+    kind = SOURCE_KINDS.get(dig(source_ref, "kind"))
+    name = dig(source_ref, "name")
     namespace = dig(source_ref, "namespace") or namespace
     if kind is None or not client.is_valid_name(name) or not client.is_valid_name(namespace):
         return ""
-    return str(dig(FluxRef(kind, namespace, name).fetch_if_readable(access), "status", "artifact", "revision") or "")
+    source = FluxRef(kind, namespace, name).fetch_if_readable(access)
+    return str(dig(source, "status", "artifact", "revision") or "")
 
 
 def _get_attempted_revision(body: object) -> str:
@@ -270,19 +280,22 @@ def _verify_reconciled(title: str, body: object) -> Verification:
     status = dig(body, "status") or {}
     conditions = {condition["type"]: condition for condition in status.get("conditions") or ()}
     ready = conditions.get("Ready", {})
+
     requested_at = dig(body, "metadata", "annotations", REQUESTED_AT_ANNOTATION)
     generation = ready.get("observedGeneration") or status.get("observedGeneration")
+    has_handled_spec = generation == dig(body, "metadata", "generation")
+    has_handled_request = requested_at is None or requested_at == status.get("lastHandledReconcileAt")
     waiting = Verification(VerificationStatus.NOT_YET, f"Waiting for {title} to reconcile.")
-    if generation != dig(body, "metadata", "generation") or requested_at not in (
-        None,
-        status.get("lastHandledReconcileAt"),
-    ):
+    if not has_handled_spec or not has_handled_request:
         return waiting
+
     if ready.get("status") == "True":
         revision = _shorten(_get_attempted_revision(body)) or "the current revision"
         return Verification(VerificationStatus.SATISFIED, f"{title} has applied {revision}.")
     if ready.get("status") != "False" or ready.get("reason") in TRANSIENT_REASONS:
         return waiting
-    failure = replace(waiting, message=f"{title} could not reconcile: {sanitise_text(ready.get('message'))}")
+
     is_stalled = dig(conditions, "Stalled", "status") == "True"  # otherwise Flux retries
-    return replace(failure, status=VerificationStatus.VIOLATED) if is_stalled else failure
+    result = VerificationStatus.VIOLATED if is_stalled else VerificationStatus.NOT_YET
+    reason = sanitise_text(ready.get("message"))
+    return Verification(result, f"{title} could not reconcile: {reason}")

@@ -123,16 +123,23 @@ class HoldTarget(ABC):
         """The stored holds by holder. A missing or damaged list counts as one unnamed hold."""
         if not self.saved_setting:
             return {}
-        stored = parse_json_object(self.annotations.get(HOLDS_ANNOTATION + self.annotation_suffix, ""))
-        return {holder: hold for holder, hold in stored.items() if isinstance(hold, dict)} or {UNNAMED_HOLDER: {}}
+        annotation = self.annotations.get(HOLDS_ANNOTATION + self.annotation_suffix, "")
+        stored = parse_json_object(annotation)
+        valid_holds = {holder: hold for holder, hold in stored.items() if isinstance(hold, dict)}
+        return valid_holds or {UNNAMED_HOLDER: {}}
 
     @property
     def own_holds(self) -> dict[str, dict[str, Any]]:
         """The holds that this connection releases. An unnamed hold belongs to any workload without a named one."""
         holds = self.holds
         excluded = dig(holds, UNNAMED_HOLDER, "excludes") or ()
-        names = [name if name in holds or name in excluded else UNNAMED_HOLDER for name in self.holders]
-        return {name: holds[name] for name in names if name in holds}
+        own_holds = {}
+        for holder in self.holders:
+            if holder in holds:
+                own_holds[holder] = holds[holder]
+            elif UNNAMED_HOLDER in holds and holder not in excluded:
+                own_holds[UNNAMED_HOLDER] = holds[UNNAMED_HOLDER]
+        return own_holds
 
     @property
     def other_holders(self) -> list[str]:
@@ -142,7 +149,9 @@ class HoldTarget(ABC):
     @property
     def needs_hold(self) -> bool:
         """Whether a rollback has yet to suspend the controller, or to add its hold."""
-        return self.is_active or (self.is_suspended_by_portal and not self.holds.keys() >= {*self.holders})
+        if self.is_active:
+            return True
+        return self.is_suspended_by_portal and any(holder not in self.holds for holder in self.holders)
 
     def may_hold_other_workloads(self) -> bool:
         """Return True if an unnamed hold could belong to a workload of another connection."""
@@ -166,10 +175,15 @@ class HoldTarget(ABC):
 
     def is_rolled_back_revision(self, git_state: GitState) -> bool | None:
         """Return whether Git still has a revision that this connection rolled back, or None if unknown."""
-        revisions = [hold.get("revision") for hold in self.own_holds.values()]
-        if git_state.revision and git_state.revision in revisions:
+        if not git_state.revision:
+            return None
+        rolled_back_revisions = [hold.get("revision") for hold in self.own_holds.values()]
+        if git_state.revision in rolled_back_revisions:
+            # Inputs outside Git can change the deployed content without changing the revision.
             return None if git_state.has_hidden_inputs else True
-        return False if git_state.revision and all(revisions) else None
+        if not all(rolled_back_revisions):  # a hold did not record its revision
+            return None
+        return False
 
     def is_patchable(self, access: ConnectionConfig) -> bool:
         """Return whether RBAC allows the service account to change the object. Raises ProviderError."""
@@ -183,26 +197,41 @@ class HoldTarget(ABC):
         """Add this connection's holds, suspend the controller and stop its sync. Return None if all that is done."""
         termination = self.build_sync_termination()
         if not self.needs_hold:
-            message = f"Asked {self.title} to stop its sync."
-            return self.write(access, attempt, termination, "suspend", message) if termination else None
-        patch, setting = self.build_suspension() if self.is_active else Suspension({}, self.saved_setting)
-        holds = {} if self.is_active else self.holds  # someone resumed it, which ended the stored holds
-        unnamed = holds.pop(UNNAMED_HOLDER, None)
-        if unnamed is not None and self.may_hold_other_workloads():
-            holds[UNNAMED_HOLDER] = {"excludes": sorted({*(unnamed.get("excludes") or ()), *self.holders})}
-        hold = {"revision": self.read_deployed_revision(access)}
-        patch = self._add_hold_annotations({**patch, **termination}, setting, dict.fromkeys(self.holders, hold) | holds)
+            if not termination:
+                return None
+            return self.write(access, attempt, termination, "suspend", f"Asked {self.title} to stop its sync.")
+
+        suspension = self.build_suspension() if self.is_active else Suspension(patch={}, setting=self.saved_setting)
+        holds = self._get_retained_holds()
+        revision = self.read_deployed_revision(access)
+        for holder in self.holders:
+            holds.setdefault(holder, {"revision": revision})
+        patch = self._add_hold_annotations(suspension.patch | termination, suspension.setting, holds)
         return self.write(access, attempt, patch, "suspend", f"Suspended {self.title}.")
+
+    def _get_retained_holds(self) -> dict[str, dict[str, object]]:
+        """Return the stored holds that remain when this connection adds its own."""
+        if self.is_active:  # someone resumed the controller, which ended the stored holds
+            return {}
+        holds = self.holds
+        # Earlier portal versions did not name the holder. Keep such a hold only for other connections' workloads.
+        unnamed_hold = holds.pop(UNNAMED_HOLDER, None)
+        if unnamed_hold is not None and self.may_hold_other_workloads():
+            excluded = unnamed_hold.get("excludes") or ()
+            holds[UNNAMED_HOLDER] = {"excludes": sorted({*excluded, *self.holders})}
+        return holds
 
     def release(self, access: ConnectionConfig, attempt: AttemptContext) -> Outcome | None:
         """Remove this connection's holds, and resume the controller if none is left. Return None if it has none."""
         if not self.own_holds:
             return None
         if others := self.other_holders:
-            patch = self._add_hold_annotations({}, self.saved_setting, {name: self.holds[name] for name in others})
+            remaining_holds = {name: self.holds[name] for name in others}
+            patch = self._add_hold_annotations(patch={}, setting=self.saved_setting, holds=remaining_holds)
             message = f"Released the hold on {self.title}, which stays suspended for {format_holders(others)}."
         else:
-            patch = self._add_hold_annotations(self.build_resumption() if self.is_suspended_by_portal else {}, "", {})
+            resumption = self.build_resumption() if self.is_suspended_by_portal else {}
+            patch = self._add_hold_annotations(resumption, setting="", holds={})
             message = f"Resumed {self.title}."
         return self.write(access, attempt, patch, "resume", message)
 
@@ -220,23 +249,22 @@ class HoldTarget(ABC):
         return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)
 
     def _add_hold_annotations(self, patch: MergePatch, setting: str, holds: Mapping[str, object]) -> MergePatch:
-        annotations = {
-            **(dig(patch, "metadata", "annotations") or {}),
-            SUSPENDED_ANNOTATION + self.annotation_suffix: setting or None,
-            HOLDS_ANNOTATION + self.annotation_suffix: json.dumps(holds, sort_keys=True) if holds else None,
-        }
+        """Return the merge patch with `setting` and `holds` stored as annotations. An empty value removes its key."""
+        annotations = dict(dig(patch, "metadata", "annotations") or {})
+        annotations[SUSPENDED_ANNOTATION + self.annotation_suffix] = setting or None
+        annotations[HOLDS_ANNOTATION + self.annotation_suffix] = json.dumps(holds, sort_keys=True) if holds else None
         return {**patch, "metadata": {"annotations": annotations}}
 
 
 def may_patch(access: ConnectionConfig, path: str) -> bool:
     """Return whether RBAC allows a patch of the namespaced object at `path`. Raises ProviderError."""
-    _, _, group, _, _, namespace, plural, name = path.split("/")
+    _, _apis, group, _version, _namespaces, namespace, plural, name = path.split("/")
     return client.is_allowed(access, namespace, "patch", group, plural, name)
 
 
 def format_grant(path: str) -> str:
     """Return the instruction to grant access to the namespaced object at `path`."""
-    _, _, group, _, _, namespace, plural, _ = path.split("/")
+    _, _apis, group, _version, _namespaces, namespace, plural, _name = path.split("/")
     return f"Grant get and patch on {plural}.{group} in namespace {namespace} (see the provider's README)."
 
 
@@ -244,11 +272,11 @@ def format_holders(holders: list[str]) -> str:
     """Name the holders as “deployment/web in namespace shop”."""
     names = []
     for holder in holders:
-        namespace, _, workload = sanitise_text(holder).partition("/")
-        is_unnamed = holder == UNNAMED_HOLDER
-        names.append(
-            "an earlier rollback of an unknown workload" if is_unnamed else f"{workload} in namespace {namespace}"
-        )
+        if holder == UNNAMED_HOLDER:
+            names.append("an earlier rollback of an unknown workload")
+        else:
+            namespace, _, workload = sanitise_text(holder).partition("/")
+            names.append(f"{workload} in namespace {namespace}")
     return ", ".join(names)
 
 

@@ -54,7 +54,8 @@ class Controllers:
     def add_workload(self, workload: Workload) -> None:
         """Add the controllers of a workload that is rolled back by itself. Raises ProviderError."""
         self.workloads.append(workload)
-        template_owner, holder = workload.template_owner, get_holder(workload.ref)
+        template_owner = workload.template_owner
+        holder = get_holder(workload.ref)
         self._warn_about_operator(template_owner)
         if owner := _get_flux_owner(template_owner.body):
             self._add(flux.ExcludedWorkload(template_owner.ref.path, template_owner.body, owner=owner), holder)
@@ -64,24 +65,30 @@ class Controllers:
     def add_helm_release(self, release: WorkloadRef, objects: Sequence[manifests.Resource]) -> None:
         """Add the controllers that the labels of a release's workloads and manifests name. Raises ProviderError."""
         holder = get_holder(release)
-        for ref in dict.fromkeys(manifests.get_workload_refs(objects, release)):
+        unique_refs = dict.fromkeys(manifests.get_workload_refs(objects, release))
+        for ref in unique_refs:
             try:
                 if body := client.read_optional(self.access, ref.path):
                     self.workloads.append(Workload(ref, body))
             except AccessDeniedError as error:
                 self.warnings.append(f"Could not determine what manages {ref}: {error}")
+
         for workload in self.workloads:
             self._warn_about_operator(workload)
             if flux.get_owner(workload.body, flux.KUSTOMIZATION, release.namespace):
                 self.warnings += [text for _, text in get_revert_warnings(self.access, workload)]
             else:
                 self._add_application(workload.body, holder)
-        resources = [*(workload.body for workload in self.workloads), *objects]
-        owners = (flux.get_owner(resource, flux.HELM_RELEASE, release.namespace) for resource in resources)
-        if owner := next(filter(None, owners), None):
-            self._add_flux_helm_release(owner, holder)
+
+        # The first object that names a Flux HelmRelease identifies the owner of the whole release.
+        workload_bodies = [workload.body for workload in self.workloads]
+        for resource in [*workload_bodies, *objects]:
+            if owner := flux.get_owner(resource, flux.HELM_RELEASE, release.namespace):
+                self._add_flux_helm_release(owner, holder)
+                break
 
     def _add_flux_helm_release(self, owner: flux.FluxRef, holder: str) -> None:
+        """Add a Flux HelmRelease as a target to suspend, or record why it is unreachable."""
         try:
             body = owner.fetch(self.access)
         except AccessDeniedError:
@@ -92,10 +99,12 @@ class Controllers:
             self.unreachable.append(UnreachableController(str(owner), "The HelmRelease is not in this cluster."))
             return
         target = flux.HelmRelease(owner.get_path(body), body)
-        if self._add(target, holder) and target.is_suspend_declared:
+        is_new = self._add(target, holder)
+        if is_new and target.is_suspend_declared:  # a parent would reapply `suspend: false`
             self._add_parents(target, holder)
 
     def _add_application(self, resource: dict[str, object], holder: str, depth: int = 0) -> None:
+        """Add the Argo CD Application that tracks `resource`, and its parents. `depth` is above 0 for a parent."""
         name = argo_cd.get_tracking_name(resource)
         if not name:
             return
@@ -106,16 +115,24 @@ class Controllers:
             if controller not in self.unreachable:
                 self.unreachable.append(controller)
             return
-        is_known = application.key in self._targets and holder in self._targets[application.key].holders
-        if depth and (is_known or application.tolerates_suspension_of(resource)):
-            return  # a root Application often manages itself
+
+        if depth > 0:
+            existing = self._targets.get(application.key)
+            if existing and holder in existing.holders:
+                return  # avoids a cycle: a root Application often manages itself
+            if application.tolerates_suspension_of(resource):
+                return
+
         application = replace(application, managed=(resource,), depth=depth)
-        if self._add(application, holder):
+        is_new = self._add(application, holder)
+        if is_new:
             self._add_parents(application, holder)
 
     def _add_parents(self, child: HoldTarget, holder: str) -> None:
         """Add the controller that would resume `child` by applying its manifest from Git."""
-        if not self.include_parents or child.depth >= MAX_PARENT_DEPTH or not (child.is_active or child.saved_setting):
+        if not self.include_parents or child.depth >= MAX_PARENT_DEPTH:
+            return
+        if not child.is_active and not child.saved_setting:  # suspended outside the portal
             return
         if owner := _get_flux_owner(child.body):
             self._add(flux.ExcludedParent(child.path, child.body, depth=child.depth + 1, owner=owner), holder)
@@ -124,14 +141,17 @@ class Controllers:
 
     def _add(self, target: HoldTarget, holder: str) -> bool:
         """Add a target, or merge it with the one that another workload led to. Return True if it is new to `holder`."""
-        known = self._targets.get(target.key, replace(target, managed=()))
+        existing = self._targets.get(target.key)
+        if existing is None:
+            existing = replace(target, managed=())  # the merge below adds the managed objects
+        is_new_holder = holder not in existing.holders
         self._targets[target.key] = replace(
-            known,
-            holders=tuple(dict.fromkeys((*known.holders, holder))),
-            managed=(*known.managed, *target.managed),
-            depth=max(known.depth, target.depth),
+            existing,
+            holders=(*existing.holders, holder) if is_new_holder else existing.holders,
+            managed=(*existing.managed, *target.managed),
+            depth=max(existing.depth, target.depth),
         )
-        return holder not in known.holders
+        return is_new_holder
 
     def _warn_about_operator(self, workload: Workload) -> None:
         self.warnings += [
@@ -169,6 +189,5 @@ def get_revert_warnings(access: ConnectionConfig, workload: Workload) -> list[tu
 
 def _get_flux_owner(resource: dict[str, Any]) -> flux.FluxRef | None:
     namespace = resource["metadata"]["namespace"]
-    return flux.get_owner(resource, flux.KUSTOMIZATION, namespace) or flux.get_owner(
-        resource, flux.HELM_RELEASE, namespace
-    )
+    kustomization = flux.get_owner(resource, flux.KUSTOMIZATION, namespace)
+    return kustomization or flux.get_owner(resource, flux.HELM_RELEASE, namespace)

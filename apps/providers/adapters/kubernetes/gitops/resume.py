@@ -54,16 +54,18 @@ class _ResumeStep:
             return ResolvedParameters(refusals=refusals)
         if not plan.pending:
             return ResolvedParameters(refusals=["No rollback is holding Argo CD or Flux. Use “Roll forward” instead."])
+
         states = [(target, target.read_git_state(access)) for target in reversed(plan.pending)]
         verdicts = [target.is_rolled_back_revision(state) for target, state in states]
-        if all(verdicts):
-            target, state = states[0]
+        if all(verdict is True for verdict in verdicts):  # None means unknown
+            target, state = states[0]  # the controller closest to the workload
             message = (
                 f"Git still has what was rolled back: {target.title} would deploy {state.description} again. Merge a "
                 "fix or a revert, wait until the controller has fetched it, and propose again. To deploy the "
                 "rolled-back release anyway, use “Roll forward”."
             )
             return ResolvedParameters(refusals=[message])
+
         notes = [
             ("warning", f"Git has {state.description} for {target.title}. {_describe_verdict(verdict)}")
             for (target, state), verdict in zip(states, verdicts, strict=True)
@@ -74,7 +76,8 @@ class _ResumeStep:
 
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
         """Report whether this connection still has a hold. The sync is left to `verify`."""
-        plan, now = self._plan(access), datetime.now(UTC)
+        plan = self._plan(access)
+        now = datetime.now(UTC)
         if unreachable := _describe_unreachable(plan.controllers):
             return Observation(ObservedState.UNREADABLE, " ".join(unreachable))
         if not plan.pending:
@@ -89,25 +92,31 @@ class _ResumeStep:
         deploy the rolled-back release again.
         """
         plan = self._plan(access)
-        if refusals := _list_refusals(plan) or _list_changes_since_approval(plan, call):
+        refusals = _list_refusals(plan) or _list_changes_since_approval(plan, call)
+        if refusals:
             return rejected_outcome(f"{' '.join(refusals)} Nothing was sent.")
-        depth = max((target.depth for target in plan.pending), default=0)
-        for parent in plan.controllers.targets:
-            if parent.depth > depth and parent.is_active and _is_approved(parent, call):
-                sync = parent.verify_sync(access, attempt.run_started_at)
-                if sync.status is VerificationStatus.VIOLATED:
-                    return rejected_outcome(f"{sync.message} The remaining holds stay in place.")
-                if sync.status is VerificationStatus.NOT_YET:
-                    return build_wait(sync.message, PARENT_SYNC_DELAY_SECONDS)
-        outcome = gitops_rollback.run_operations(
-            *(
-                gitops_rollback.build_operation(change, access, attempt, target)
-                for target in plan.pending
-                if target.depth == depth
-                for change in (_request_sync, gitops_rollback.release)
-            )
-        )
-        if outcome.kind is not OutcomeKind.SUCCEEDED or not depth:
+
+        outermost_depth = max((target.depth for target in plan.pending), default=0)
+        resumed_parents = [
+            target for target in plan.controllers.targets if target.depth > outermost_depth and target.is_active
+        ]
+        for parent in resumed_parents:
+            if not _is_approved(parent, call):
+                continue
+            sync = parent.verify_sync(access, attempt.run_started_at)
+            if sync.status is VerificationStatus.VIOLATED:
+                return rejected_outcome(f"{sync.message} The remaining holds stay in place.")
+            if sync.status is VerificationStatus.NOT_YET:
+                return build_wait(sync.message, PARENT_SYNC_DELAY_SECONDS)
+
+        operations = []
+        for target in plan.pending:
+            if target.depth == outermost_depth:
+                operations.append(gitops_rollback.build_operation(_request_sync, access, attempt, target))
+                operations.append(gitops_rollback.build_operation(gitops_rollback.release, access, attempt, target))
+        outcome = gitops_rollback.run_operations(*operations)
+        is_last_level = outermost_depth == 0
+        if outcome.kind is not OutcomeKind.SUCCEEDED or is_last_level:
             return outcome
         message = f"{outcome.message} The next attempt releases the remaining holds."
         return replace(build_wait(message, PARENT_SYNC_DELAY_SECONDS), status=outcome.status, partial=True)
@@ -116,37 +125,48 @@ class _ResumeStep:
         """Verify that the controllers have applied Git, and then that the pods are ready. Raises ProviderError."""
         controllers = self.find_controllers(access)
         results = [Verification(VerificationStatus.NOT_YET, text) for text in _describe_unreachable(controllers)]
-        results += [_verify_target(access, attempt, target) for target in controllers.targets if not target.depth]
+        direct_targets = [target for target in controllers.targets if target.depth == 0]
+        results += [_verify_target(access, attempt, target) for target in direct_targets]
         if all(result.status is VerificationStatus.SATISFIED for result in results):
             # The workloads are read again, because the sync may have finished after they were read.
-            results += [
-                rollout.verify_pods(access, workload, images.get_main_image(workload.template, workload.ref.name))
-                for workload in self.find_controllers(access).workloads
-            ]
-        readings = tuple(
-            reading
-            for result in results
-            for reading in result.readings or ((READING_STATES[result.status], result.message),)
-        )
-        for status in (VerificationStatus.VIOLATED, VerificationStatus.NOT_YET):
-            if worst := next((result for result in results if result.status is status), None):
-                return Verification(status, worst.message, readings)
-        return Verification(VerificationStatus.SATISFIED, " ".join(result.message for result in results), readings)
+            for workload in self.find_controllers(access).workloads:
+                image = images.get_main_image(workload.template, workload.ref.name)
+                results.append(rollout.verify_pods(access, workload, image))
+        return _merge_verifications(results)
 
     def _plan(self, access: ConnectionConfig) -> HoldPlan:
         return HoldPlan(self.find_controllers(access), suspending=False)
 
 
+def _merge_verifications(results: Sequence[Verification]) -> Verification:
+    """Return the worst status with its first message, and the readings of all results."""
+    readings: list[tuple[str, str]] = []
+    for result in results:
+        if result.readings:
+            readings.extend(result.readings)
+        else:
+            readings.append((READING_STATES[result.status], result.message))
+
+    for status in (VerificationStatus.VIOLATED, VerificationStatus.NOT_YET):
+        for result in results:
+            if result.status is status:
+                return Verification(status, result.message, tuple(readings))
+    message = " ".join(result.message for result in results)
+    return Verification(VerificationStatus.SATISFIED, message, tuple(readings))
+
+
 def _list_refusals(plan: HoldPlan) -> list[str]:
     refusals = [*_describe_unreachable(plan.controllers), *plan.list_refusals()]
-    return refusals + [text for target in plan.pending for text in target.list_resume_refusals(plan.controllers.access)]
+    for target in plan.pending:
+        refusals += target.list_resume_refusals(plan.controllers.access)
+    return refusals
 
 
 def _describe_unreachable(controllers: Controllers) -> list[str]:
     return [
         f"{controller.title} cannot be reached. {controller.reason}"
         for controller in controllers.unreachable
-        if not controller.depth
+        if controller.depth == 0  # manages a workload directly
     ]
 
 
@@ -159,12 +179,17 @@ def _describe_verdict(is_rolled_back: bool | None) -> str:
 
 
 def _list_risks(states: GitStates) -> list[str]:
-    """Require acceptance unless a change in Git is known to reach the workload."""
-    stays_suspended = any(target.other_holders for target, _ in states if not target.depth)
+    """Return a risk for approvers to accept, unless a change in Git is known to reach the workload."""
+    # A controller with other holders stays suspended. At depth 0, it manages the workload itself.
+    workload_stays_suspended = any(target.other_holders for target, _ in states if target.depth == 0)
     for target, state in states:
-        if target.is_rolled_back_revision(state) is False and (stays_suspended or not target.other_holders):
+        is_known_to_differ = target.is_rolled_back_revision(state) is False
+        if not is_known_to_differ:
+            continue
+        if workload_stays_suspended or not target.other_holders:
             return []
-    return [f"{states[0][0].title} may deploy the rolled-back release again: no change in Git is known to reach it."]
+    innermost, _ = states[0]
+    return [f"{innermost.title} may deploy the rolled-back release again: no change in Git is known to reach it."]
 
 
 def _format_revision(target: HoldTarget, state: GitState) -> str:

@@ -47,11 +47,9 @@ class HoldPlan:
     @property
     def pending(self) -> list[HoldTarget]:
         """The targets to change, outermost parent first."""
-        return [
-            target
-            for target in self.controllers.targets
-            if ((target.needs_hold or target.is_syncing) if self.suspending else target.own_holds)
-        ]
+        if self.suspending:
+            return [target for target in self.controllers.targets if target.needs_hold or target.is_syncing]
+        return [target for target in self.controllers.targets if target.own_holds]
 
     def list_refusals(self) -> list[str]:
         """Return why the step cannot run. Raises ProviderError."""
@@ -76,10 +74,12 @@ class HoldPlan:
             f"{controller.title} may resume syncing within seconds, which reverts the rollback. It is a parent "
             f"application that the portal cannot suspend. {controller.reason}"
             for controller in self.controllers.unreachable
-            if controller.depth
+            if controller.depth > 0
         ]
-        held = [target for target in self.controllers.targets if target.is_active or target.is_suspended_by_portal]
-        return risks + [risk for target in held for risk in target.list_risks(self.controllers.access)]
+        for target in self.controllers.targets:
+            if target.is_active or target.is_suspended_by_portal:
+                risks += target.list_risks(self.controllers.access)
+        return risks
 
     def list_warnings(self) -> list[str]:
         """Describe each change with its scope, and each controller that is out of reach."""
@@ -88,12 +88,14 @@ class HoldPlan:
         for controller in self.controllers.unreachable:
             if not self.suspending:
                 warnings.append(f"This step does not resume {controller.title}. {controller.reason}")
-            elif not controller.depth:
+            elif controller.depth == 0:  # unreachable parents are reported as risks instead
                 warnings.append(
                     f"{controller.title} may revert this step within seconds. {controller.reason} Suspend syncing "
                     "there first, or revert the change in Git."
                 )
-        return warnings + (self.controllers.warnings if self.suspending else [])
+        if self.suspending:
+            warnings += self.controllers.warnings
+        return warnings
 
     def list_operations(self, attempt: AttemptContext) -> list[Operation]:
         """Return the requests that acquire or release the holds."""
@@ -109,21 +111,27 @@ def with_holds(handler: KubernetesActionHandler, find_controllers: ControllerFin
 
 def check(controllers: Controllers) -> list[Finding]:
     """Return the connection check's findings about the controllers. Raises ProviderError."""
-    access, plan = controllers.access, HoldPlan(controllers, suspending=True)
+    access = controllers.access
+    plan = HoldPlan(controllers, suspending=True)
     findings = [Finding("error", refusal, "rights") for refusal in plan.list_refusals()]
-    level = "error" if access.settings.get(argo_cd.NAMESPACE_SETTING) else "warning"  # the setting does not work
-    findings += [
-        Finding(level, f"{controller.title} cannot be reached and may revert a rollback. {controller.reason}", "gitops")
-        for controller in controllers.unreachable
-        if not controller.depth and not controller.blocks_rollback
-    ]
+
+    # If the Argo CD namespace is configured, an unreachable controller means that the setting does not work.
+    level = "error" if access.settings.get(argo_cd.NAMESPACE_SETTING) else "warning"
+    for controller in controllers.unreachable:
+        is_risk_or_refusal = controller.depth > 0 or controller.blocks_rollback
+        if not is_risk_or_refusal:
+            message = f"{controller.title} cannot be reached and may revert a rollback. {controller.reason}"
+            findings.append(Finding(level, message, "gitops"))
     findings += [Finding("warning", risk, "gitops") for risk in plan.list_risks()]
+
     for target in controllers.targets:
         findings += [Finding("warning", refusal, "gitops") for refusal in target.list_resume_refusals(access)]
         if target.is_suspended_by_portal:
             message = f"{target.title} is suspended for {format_holders(sorted(target.holds))}."
             findings.append(Finding("warning", message, "pinned"))
-    if not findings and (titles := [target.title for target in controllers.targets if target.is_active]):
+
+    titles = [target.title for target in controllers.targets if target.is_active]
+    if titles and not findings:
         return [Finding("ok", f"A rollback can suspend {', '.join(titles)}.", "gitops")]
     return findings
 
@@ -156,23 +164,27 @@ def run_operations(*operations: Operation) -> Outcome:
         try:
             outcome = operation()
         except (NotSentError, ResponseLostError, InvalidResponseError):
-            raise
+            raise  # the caller classifies these subclasses of ProviderError
         except ProviderError as error:
             if not sent:
                 raise
             return Outcome(OutcomeKind.REJECTED, str(error), retryable=True, cause=error.cause)
-        sent.extend(filter(None, [outcome]))
+        if outcome is not None:
+            sent.append(outcome)
         return outcome
 
     def confirm_no_change() -> Outcome | None:
         return None if sent else Outcome(OutcomeKind.SUCCEEDED, "The holds were already in the requested state.")
 
-    return outcomes.run_in_sequence(*(partial(run, operation) for operation in operations), confirm_no_change)
+    tracked_operations = [partial(run, operation) for operation in operations]
+    return outcomes.run_in_sequence(*tracked_operations, confirm_no_change)
 
 
 def _describe_hold(target: HoldTarget) -> str:
+    """Explain to approvers why and how the step suspends a GitOps controller."""
     if target.is_active:
-        cause = "would undo that suspension" if target.depth else "would revert this step"
+        is_parent = target.depth > 0
+        cause = "would undo that suspension" if is_parent else "would revert this step"
         text = (
             f"{target.title} {cause}, so it is suspended until you hand control back to Git. {target.describe_scope()}"
         )
@@ -183,15 +195,20 @@ def _describe_hold(target: HoldTarget) -> str:
         )
     else:
         text = f"{target.title} would revert this step."
-    return f"{text} A sync is running or retrying; this step terminates it first." if target.is_syncing else text
+    if target.is_syncing:
+        text += " A sync is running or retrying; this step terminates it first."
+    return text
 
 
 def _hold(access: ConnectionConfig, attempt: AttemptContext, target: HoldTarget) -> Outcome | None:
     """Acquire the hold. Nothing else may change until a terminated sync has stopped, or it could be overwritten."""
     outcome = target.acquire(access, attempt)
-    if not target.is_syncing or (outcome and outcome.kind is not OutcomeKind.SUCCEEDED):
+    has_failed = outcome is not None and outcome.kind is not OutcomeKind.SUCCEEDED
+    if has_failed or not target.is_syncing:
         return outcome
-    message = f"{outcome.message if outcome else ''} Waiting for {target.title} to stop its sync.".lstrip()
+    message = f"Waiting for {target.title} to stop its sync."
+    if outcome is not None:
+        message = f"{outcome.message} {message}"
     return replace(build_wait(message, TERMINATION_DELAY_SECONDS), partial=outcome is not None)
 
 
@@ -205,21 +222,25 @@ class _StepWithHolds:
         if resolved.refusals:
             return resolved
         plan = self._plan(access, call)
+        warning_notes = [("warning", text) for text in plan.list_warnings()]
         return replace(
             resolved,
-            notes=(*resolved.notes, *(("warning", text) for text in plan.list_warnings())),
+            notes=(*resolved.notes, *warning_notes),
             risks=(*resolved.risks, *plan.list_risks()),
             refusals=plan.list_refusals(),
         )
 
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-        """The step is not done while a controller is in the wrong state."""
+        """Observe the wrapped step. It is not done while a controller has yet to be suspended or resumed."""
         observation = self.handler.observe(access, call, attempt)
         if observation.state is not ObservedState.DESIRED:
             return observation
         plan = self._plan(access, call)
         state = "may revert this change" if plan.suspending else "is still suspended"
-        if problems := [f"{target.title} {state}." for target in plan.pending] or plan.list_refusals():
+        problems = [f"{target.title} {state}." for target in plan.pending]
+        if not problems:
+            problems = plan.list_refusals()
+        if problems:
             return replace(observation, state=ObservedState.OTHER, summary=" ".join([observation.summary, *problems]))
         return observation
 
@@ -232,10 +253,13 @@ class _StepWithHolds:
         if not operations:
             return self.handler.apply(access, call, attempt)
         # Observing also fails if the target revision is gone, before anything is suspended.
-        if self.handler.observe(access, call, attempt).state is not ObservedState.DESIRED:
-            position = len(operations) if plan.suspending else 0
-            operations.insert(position, partial(self.handler.apply, access, call, attempt))
-        return run_operations(*operations)
+        observation = self.handler.observe(access, call, attempt)
+        if observation.state is ObservedState.DESIRED:
+            return run_operations(*operations)
+        change_workload = partial(self.handler.apply, access, call, attempt)
+        if plan.suspending:
+            return run_operations(*operations, change_workload)
+        return run_operations(change_workload, *operations)
 
     def _plan(self, access: ConnectionConfig, call: ActionCall) -> HoldPlan:
         return HoldPlan(self.find_controllers(access), suspending=call.action == ROLLBACK.name)

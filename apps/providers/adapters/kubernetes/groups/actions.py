@@ -51,11 +51,16 @@ class GroupAction:
             calls = self.list_calls(access, call)
         except MemberSelectionError as error:
             return ResolvedParameters(refusals=(str(error),))
-        resolved = [self.handler.resolve_parameters(member.access, member_call) for member, member_call in calls]
+
         names = ", ".join(str(member) for member, _ in calls)
-        notes = [("ok", f"This step applies to {names}."), *(note for entry in resolved for note in entry.notes)]
-        refusals = [refusal for entry in resolved for refusal in entry.refusals]
-        return ResolvedParameters({WORKLOAD.name: names}, tuple(dict.fromkeys(notes)), refusals=refusals)
+        notes = [("ok", f"This step applies to {names}.")]
+        refusals: list[str] = []
+        for member, member_call in calls:
+            resolved = self.handler.resolve_parameters(member.access, member_call)
+            notes.extend(resolved.notes)
+            refusals.extend(resolved.refusals)
+        unique_notes = tuple(dict.fromkeys(notes))
+        return ResolvedParameters({WORKLOAD.name: names}, unique_notes, refusals=refusals)
 
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
         """Report whether every affected member is in the desired state. `pending` lists those that are not."""
@@ -63,22 +68,23 @@ class GroupAction:
         observations = {
             str(member): self.handler.observe(member.access, member_call, attempt) for member, member_call in calls
         }
-        if len(calls) == 1 and WORKLOAD.name in call.parameters:
+        names_single_workload = len(calls) == 1 and WORKLOAD.name in call.parameters
+        if names_single_workload:
             return next(iter(observations.values()))
-        merged = group_results.merge_observations([*observations.values()], {})
+
+        merged = group_results.merge_observations(list(observations.values()), {})
         pending = [name for name, observation in observations.items() if observation.state is ObservedState.OTHER]
         summary = " ".join(group_results.label(name, entry.summary) for name, entry in observations.items())
         return replace(merged, summary=summary or "No workload needs a change.", readings={"pending": pending})
 
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Apply the call to each affected member that is not yet in the desired state."""
-        return group_results.apply_each(
-            {
-                str(member): partial(self.handler.apply, member.access, member_call, attempt)
-                for member, member_call in self.list_calls(access, call)
-                if self.handler.observe(member.access, member_call, attempt).state is not ObservedState.DESIRED
-            }
-        )
+        operations = {}
+        for member, member_call in self.list_calls(access, call):
+            observation = self.handler.observe(member.access, member_call, attempt)
+            if observation.state is not ObservedState.DESIRED:
+                operations[str(member)] = partial(self.handler.apply, member.access, member_call, attempt)
+        return group_results.apply_each(operations)
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Verify every affected member. Raises ProviderError."""
@@ -92,8 +98,11 @@ class GroupAction:
     def build_inverse(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
         """Return the single-workload inverse, for only the members that the call changes."""
         inverse = self.handler.inverse(call, baseline)
-        names = ", ".join(baseline.readings.get("pending", ())) or call.parameters.get(WORKLOAD.name)
-        return inverse and replace(inverse, parameters={**inverse.parameters, WORKLOAD.name: names})
+        if inverse is None:
+            return None
+        changed_members = baseline.readings.get("pending", ())
+        names = ", ".join(changed_members) or call.parameters.get(WORKLOAD.name)
+        return replace(inverse, parameters={**inverse.parameters, WORKLOAD.name: names})
 
     def as_handler(self) -> KubernetesActionHandler:
         return KubernetesActionHandler(
@@ -113,43 +122,47 @@ def _list_selected_calls(access: ConnectionConfig, call: ActionCall) -> MemberCa
     }
     available = ", ".join(map(str, supported)) or "none"
     try:
-        refs = group_spec.parse_list(call.parameters.get(WORKLOAD.name) or "", group_spec.get_spec(access).namespace)
+        namespace = group_spec.get_spec(access).namespace
+        requested_refs = group_spec.parse_list(call.parameters.get(WORKLOAD.name) or "", namespace)
     except ProviderError as error:
         raise MemberSelectionError(str(error)) from None
-    members = [supported[ref] for ref in refs or supported if ref in supported]
-    if not members or len(members) < len(refs):
+
+    refs = list(requested_refs or supported)
+    if not refs or any(ref not in supported for ref in refs):
         raise MemberSelectionError(
             f"“{call.action}” applies only to workloads of this connection that support it: {available}."
         )
-    if call.action == actions.SCALE.name and len(members) > 1:
+    if call.action == actions.SCALE.name and len(refs) > 1:
         raise MemberSelectionError(f"Set “{WORKLOAD.name}” to the one workload to scale: {available}.")
-    return [(member, call) for member in members]
+    return [(supported[ref], call) for ref in refs]
 
 
 def _supports(member: Member, action: str) -> bool:
     kind = member.workload.ref.kind
     if action in (actions.PAUSE_ROLLOUT.name, actions.RESUME_ROLLOUT.name):
         return kind in (DEPLOYMENT, ROLLOUT)
-    return not member.is_cron_job and not (action == actions.SCALE.name and kind is DAEMON_SET)
+    if action == actions.SCALE.name and kind is DAEMON_SET:
+        return False
+    return not member.is_cron_job
 
 
 def _list_stale_pod_calls(access: ConnectionConfig, call: ActionCall) -> MemberCalls:
-    """Select the primary, and the members that have left their revision of the release but still have its pods."""
+    """Return a call for the primary workload, and for each other member with leftover pods of the same release."""
     primary, *others = group_members.fetch_members(access)
     calls = [(primary, call)]
     release = stale_pods.find_revision(primary.access, primary.workload, call)
+    if not release:
+        return calls
+
     for member in others:
+        leftovers = [revision for revision in member.history if revision.pods and revision is not member.current]
         stale = [
-            revision
-            for revision in member.history
-            if release
-            and revision.pods
-            and revision is not member.current
-            and group_matching.is_same_release(primary, release, member, revision)
+            revision for revision in leftovers if group_matching.is_same_release(primary, release, member, revision)
         ]
         if stale:
-            identity = {IMMUTABLE_ID.name: stale[-1].get_immutable_id(member.workload)}
-            calls.append((member, ActionCall(call.action, {"deployment": stale[-1].reference, **identity})))
+            latest = stale[-1]
+            parameters = {"deployment": latest.reference, IMMUTABLE_ID.name: latest.get_immutable_id(member.workload)}
+            calls.append((member, ActionCall(call.action, parameters)))
     return calls
 
 

@@ -45,32 +45,48 @@ class ImagePlan:
     refusals: list[str] = field(default_factory=list)
 
 
+@dataclass(frozen=True)
+class _ImageSource:
+    """An image in the target revision of another group member."""
+
+    member: Member
+    revision: Revision
+    image: str
+
+
 def plan_images(cron_job: Member, targets: Sequence[tuple[Member, Revision]], *, is_rollback: bool) -> ImagePlan:
     """Derive the release's images from the other members' target revisions, the primary first. Raises ProviderError."""
     plan = ImagePlan()
     for name, image in get_images(cron_job.workload.template).items():
-        sources = [
-            (member, revision, target_image)
-            for member, revision in targets
-            for target_image in get_images(revision.template).values()
-            if get_repository(target_image) == get_repository(image)
-        ]
-        if not sources:
-            _plan_from_jobs(plan, cron_job, name, image, *targets[0])
+        source = _find_image_source(image, targets)
+        if source is None:
+            primary, release = targets[0]
+            _plan_from_jobs(plan, cron_job, name, image, primary, release)
             continue
-        member, revision, target_image = next(
-            (source for source in sources if _list_uses(source[0], image)), sources[0]
-        )
-        is_used = bool(_list_uses(member, image))
-        if target_image == image:
+
+        follows_roll_forward = not is_rollback and bool(_list_uses(source.member, image))
+        if source.image == image:
             plan.images[name] = image
-        elif _is_later(member, revision, image, target_image) or (is_used and not is_rollback):
-            plan.images[name] = target_image
+        elif _is_later(source.member, source.revision, image, source.image) or follows_roll_forward:
+            plan.images[name] = source.image
         else:
             plan.warnings.append(
-                f"Container {name} of {cron_job} keeps {image}, which is not from a later release than {target_image}."
+                f"Container {name} of {cron_job} keeps {image}, which is not from a later release than {source.image}."
             )
     return plan
+
+
+def _find_image_source(image: str, targets: Sequence[tuple[Member, Revision]]) -> _ImageSource | None:
+    """Find a target image from the repository of `image`, preferably of a member that has also run `image`."""
+    sources = []
+    for member, revision in targets:
+        for target_image in get_images(revision.template).values():
+            if get_repository(target_image) == get_repository(image):
+                sources.append(_ImageSource(member, revision, target_image))
+    for source in sources:
+        if _list_uses(source.member, image):
+            return source
+    return sources[0] if sources else None
 
 
 def get_images(template: object) -> dict[str, str]:
@@ -123,7 +139,8 @@ def verify(cron_job: Member, call: ActionCall) -> Verification:
         return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
     message = f"New Jobs of {cron_job} use {describe_images(call)}. {describe_running_jobs(cron_job)}".rstrip()
     readings = [("done", message)]
-    if not all(map(images.get_digest, call.parameters["images"].values())):
+    planned_images = call.parameters["images"].values()
+    if not all(images.get_digest(image) for image in planned_images):
         readings.append(("done", f"The digest that {cron_job} will pull is unknown until its next Job runs."))
     return Verification(VerificationStatus.SATISFIED, message, tuple(readings))
 
@@ -138,52 +155,88 @@ def _has_images(cron_job: Member, call: ActionCall) -> bool:
 
 def _list_uses(member: Member, image: str) -> list[Revision]:
     """Return the member's revisions that use the image. A digest may have been added to it by an earlier rollback."""
-    spellings = {image, image.partition("@")[0]}
-    return [revision for revision in member.history if spellings & {*get_images(revision.template).values()}]
+    without_digest, _, _ = image.partition("@")
+    uses = []
+    for revision in member.history:
+        revision_images = get_images(revision.template).values()
+        if image in revision_images or without_digest in revision_images:
+            uses.append(revision)
+    return uses
 
 
 def _is_later(member: Member, target: Revision, image: str, target_image: str) -> bool:
-    """Return True unless `image` predates the target, or its age is unknown. Such an image is kept on purpose."""
-    if uses := _list_uses(member, image):
-        return member.current in uses or member.history.index(uses[-1]) >= member.history.index(target)
-    return is_higher_version(image, target_image)
+    """Return True if `image` is known not to predate the target revision. Any other image is kept on purpose."""
+    uses = _list_uses(member, image)
+    if not uses:
+        return is_higher_version(image, target_image)
+    if member.current in uses:
+        return True
+    last_use = uses[-1]  # the history is ordered oldest first
+    return member.history.index(last_use) >= member.history.index(target)
 
 
 def is_higher_version(image: str, other_image: str) -> bool:
     """Return True if both tags are numeric versions, and the first is higher."""
-    first, second = (NUMERIC_VERSION_RE.fullmatch(images.get_tag(reference)) for reference in (image, other_image))
-    return bool(first and second and [*map(int, first[1].split("."))] > [*map(int, second[1].split("."))])
+    version = _parse_version(image)
+    other_version = _parse_version(other_image)
+    if version is None or other_version is None:
+        return False
+    return version > other_version
+
+
+def _parse_version(image: str) -> list[int] | None:
+    """Return the numbers in an image's tag, such as [1, 2] for "v1.2", or None if the tag is not numeric."""
+    match = NUMERIC_VERSION_RE.fullmatch(images.get_tag(image))
+    return [int(number) for number in match[1].split(".")] if match else None
 
 
 def _plan_from_jobs(
     plan: ImagePlan, cron_job: Member, container: str, image: str, primary: Member, release: Revision
 ) -> None:
-    """Plan a container whose repository no other member uses, if it is tagged with the primary's versions."""
-    versions = [primary.get_version(revision) for revision in primary.history]
-    tag, version = images.get_tag(image), primary.get_version(release)
-    if not version or not tag or tag not in versions:
+    """Add a container's image to `plan` from the CronJob's past Jobs, or else a warning or refusal.
+
+    This is for a repository that no other member uses. Its tags must be versions of the primary workload.
+    """
+    versions = [primary.get_version(revision) for revision in primary.history]  # oldest first
+    tag = images.get_tag(image)
+    target_version = primary.get_version(release)
+    has_primary_version = bool(tag) and tag in versions
+    if not target_version or not has_primary_version:
         plan.warnings.append(
             f"Container {container} of {cron_job} keeps {image}: nothing shows which image it had in "
             f"{group_matching.describe_release(primary, release)}."
         )
         return
-    is_current = tag == primary.get_version()
-    if tag == version or (not is_current and versions.index(tag) < versions.index(version)):
+    if tag == target_version:
         return
-    target_image = f"{get_repository(image)}:{version}"
-    jobs = client.list_items(cron_job.access, cron_job.workload.ref.get_collection_path("jobs", CRON_JOB.api_path))
-    for job in jobs:
-        owner_uids = [dig(owner, "uid") for owner in dig(job, "metadata", "ownerReferences") or []]
-        job_image = get_images(dig(job, "spec", "template")).get(container, "")
-        if cron_job.workload.uid in owner_uids and job_image.partition("@")[0] == target_image:
-            plan.images[container] = job_image
-            return
+    is_current = tag == primary.get_version()
+    if not is_current and versions.index(tag) < versions.index(target_version):
+        return  # the image is already older than the target
+
+    target_image = f"{get_repository(image)}:{target_version}"
+    if job_image := _find_job_image(cron_job, container, target_image):
+        plan.images[container] = job_image
+        return
+
     problem = (
         f"{cron_job} has no revision history, and no workload or retained Job shows that {target_image} exists. If it "
         f"does, run: kubectl set image --namespace {cron_job.workload.ref.namespace} {cron_job} "
         f"{container}={target_image}."
     )
-    if cron_job.workload.replicas:
+    if cron_job.workload.replicas:  # 0 for a suspended CronJob
         plan.refusals.append(f"{problem} Otherwise suspend the CronJob, or remove it from the connection.")
     else:
         plan.warnings.append(f"{problem} The CronJob is suspended, and keeps {image}.")
+
+
+def _find_job_image(cron_job: Member, container: str, target_image: str) -> str:
+    """Return `target_image` as one of the CronJob's Jobs ran it, with any digest, or "" if none did."""
+    jobs_path = cron_job.workload.ref.get_collection_path("jobs", CRON_JOB.api_path)
+    for job in client.list_items(cron_job.access, jobs_path):
+        owners = dig(job, "metadata", "ownerReferences") or []
+        is_own_job = any(dig(owner, "uid") == cron_job.workload.uid for owner in owners)
+        job_image = get_images(dig(job, "spec", "template")).get(container, "")
+        without_digest, _, _ = job_image.partition("@")
+        if is_own_job and without_digest == target_image:
+            return job_image
+    return ""

@@ -25,27 +25,46 @@ def discover_groups(
     `resources` are those of the individual `items`, and supply the public URL.
     """
     workloads = [group_members.build_workload(kind, body) for kind, body in items]
-    for namespace in {workload.ref.namespace for workload in workloads if workload.labels.keys() & GROUP_LABELS}:
+    workloads += _list_cron_jobs(access, workloads)
+    urls = {(resource.settings["namespace"], resource.settings["workload"]): resource.url for resource in resources}
+
+    offers: dict[tuple[str, ...], DiscoveredResource] = {}  # keyed by members, so that each set is offered once
+    for (namespace, label, value), group in _group_by_label(workloads).items():
+        members = group_members.sort_primary_first(group)
+        if not 2 <= len(members) <= MAX_MEMBERS:
+            continue
+        primary = members[0]
+        if primary.ref.kind is CRON_JOB or _is_helm_release(members):
+            continue
+        names = [str(member.ref) for member in members]
+        member_urls = [urls.get((namespace, name)) for name in names]
+        url = next((member_url for member_url in member_urls if member_url), "")
+        settings = {"namespace": namespace, "workload": f"{label}={value}"}
+        qualifier = f"{namespace}, {len(names)} workloads together: {', '.join(names)}"
+        offers.setdefault((namespace, *names), DiscoveredResource(value, settings, url, qualifier))
+    return list(offers.values())
+
+
+def _list_cron_jobs(access: ConnectionConfig, workloads: Sequence[Workload]) -> list[Workload]:
+    """List the CronJobs of each namespace in which a workload has a group label."""
+    labelled = [workload for workload in workloads if any(label in workload.labels for label in GROUP_LABELS)]
+    namespaces = {workload.ref.namespace for workload in labelled}
+    cron_jobs: list[Workload] = []
+    for namespace in namespaces:
         with suppress(ProviderError):  # the connection check reports a Role without CronJobs
-            cron_jobs = client.list_items(access, f"{CRON_JOB.api_path}/namespaces/{namespace}/{CRON_JOB.plural}")
-            workloads += [group_members.build_workload(CRON_JOB, body) for body in cron_jobs]
+            bodies = client.list_items(access, f"{CRON_JOB.api_path}/namespaces/{namespace}/{CRON_JOB.plural}")
+            cron_jobs += [group_members.build_workload(CRON_JOB, body) for body in bodies]
+    return cron_jobs
+
+
+def _group_by_label(workloads: Sequence[Workload]) -> dict[tuple[str, str, str], list[Workload]]:
+    """Group workloads by namespace, label name and label value."""
     groups: dict[tuple[str, str, str], list[Workload]] = defaultdict(list)
     for label in GROUP_LABELS:
         for workload in workloads:
             if value := workload.labels.get(label):
                 groups[workload.ref.namespace, label, value].append(workload)
-    urls = {(resource.settings["namespace"], resource.settings["workload"]): resource.url for resource in resources}
-    offers: dict[tuple[str, ...], DiscoveredResource] = {}
-    for (namespace, label, value), group in groups.items():
-        members = group_members.sort_primary_first(group)
-        if not 1 < len(members) <= MAX_MEMBERS or members[0].ref.kind is CRON_JOB or _is_helm_release(members):
-            continue
-        names = [str(member.ref) for member in members]
-        url = next(filter(None, (urls.get((namespace, name)) for name in names)), "")
-        settings = {"namespace": namespace, "workload": f"{label}={value}"}
-        qualifier = f"{namespace}, {len(names)} workloads together: {', '.join(names)}"
-        offers.setdefault((namespace, *names), DiscoveredResource(value, settings, url, qualifier))
-    return list(offers.values())
+    return groups
 
 
 def _is_helm_release(members: Sequence[Workload]) -> bool:

@@ -23,7 +23,7 @@ class RevisionMatch:
 
 
 def match_revision(primary: Member, release: Revision, member: Member) -> RevisionMatch:
-    """Return the member's revision for a release. Raises ProviderError."""
+    """Return the member's revision for `release`, a revision of the primary workload. Raises ProviderError."""
     if member is primary:
         return RevisionMatch(release)
     candidates = [revision for revision in member.history if is_same_release(primary, release, member, revision)]
@@ -31,19 +31,24 @@ def match_revision(primary: Member, release: Revision, member: Member) -> Revisi
         return RevisionMatch(candidates[0])
     if candidates:
         return _choose_candidate(primary, release, member, candidates)
+
     label = describe_release(primary, release)
     if not follows_primary(primary, member):
+        if not _has_changed_since(primary, release, member):
+            return RevisionMatch()
         warning = (
             f"{member} has no revision for {label}: its versions are unrelated to those of {primary}. It may have "
             "changed since that release, and is not restored."
         )
-        return RevisionMatch(warning=warning if _has_changed_since(primary, release, member) else "")
+        return RevisionMatch(warning=warning)
+
     if earlier := _find_earlier_revision(primary, release, member):
         warning = (
             f"{member} has no revision for {label}. The plan uses {member.get_image(earlier)}, from the last release "
             "that changed it before that one."
         )
         return RevisionMatch(earlier, warning)
+
     problem = f"{member} has no revision for {label}: it was added later, or the revision was pruned."
     if not member.workload.replicas:
         return RevisionMatch(warning=f"{problem} It is scaled to 0, and is not restored.")
@@ -55,10 +60,16 @@ def match_revision(primary: Member, release: Revision, member: Member) -> Revisi
 
 def is_same_release(primary: Member, release: Revision, member: Member, revision: Revision | None = None) -> bool:
     """Return True if a member's revision, or else its spec, has the release's version or image."""
-    version, member_version = _get_shared_version(primary, release), _get_shared_version(member, revision)
-    image, member_image = primary.get_image(release), member.get_image(revision)
-    if get_repository(image) == get_repository(member_image) and "@" in image and "@" in member_image:
-        return image.partition("@")[2] == member_image.partition("@")[2]
+    image = primary.get_image(release)
+    member_image = member.get_image(revision)
+    both_have_digests = "@" in image and "@" in member_image
+    if both_have_digests and get_repository(image) == get_repository(member_image):
+        _, _, digest = image.partition("@")
+        _, _, member_digest = member_image.partition("@")
+        return digest == member_digest
+
+    version = _get_shared_version(primary, release)
+    member_version = _get_shared_version(member, revision)
     if version and member_version:
         return version == member_version
     return image == member_image
@@ -73,10 +84,12 @@ def find_release(primary: Member, member: Member, revision: Revision | None = No
 
 def follows_primary(primary: Member, member: Member) -> bool:
     """Return True if the member is released with the primary, unlike a cache or a database with its own versions."""
-    has_same_tagging = bool(member.get_version()) == bool(primary.get_version())
-    return (shares_repository(primary, member) and has_same_tagging) or any(
-        find_release(primary, member, revision) for revision in (None, *member.history)
-    )
+    has_same_tagging = bool(member.get_version()) == bool(primary.get_version())  # both are versioned, or neither is
+    if shares_repository(primary, member) and has_same_tagging:
+        return True
+    if find_release(primary, member):
+        return True
+    return any(find_release(primary, member, revision) for revision in member.history)
 
 
 def shares_repository(primary: Member, member: Member) -> bool:
@@ -90,29 +103,32 @@ def describe_release(primary: Member, release: Revision) -> str:
 def _get_shared_version(member: Member, revision: Revision | None) -> str:
     """Return a version without “v” and without words of the workload's name, such as 1.2 for “worker-v1.2”."""
     own_words = {word for word in member.workload.ref.name.split("-") if word.isalpha()}
-    return "-".join(word for word in member.get_version(revision).split("-") if word not in own_words).removeprefix("v")
+    version_words = member.get_version(revision).split("-")
+    shared_words = [word for word in version_words if word not in own_words]
+    return "-".join(shared_words).removeprefix("v")
 
 
 def _choose_candidate(
     primary: Member, release: Revision, member: Member, candidates: Sequence[Revision]
 ) -> RevisionMatch:
     """Choose between revisions with the release's version, which differ in other settings."""
+    # Siblings are the primary's own revisions with this version. Both lists are ordered oldest first.
     siblings = [other for other in primary.history if is_same_release(primary, release, primary, other)]
     successor = _get_successor(primary, release)
     serving = [revision for revision in candidates if revision.ready]
     if len(siblings) == len(candidates):
-        choice, reason = candidates[siblings.index(release)], f"by order of deployment alongside {primary}"
+        choice = candidates[siblings.index(release)]
+        reason = f"by order of deployment alongside {primary}"
     elif release is primary.current and serving:
-        choice, reason = serving[0], "which is serving"
+        choice = serving[0]
+        reason = "which is serving"
+    elif earlier := _list_created_before(candidates, successor):
+        choice = earlier[-1]
+        reason = "the last one before the next release"
     else:
-        earlier = [
-            revision
-            for revision in candidates
-            if successor is None or get_creation_time(revision) < get_creation_time(successor)
-        ]
-        choice, reason = (
-            (earlier[-1], "the last one before the next release") if earlier else (candidates[0], "the first")
-        )
+        choice = candidates[0]
+        reason = "the first"
+
     references = ", ".join(revision.reference for revision in candidates)
     warning = (
         f"The match for {member} is ambiguous: revisions {references} all belong to "
@@ -122,24 +138,38 @@ def _choose_candidate(
     return RevisionMatch(choice, warning)
 
 
+def _list_created_before(revisions: Sequence[Revision], cutoff: Revision | None) -> Sequence[Revision]:
+    if cutoff is None:
+        return revisions
+    return [revision for revision in revisions if get_creation_time(revision) < get_creation_time(cutoff)]
+
+
 def _find_earlier_revision(primary: Member, release: Revision, member: Member) -> Revision | None:
     """Return the revision that a member kept because the release skipped it, or None if its history has a gap."""
     earlier_releases = primary.history[: primary.history.index(release)]
     earlier = [revision for revision in member.history if find_release(primary, member, revision) in earlier_releases]
     if not earlier:
         return None
+    candidate = earlier[-1]
+
+    # A gap in the later revision numbers means that the release's own revision may have been pruned.
     numbers = {number for revision in member.history for number in revision.numbers}
-    is_complete = numbers >= set(range(min(earlier[-1].numbers), max(numbers)))
-    return earlier[-1] if is_complete else None
+    expected_numbers = range(min(candidate.numbers), max(numbers))
+    has_gap = any(number not in numbers for number in expected_numbers)
+    return None if has_gap else candidate
 
 
 def _has_changed_since(primary: Member, release: Revision, member: Member) -> bool:
+    """Return True if the member was updated after the primary's `release`, or if that is unknown."""
     if member.current is None:
         return True
-    changed_at, successor = get_creation_time(member.current), _get_successor(primary, release)
-    is_later = changed_at > get_creation_time(release) or bool(successor and changed_at >= get_creation_time(successor))
-    return is_later and max(member.current.numbers) > 1
+    changed_at = get_creation_time(member.current)
+    successor = _get_successor(primary, release)
+    changed_with_successor = successor is not None and changed_at >= get_creation_time(successor)
+    is_later = changed_at > get_creation_time(release) or changed_with_successor
+    return is_later and max(member.current.numbers) > 1  # revision 1 is the workload's creation, not an update
 
 
 def _get_successor(primary: Member, release: Revision) -> Revision | None:
-    return next(iter(primary.history[primary.history.index(release) + 1 :]), None)
+    next_index = primary.history.index(release) + 1
+    return primary.history[next_index] if next_index < len(primary.history) else None
