@@ -204,7 +204,8 @@ class Convex(Provider):
             return errors
         parameters = call.parameters
         if call.action == REDEPLOY.name:
-            return [error for error in (redeploy.get_commit_error(parameters["commit"]),) if error]
+            error = redeploy.get_commit_error(parameters["commit"])
+            return [error] if error else []
         if call.action == IMPORT.name and not parameters["snapshot"].isdecimal():
             return [f"Invalid snapshot ID “{sanitise_text(parameters['snapshot'])}”: expected digits only."]
         return ()
@@ -262,19 +263,19 @@ class Convex(Provider):
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
         """Return the call that restores the previous running or paused state."""
-        is_reversible = (
-            call.action in DESIRED_STATE_BY_ACTION
-            and baseline.state is ObservedState.OTHER
-            and baseline.readings["state"] in DESIRED_STATE_BY_ACTION.values()
-        )
-        return ActionCall(self.action(call.action).inverse, {}) if is_reversible else None
+        if call.action not in DESIRED_STATE_BY_ACTION or baseline.state is not ObservedState.OTHER:
+            return None
+        if baseline.readings["state"] not in (pause.PAUSED, pause.RUNNING):
+            return None  # no action restores a disabled or suspended deployment
+        return ActionCall(self.action(call.action).inverse, {})
 
     def preview_data_loss(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
         """Preview the period of data that an import loses and the snapshot that can restore it."""
         if call.action != IMPORT.name:
             return None
         snapshot_id = int(call.parameters["snapshot"])
-        created_at, refusals = from_nanoseconds(snapshot_id), []
+        created_at = from_nanoseconds(snapshot_id)  # a snapshot's ID is its timestamp
+        refusals = []
         try:
             snapshot_import.download_snapshot(
                 access, snapshot_id, time.monotonic() + PROBE_TIMEOUT_SECONDS, probe_only=True

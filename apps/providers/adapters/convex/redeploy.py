@@ -72,7 +72,8 @@ def observe_commit(access: ConnectionConfig, commit: str) -> Observation:
 def dispatch_pipeline(access: ConnectionConfig, attempt: AttemptContext, commit: str) -> Outcome:
     """Start the pipeline for the commit. Raises NotSentError, ResponseLostError or ProviderError."""
     ref = access.settings.get("pipeline_ref", "").strip() or "main"
-    path, body = f"{get_workflow_path(access)}/dispatches", {"ref": ref, "inputs": {"commit": commit}}
+    path = f"{get_workflow_path(access)}/dispatches"
+    body = {"ref": ref, "inputs": {"commit": commit}}
     response = PIPELINE_API.mutate(client.get_pipeline_config(access), attempt, "POST", path, body=body)
     if not response.ok:
         return classify_error_response(

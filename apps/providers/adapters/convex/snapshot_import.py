@@ -29,6 +29,8 @@ from rollback_portal.sdk.outcomes import (
 MAX_SNAPSHOT_BYTES = 64 * 1024 * 1024  # the portal holds the whole snapshot in memory
 PART_BYTES = 5 * 1024 * 1024  # Convex's minimum for all but the last part
 POLL_SECONDS = 0.2
+MIN_TIMEOUT_SECONDS = 0.1
+PROBE_BYTES = 64
 INSPECT_TIMEOUT_SECONDS = 3.0  # to summarise a snapshot's contents
 CONFIRM_TIME_SHARE, MAX_CONFIRM_SECONDS = 0.4, 20.0  # time reserved for the confirmation request
 
@@ -59,7 +61,9 @@ def restore_snapshot(access: ConnectionConfig, attempt: AttemptContext, snapshot
         raise
     except ProviderError as error:
         return _build_unconfirmed_outcome(str(error))
-    confirm_attempt = replace(attempt, deadline_seconds=max(deadline - time.monotonic(), 0.1))
+
+    # Nothing changes until this request confirms the import.
+    confirm_attempt = replace(attempt, deadline_seconds=_get_remaining_seconds(deadline))
     response = API.mutate(
         access,
         confirm_attempt,
@@ -70,7 +74,8 @@ def restore_snapshot(access: ConnectionConfig, attempt: AttemptContext, snapshot
     )
     if not response.ok:
         return classify_error_response(response, "confirm the import", API.extract_error_text(access, response))
-    if dig(response.json() if response.body.strip() else None, "error") is not None:
+    payload = response.json() if response.body.strip() else None
+    if dig(payload, "error") is not None:
         return ambiguous_outcome(
             f"Convex returned {response.status} with an error when confirming the import.", response
         )
@@ -86,9 +91,9 @@ def download_snapshot(
     Raises ImportAbortedError or ProviderError.
     """
     request = API.build_request(access, "GET", f"/api/export/zip/{snapshot_id}", base_url=get_deployment_url(access))
-    timeout_seconds = max(deadline - time.monotonic(), 0.1)
+    timeout_seconds = _get_remaining_seconds(deadline)
     max_bytes = http_client.MAX_RESPONSE_BYTES if access.runner else MAX_SNAPSHOT_BYTES
-    limits = Limits(timeout_seconds, max_bytes=64 if probe_only else max_bytes, truncate=probe_only)
+    limits = Limits(timeout_seconds, max_bytes=PROBE_BYTES if probe_only else max_bytes, truncate=probe_only)
     try:
         response = http_client.send(request, limits)
     except ResponseTooLargeError:
@@ -101,9 +106,9 @@ def download_snapshot(
     # Every ZIP file starts with "PK".
     if not response.ok or not response.body.startswith(b"PK"):
         error_text = "" if response.ok else API.extract_error_text(access, response)
-        failure_message = f"Could not download snapshot {snapshot_id}: Convex returned {response.status}" + (
-            f" (“{error_text}”)" if error_text else ""
-        )
+        failure_message = f"Could not download snapshot {snapshot_id}: Convex returned {response.status}"
+        if error_text:
+            failure_message += f" (“{error_text}”)"
         raise ImportAbortedError(rejected_outcome(f"{failure_message}. Nothing was changed.", response=response))
     return response.body
 
@@ -119,29 +124,28 @@ def list_backups(access: ConnectionConfig) -> list[Backup]:
         return [Backup(str(export.timestamp_ns), export.created_at, aborted.outcome.message)]
     except ProviderError:
         return [Backup(str(export.timestamp_ns), export.created_at)]
-    return [
-        Backup(
-            str(export.timestamp_ns), export.created_at, f"{_summarize_tables(content)} ({len(content) / 1e6:.1f} MB)"
-        )
-    ]
+    summary = f"{_summarize_tables(content)} ({len(content) / 1e6:.1f} MB)"
+    return [Backup(str(export.timestamp_ns), export.created_at, summary)]
+
+
+def _get_remaining_seconds(deadline: float) -> float:
+    return max(deadline - time.monotonic(), MIN_TIMEOUT_SECONDS)
 
 
 def _summarize_tables(content: bytes) -> str:
     """Return the document count of each table in a snapshot, as text."""
+    document_counts = {}
     try:
         with ZipFile(BytesIO(content)) as archive:
-            paths_by_table = {
-                path.partition("/")[0]: path for path in archive.namelist() if path.endswith("/documents.jsonl")
-            }
-            user_tables = {
-                name: archive.read(path) for name, path in paths_by_table.items() if not name.startswith("_")
-            }
+            for path in archive.namelist():
+                table, _, _ = path.partition("/")
+                is_system_table = table.startswith("_")
+                if path.endswith("/documents.jsonl") and not is_system_table:
+                    lines = archive.read(path).splitlines()
+                    document_counts[table] = sum(1 for line in lines if line.strip())
     except (BadZipFile, OSError):
         return "unreadable"
-    return ", ".join(
-        f"{name} {sum(1 for line in documents.splitlines() if line.strip()):,}"
-        for name, documents in user_tables.items()
-    )
+    return ", ".join(f"{table} {count:,}" for table, count in document_counts.items())
 
 
 def _require_recent_backup(access: ConnectionConfig, attempt: AttemptContext, snapshot_id: int) -> None:
@@ -162,7 +166,9 @@ def _upload_snapshot(
     token = dig(_post_upload_step(access, attempt, "start_upload", deadline, b""), "uploadToken")
     if not isinstance(token, str):
         raise ProviderError("Convex did not return an upload token.")
-    part_tokens, offsets = [], range(0, len(content), PART_BYTES)
+
+    part_tokens = []
+    offsets = range(0, len(content), PART_BYTES)
     for part_number, offset in enumerate(offsets, 1):
         attempt.progress.report(f"Uploading part {part_number} of {len(offsets)}")
         part = content[offset : offset + PART_BYTES]
@@ -182,10 +188,9 @@ def _post_upload_step(
     """Send one upload step and return its JSON. Raises ImportAbortedError, NotSentError or ProviderError."""
     path = f"/api/import/{step}"
     is_binary = isinstance(body, bytes)
-    headers = {
-        "X-Attempt-Id": attempt.attempt_id,
-        **({"Content-Type": "application/octet-stream"} if is_binary else {}),
-    }
+    headers = {"X-Attempt-Id": attempt.attempt_id}
+    if is_binary:
+        headers["Content-Type"] = "application/octet-stream"
     request = API.build_request(
         access,
         "POST",
@@ -196,9 +201,11 @@ def _post_upload_step(
         base_url=get_deployment_url(access),
         shown=path,
     )
-    request = replace(request, body=body if is_binary else request.body, attempt_id=attempt.attempt_id)
+    request = replace(request, attempt_id=attempt.attempt_id)
+    if is_binary:  # build_request() would encode the body as JSON
+        request = replace(request, body=body)
     try:
-        response = http_client.send(request, Limits(max(deadline - time.monotonic(), 0.1)), permit=attempt.permit)
+        response = http_client.send(request, Limits(_get_remaining_seconds(deadline)), permit=attempt.permit)
     except http_client.ResponseLostError as error:
         raise ImportAbortedError(_build_unconfirmed_outcome(f"The snapshot upload was interrupted: {error}")) from None
     if not response.ok:

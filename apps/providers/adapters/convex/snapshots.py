@@ -44,7 +44,9 @@ class Export:
         if self.state != "completed" or created_at is None:
             return False
         cutoff = datetime.now(UTC) - timedelta(minutes=MAX_BACKUP_AGE_MINUTES)
-        return created_at >= max(cutoff, run_started_at - MAX_CLOCK_SKEW if run_started_at else cutoff)
+        if run_started_at:
+            cutoff = max(cutoff, run_started_at - MAX_CLOCK_SKEW)
+        return created_at >= cutoff
 
 
 def get_latest_export(access: ConnectionConfig) -> Export | None:
@@ -87,7 +89,8 @@ def observe_export(access: ConnectionConfig, attempt: AttemptContext | None) -> 
     export = get_latest_export(access)
     if export is None:
         return Observation(ObservedState.OTHER, "This deployment has no snapshots.", CONSTANT_IDENTITY)
-    readings = {"snapshot": str(export.timestamp_ns or 0)}
+    timestamp_ns = export.timestamp_ns or 0
+    readings = {"snapshot": str(timestamp_ns)}
     if export.state in RUNNING_STATES:
         return Observation(
             ObservedState.OTHER, "An export is in progress.", CONSTANT_IDENTITY, readings, in_progress=True
@@ -97,7 +100,7 @@ def observe_export(access: ConnectionConfig, attempt: AttemptContext | None) -> 
             ObservedState.OTHER, f"Latest export status: {sanitise_text(export.state)}.", CONSTANT_IDENTITY, readings
         )
     baseline = attempt.baseline_readings if attempt else None
-    if baseline is not None and (export.timestamp_ns or 0) > int(baseline.get("snapshot", 0)):
+    if baseline is not None and timestamp_ns > int(baseline.get("snapshot", 0)):
         return Observation(ObservedState.DESIRED, f"{describe_export(export)} is ready.", CONSTANT_IDENTITY, readings)
     message = f"{describe_export(export)} predates this step. The step creates a new snapshot."
     return Observation(ObservedState.OTHER, message, CONSTANT_IDENTITY, readings)
@@ -121,7 +124,8 @@ def verify_latest_import(access: ConnectionConfig) -> Verification:
     state = _parse_import_state(latest_import)
     if state["state"] == "completed":
         row_count = client.parse_int64(state.get("num_rows_written"))
-        message = f"Import completed: {row_count if row_count is not None else 'all'} documents written."
+        count_text = "all" if row_count is None else str(row_count)
+        message = f"Import completed: {count_text} documents written."
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
     if state["state"] == "failed":
         message = (

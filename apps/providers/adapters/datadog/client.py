@@ -42,9 +42,12 @@ class QueryWindow:
 def build_window(minutes: float, now: float | None = None) -> QueryWindow:
     """Return a window of `minutes` that ends a minute ago, aligned to a point boundary."""
     seconds = minutes * 60
-    interval = next((size for size in ROLLUP_INTERVALS if seconds / size <= MAX_POINTS), ROLLUP_INTERVALS[-1])
-    until = int(((now or time.time()) - INGESTION_DELAY_SECONDS) // interval * interval)
-    return QueryWindow(int(until - max(seconds, interval)), until, interval)
+    fitting_intervals = [size for size in ROLLUP_INTERVALS if seconds / size <= MAX_POINTS]
+    interval = min(fitting_intervals, default=max(ROLLUP_INTERVALS))
+    latest_complete = (now or time.time()) - INGESTION_DELAY_SECONDS
+    until = int(latest_complete // interval * interval)
+    since = int(until - max(seconds, interval))
+    return QueryWindow(since, until, interval)
 
 
 def query_points(
@@ -62,10 +65,21 @@ def query_points(
         "queries": [{"data_source": "metrics", "name": "a", "query": query}],
     }
     body = {"data": {"type": "timeseries_request", "attributes": request_attributes}}
-    attributes = dig(
-        get_json(access, "/api/v2/query/timeseries", None, subject, method="POST", body=body), "data", "attributes"
-    )
-    series, times, values = (dig(attributes, name) for name in ("series", "times", "values"))
+    response = get_json(access, "/api/v2/query/timeseries", None, subject, method="POST", body=body)
+    points = _parse_points(dig(response, "data", "attributes"), subject)
+    if not points:
+        return []
+    last_timestamp, _ = points[-1]
+    if last_timestamp < time_window.since:  # Datadog timestamps a point at its start
+        raise ProviderError(f"{subject} has a rollup interval longer than the window. Use a longer window.")
+    return [(timestamp, value) for timestamp, value in points if time_window.since <= timestamp < time_window.until]
+
+
+def _parse_points(attributes: object, subject: str) -> list[tuple[float, float]]:
+    """Return the (epoch seconds, value) pairs of a response with at most one series. Raises ProviderError."""
+    series = dig(attributes, "series")
+    times = dig(attributes, "times")
+    values = dig(attributes, "values")
     if not isinstance(series, list) or not isinstance(times, list) or not isinstance(values, list):
         raise ProviderError(f"{subject} could not be read: expected a time series in Datadog's response.")
     if len(series) > 1:
@@ -73,17 +87,13 @@ def query_points(
             f"{subject} returned {len(series)} series, but must return exactly one. Remove “by {{…}}” from the query."
         )
     points = []
-    for time_ms, value in zip(times, dig(values, 0) or [], strict=False):
-        timestamp, point_value = parse_finite(time_ms), parse_finite(value)
+    series_values = dig(values, 0) or []
+    for time_ms, value in zip(times, series_values, strict=False):
+        timestamp = parse_finite(time_ms)
+        point_value = parse_finite(value)
         if timestamp is not None and point_value is not None:
             points.append((timestamp / 1000, point_value))
-    if points and points[-1][0] < time_window.since:  # Datadog timestamps a point at its start
-        raise ProviderError(f"{subject} has a rollup interval longer than the window. Use a longer window.")
-    return [
-        (timestamp, point_value)
-        for timestamp, point_value in points
-        if time_window.since <= timestamp < time_window.until
-    ]
+    return points
 
 
 def get_json(access: ConnectionConfig, path: str, query: Query | None, subject: str, **kwargs: object) -> object:
@@ -93,10 +103,8 @@ def get_json(access: ConnectionConfig, path: str, query: Query | None, subject: 
         raise API.build_read_error(access, response, subject)
     body = response.json()
     if dig(body, "status") == "error" or dig(body, "error") or dig(body, "errors"):
-        raise ProviderError(
-            f"{subject} could not be read. Datadog error: "
-            f"“{API.extract_error_text(access, response) or 'unknown error'}”."
-        )
+        error_text = API.extract_error_text(access, response) or "unknown error"
+        raise ProviderError(f"{subject} could not be read. Datadog error: “{error_text}”.")
     return body
 
 
@@ -110,9 +118,14 @@ def iter_events(access: ConnectionConfig, tag: str) -> Iterator[object]:
         page_events = dig(get_json(access, "/api/v1/events", query, "Events"), "events")
         if not isinstance(page_events, list):
             raise ProviderError("Events could not be read: expected a list in Datadog's response.")
-        new_events = [event for event in page_events if str(dig(event, "id") or event) not in seen_ids]
+        new_events = [event for event in page_events if _get_event_id(event) not in seen_ids]
         if not new_events:
             return
-        seen_ids.update(str(dig(event, "id") or event) for event in new_events)
+        seen_ids.update(_get_event_id(event) for event in new_events)
         yield from new_events
     raise ProviderError(f"Too many events: only the first {MAX_PAGES} pages were read.")
+
+
+def _get_event_id(event: object) -> str:
+    """Return the event's ID, or its content if it has none."""
+    return str(dig(event, "id") or event)

@@ -36,8 +36,9 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
     if not request_count or _is_stale(time_window, hits):
         return _build_no_data_result(check, parameters, time_window, hits)
     errors = query_points(access, time_window, build_count_query(access, "errors", time_window), "The error count")
-    value = 100 * sum(value for _, value in errors) / request_count
-    return _build_result(check, parameters, value, time_window, hits, round(request_count))
+    error_count = sum(value for _, value in errors)
+    percentage = 100 * error_count / request_count
+    return _build_result(check, parameters, percentage, time_window, hits, samples=round(request_count))
 
 
 def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
@@ -46,15 +47,12 @@ def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapp
     The maximum is used because percentiles cannot be aggregated. Raises ProviderError.
     """
     time_window = build_window(float(parameters["window_minutes"]))
-    series = query_points(
-        access,
-        time_window,
-        f"p95:trace.{_get_operation(access)}{_build_scope(access)}.rollup({time_window.interval})",
-        "The p95 latency",
-    )
+    query = f"p95:trace.{_get_operation(access)}{_build_scope(access)}.rollup({time_window.interval})"
+    series = query_points(access, time_window, query, "The p95 latency")
     if not series or _is_stale(time_window, series):
         return _build_no_data_result(check, parameters, time_window, series)
-    return _build_result(check, parameters, 1000 * max(value for _, value in series), time_window, series, None)
+    highest_ms = 1000 * max(seconds for _, seconds in series)
+    return _build_result(check, parameters, highest_ms, time_window, series, samples=None)
 
 
 def measure_custom_query(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
@@ -63,8 +61,9 @@ def measure_custom_query(check: Check, access: ConnectionConfig, parameters: Map
     series = query_points(access, time_window, parameters["query"], "The query")
     if not series or _is_stale(time_window, series):
         return _build_no_data_result(check, parameters, time_window, series)
-    aggregate = AGGREGATORS[parameters.get("aggregation") or "avg"]([value for _, value in series])
-    return _build_result(check, parameters, aggregate, time_window, series, None)
+    aggregate = AGGREGATORS[parameters.get("aggregation") or "avg"]
+    values = [value for _, value in series]
+    return _build_result(check, parameters, aggregate(values), time_window, series, samples=None)
 
 
 def build_count_query(access: ConnectionConfig, metric: str, time_window: QueryWindow) -> str:
@@ -105,7 +104,9 @@ def _build_result(
     series: Points,
     samples: int | None,
 ) -> CheckResult:
-    as_of = parse_timestamp(min(series[-1][0] + time_window.interval, time_window.until), allow_epoch=True)
+    last_point_start, _ = series[-1]
+    last_point_end = min(last_point_start + time_window.interval, time_window.until)
+    as_of = parse_timestamp(last_point_end, allow_epoch=True)
     window_seconds = time_window.until - time_window.since
     return evaluate_measurement(
         check, parameters, measured_value, samples=samples, window_seconds=window_seconds, as_of=as_of
@@ -118,7 +119,8 @@ def _build_no_data_result(
     """Return an unknown result for missing or stale data."""
     if not series:
         return evaluate_measurement(check, parameters, None, window_seconds=time_window.until - time_window.since)
-    age_minutes = (time_window.until - series[-1][0]) / 60
+    last_timestamp, _ = series[-1]
+    age_minutes = (time_window.until - last_timestamp) / 60
     message = (
         f"{check.title}: no current data. The latest data point in Datadog is {age_minutes:.0f} min old or "
         "has no requests."

@@ -87,7 +87,9 @@ def call_function(world: World, request: Request) -> Response:
     body = request.json_object()
     if not isinstance(body.get("path"), str) or "args" not in body:
         return json_response(400, {"code": "BadJsonBody", "message": "path and args are required."})
-    args = body["args"][0] if isinstance(body["args"], list) and body["args"] else body["args"] or {}
+    args = body["args"] or {}
+    if isinstance(args, list):
+        args = args[0]
     try:
         value = _run_function(world, request, body["path"], args)
     except FunctionError as error:
@@ -108,7 +110,8 @@ def _run_function(world: World, request: Request, name: str, args: dict[str, obj
     if name in PUBLIC_FUNCTIONS:
         return PUBLIC_FUNCTIONS[name](world, request, deployment, args)
     name = name.removesuffix(":default")
-    if not name.startswith("_system/") or name not in SYSTEM_FUNCTIONS or not get_deploy_key(request):
+    # System functions are hidden from callers without a deploy key.
+    if name not in SYSTEM_FUNCTIONS or not get_deploy_key(request):
         raise FunctionError(
             f"Server Error\nCould not find public function for '{name}'. Did you forget to run `npx convex dev`?"
         )
@@ -237,11 +240,10 @@ class Int64(int):
 def _encode_value(value: object, use_convex_encoding: bool) -> object:
     """Encode a value in one of Convex's two JSON formats: 64-bit integers as base64 bytes or as digits."""
     if isinstance(value, Int64):
-        return (
-            {"$integer": b64encode(int(value).to_bytes(8, "little")).decode()}
-            if use_convex_encoding
-            else str(int(value))
-        )
+        if not use_convex_encoding:
+            return str(int(value))
+        raw_bytes = value.to_bytes(8, "little")
+        return {"$integer": b64encode(raw_bytes).decode()}
     if isinstance(value, int) and not isinstance(value, bool):
         return float(value)  # all other Convex numbers are floats, and the Python client requires that
     if isinstance(value, dict):

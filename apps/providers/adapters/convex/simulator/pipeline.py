@@ -9,6 +9,7 @@ from .seed import Deployment
 
 ROUTES = Routes()
 WORKFLOW_PATH = "/repos/{owner}/{repository}/actions/workflows/{workflow}"
+FIRST_RUN_ID = 30_433_642
 
 
 @ROUTES.add("GET", WORKFLOW_PATH)
@@ -24,22 +25,19 @@ def dispatch_workflow(world: World, request: Request, owner: str, repository: st
     """Start the workflow. If the commit is known, it is deployed after a delay."""
     deployment = _get_deployment_or_404(world, request, owner, repository, workflow)
     body = request.json_object()
-    commit = (body.get("inputs") or {}).get("commit")
+    inputs = body.get("inputs") or {}
+    commit = inputs.get("commit")
     if body.get("ref") != "main" or not isinstance(commit, str):
         raise HttpError(json_response(422, {"message": f"No ref found for: {body.get('ref')}", "status": "422"}))
+
     settings = world.settings("convex")
-    full_commit = next(
-        (
-            known_commit
-            for known_commit in deployment["known"]
-            if known_commit.startswith(commit) or commit.startswith(known_commit)
-        ),
-        None,
-    )
-    if full_commit and not settings["deploy_fails"]:
-        deployment["deploys"].append({"commit": full_commit, "due": world.now() + settings["deploy_seconds"]})
+    deployable_commits = deployment["known"]
+    matches = [sha for sha in deployable_commits if sha.startswith(commit) or commit.startswith(sha)]
+    if matches and not settings["deploy_fails"]:
+        deployment["deploys"].append({"commit": matches[0], "due": world.now() + settings["deploy_seconds"]})
     request.record_effect("dispatch", organisation=deployment["organisation"], commit=commit)
-    run_id = 30_433_642 + len(deployment["deploys"])
+
+    run_id = FIRST_RUN_ID + len(deployment["deploys"])
     run_url = f"https://github.com/{owner}/{repository}/actions/runs/{run_id}"
     return json_response(
         200,

@@ -25,7 +25,7 @@ def request_export(world: World, request: Request) -> Response:
     now = world.now()
     deployment["exports"].append(
         {
-            "name": str(int(now * 1_000_000) * 1000),
+            "name": str(int(now * 1_000_000) * 1000),  # the time in nanoseconds, to microsecond precision
             "requested": now,
             "due": now + world.settings("convex")["export_seconds"],
             "state": "in_progress",
@@ -59,7 +59,8 @@ def start_upload(world: World, request: Request) -> Response:
 @ROUTES.add("POST", "/api/import/upload_part")
 def upload_part(world: World, request: Request) -> Response:
     require_deployment(world, request)
-    token, part_number = request.query_param("uploadToken"), request.int_query_param("partNumber", 0)
+    token = request.query_param("uploadToken")
+    part_number = request.int_query_param("partNumber", 0)
     parts = world.state("convex")["uploads"].get(token)
     if parts is None or not 1 <= part_number < 10_000:
         raise api_error(400, "InvalidUpload", "Unknown upload or part.")
@@ -71,14 +72,18 @@ def upload_part(world: World, request: Request) -> Response:
 @ROUTES.add("POST", "/api/import/finish_upload")
 def finish_upload(world: World, request: Request) -> Response:
     """Join and parse the uploaded parts. Nothing changes until the import is confirmed."""
-    deployment, body = require_deployment(world, request), request.json_object()
+    deployment = require_deployment(world, request)
+    body = request.json_object()
     parts = world.state("convex")["uploads"].pop(body.get("uploadToken"), None)
     import_options = body.get("import") or {}
     if parts is None or import_options.get("mode") not in ("requireEmpty", "append", "replace", "replaceAll"):
         raise api_error(400, "InvalidUpload", "Unknown upload or import mode.")
-    if body.get("partTokens") != [f"{body['uploadToken']}-{part_number}" for part_number in sorted(map(int, parts))]:
+    part_numbers = sorted(parts, key=int)
+    expected_tokens = [f"{body['uploadToken']}-{part_number}" for part_number in part_numbers]
+    if body.get("partTokens") != expected_tokens:
         raise api_error(400, "InvalidUpload", "The part tokens do not match the uploaded parts.")
-    content = b"".join(b64decode(parts[part_number]) for part_number in sorted(parts, key=int))
+
+    content = b"".join(b64decode(parts[part_number]) for part_number in part_numbers)
     import_job = {
         "id": f"i17{len(deployment['imports'])}",
         "at": float(world.now_ms()),

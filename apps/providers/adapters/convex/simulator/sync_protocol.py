@@ -29,7 +29,9 @@ def accept_socket(world: World, request: Request) -> dict[str, object] | None:
 
 def handle_message(world: World, socket: WebSocketConnection, message: dict[str, Any]) -> None:
     """Handle one client message."""
-    if "version" not in socket.session:
+    is_first_message = "version" not in socket.session
+    if is_first_message:
+        # "told_at" is when the last transition or ping was sent.
         socket.session |= {"version": {"querySet": 0, "identity": 0, "ts": 0}, "key": "", "queries": {}, "told_at": 0.0}
         socket.call_periodically(POLL_SECONDS, lambda: _poll_queries(world, socket))
     match message.get("type"):
@@ -43,7 +45,8 @@ def handle_message(world: World, socket: WebSocketConnection, message: dict[str,
 
 def _authenticate(world: World, socket: WebSocketConnection, message: dict[str, Any]) -> None:
     key = message.get("value", "") if message.get("tokenType") == "Admin" else ""
-    if authenticate(world, _build_request("/api/query", {}, key)) is not None:
+    rejection = authenticate(world, _build_request("/api/query", {}, key))
+    if rejection is not None:
         socket.send(json.dumps({"type": "FatalError", "error": "BadDeployKey: The provided deploy key was invalid."}))
         return
     socket.session["key"] = key
@@ -51,25 +54,25 @@ def _authenticate(world: World, socket: WebSocketConnection, message: dict[str, 
 
 
 def _modify_query_set(world: World, socket: WebSocketConnection, message: dict[str, Any]) -> None:
+    """Add or remove query subscriptions, then push the changes. A subscription's "last" is its last result."""
+    queries = socket.session["queries"]
     removals = []
     for change in message["modifications"]:
+        query_id = change["queryId"]
         if change["type"] == "Add":
-            socket.session["queries"][change["queryId"]] = {
-                "path": change["udfPath"],
-                "args": change["args"],
-                "last": None,
-            }
-        elif socket.session["queries"].pop(change["queryId"], None):
-            removals.append({"type": "QueryRemoved", "queryId": change["queryId"]})
+            queries[query_id] = {"path": change["udfPath"], "args": change["args"], "last": None}
+        elif query_id in queries:
+            del queries[query_id]
+            removals.append({"type": "QueryRemoved", "queryId": query_id})
     _push_changes(world, socket, removals, querySet=message["newVersion"])
 
 
 def _run_mutation(world: World, socket: WebSocketConnection, message: dict[str, Any]) -> None:
-    """Run a mutation or action, then push the affected queries with a timestamp that is not earlier."""
+    """Run a mutation or action, send its response, then push the query results that it changed."""
     result = _call_function(socket, "/api/mutation", message["udfPath"], message["args"])
     succeeded = result["status"] == "success"
     reply = {"requestId": message["requestId"], "success": succeeded, "logLines": []}
-    reply |= {"result": result["value"]} if succeeded else {"result": result["errorMessage"]}
+    reply["result"] = result["value"] if succeeded else result["errorMessage"]
     if message["type"] == "Mutation" and succeeded:
         reply["ts"] = _encode_timestamp(_next_timestamp(world, socket))
     socket.send(json.dumps({"type": f"{message['type']}Response", **reply}))
@@ -79,9 +82,10 @@ def _run_mutation(world: World, socket: WebSocketConnection, message: dict[str, 
 def _poll_queries(world: World, socket: WebSocketConnection) -> None:
     """Push changed query results, or send a periodic keep-alive ping."""
     changes = _collect_changes(socket)
+    last_sent_at = socket.session["told_at"]
     if changes:
         _send_transition(world, socket, changes)
-    elif world.now() - socket.session["told_at"] > PING_SECONDS:
+    elif world.now() - last_sent_at > PING_SECONDS:
         socket.session["told_at"] = world.now()
         socket.send('{"type": "Ping"}')
 
@@ -124,13 +128,13 @@ def _collect_changes(socket: WebSocketConnection) -> list[dict[str, object]]:
 
 
 def _call_function(socket: WebSocketConnection, path: str, function: str, args: Sequence[object]) -> dict[str, object]:
-    response = socket.dispatch_request(
-        _build_request(path, {"path": function, "args": args, "format": VALUE_FORMAT}, socket.session["key"])
-    )
+    """Call a function through its HTTP endpoint. An HTTP-level error is converted to a failed function result."""
+    body: dict[str, object] = {"path": function, "args": args, "format": VALUE_FORMAT}
+    response = socket.dispatch_request(_build_request(path, body, socket.session["key"]))
     result: dict[str, Any] = json.loads(response.body)
-    return (
-        result if "status" in result else {"status": "error", "errorMessage": f"{result['code']}: {result['message']}"}
-    )
+    if "status" in result:
+        return result
+    return {"status": "error", "errorMessage": f"{result['code']}: {result['message']}"}
 
 
 def _build_request(path: str, body: dict[str, object], key: str) -> Request:
