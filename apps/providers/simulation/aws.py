@@ -58,9 +58,11 @@ def json_error(status: int, code: str, message: str) -> Response:
 
 def render_error(details: ErrorDetails) -> Response:
     """Render an error in the JSON protocol, where throttling and authentication errors have the status 400."""
-    code = CODE_BY_STATUS.get(details.status)
-    default_code = "ServerException" if details.status >= 500 else "ClientException"
-    response = json_error(400 if code else details.status, code or default_code, details.message)
+    if details.status in CODE_BY_STATUS:
+        response = json_error(400, CODE_BY_STATUS[details.status], details.message)
+    else:
+        code = "ServerException" if details.status >= 500 else "ClientException"
+        response = json_error(details.status, code, details.message)
     if details.retry_after:
         response.headers["retry-after"] = details.retry_after
     return response
@@ -78,12 +80,15 @@ def is_sts_request(request: Request) -> bool:
 
 
 def authorize(request: Request, service: str, status: int = 400) -> Response | None:
-    """Return an error unless the request is validly signed for the service, or for STS. REST services deny with 403."""
+    """Return an error unless the request is validly signed for the service, or for STS.
+
+    `status` is the HTTP status of the service's denials. REST services use 403.
+    """
     if not is_sts_request(request):
         error = _find_signature_error(request, service)
         return json_error(status, error.code, error.message) if error else None
     if request.form()["Action"] == "AssumeRoleWithWebIdentity":
-        return None
+        return None  # authenticated by its web identity token, not by a signature
     error = _find_signature_error(request, "sts")
     return _sts_error(403, STS_ERROR_CODES[error.code], error.message) if error else None
 
@@ -96,8 +101,9 @@ def serve_sts(world: World, request: Request) -> Response:
         is_session = "x-amz-security-token" in request.headers
         arn = f"sts::{ACCOUNT_ID}:assumed-role/rollback-portal/session" if is_session else f"iam::{ACCOUNT_ID}:user/ci"
         return _sts_result(action, f"<Arn>arn:aws:{arn}</Arn><UserId>SIMULATED</UserId><Account>{ACCOUNT_ID}</Account>")
+
     if action == "AssumeRoleWithWebIdentity":
-        if (form.get("RoleArn"), form.get("WebIdentityToken")) != (PORTAL_ROLE_ARN, WEB_IDENTITY_TOKEN):
+        if form.get("RoleArn") != PORTAL_ROLE_ARN or form.get("WebIdentityToken") != WEB_IDENTITY_TOKEN:
             return _sts_error(400, "InvalidIdentityToken", "The web identity token could not be validated.")
     elif form.get("RoleArn") != ROLE_ARN or not form.get("ExternalId"):
         return _sts_error(403, "AccessDenied", f"Not authorized to perform sts:AssumeRole on {form.get('RoleArn')}")
@@ -121,12 +127,14 @@ def _find_signature_error(request: Request, service: str) -> SignatureProblem | 
         return SignatureProblem(
             "InvalidSignatureException", f"Credential should be scoped to correct service: '{service}'."
         )
+
     canonical_request = _build_canonical_request(request, match["headers"])
     digest = hashlib.sha256(canonical_request.encode()).hexdigest()
     string_to_sign = "\n".join(["AWS4-HMAC-SHA256", request.headers.get("x-amz-date", ""), match["scope"], digest])
-    signature = f"AWS4{secret}".encode()
-    for part in (*match["scope"].split("/"), string_to_sign):
-        signature = hmac.digest(signature, part.encode(), "sha256")
+    signing_key = f"AWS4{secret}".encode()
+    for scope_part in match["scope"].split("/"):
+        signing_key = hmac.digest(signing_key, scope_part.encode(), "sha256")
+    signature = hmac.digest(signing_key, string_to_sign.encode(), "sha256")
     if signature.hex() != match["signature"]:
         message = f"The signature does not match. Canonical string: {canonical_request}"
         return SignatureProblem("InvalidSignatureException", message)
@@ -134,12 +142,18 @@ def _find_signature_error(request: Request, service: str) -> SignatureProblem | 
 
 
 def _build_canonical_request(request: Request, signed_headers: str) -> str:
+    """Return the canonical request as defined by AWS Signature Version 4."""
     path = urlsplit(request.base_url).path + (request.original_path or request.path)
-    pairs = [(quote(name, ""), quote(value, "")) for name, values in request.query.items() for value in values]
+    pairs = []
+    for name, values in request.query.items():
+        pairs += [(quote(name, safe=""), quote(value, safe="")) for value in values]
     query = "&".join(f"{name}={value}" for name, value in sorted(pairs))
-    headers = "".join(
-        f"{name}:{' '.join(request.headers.get(name, '').split())}\n" for name in signed_headers.split(";")
-    )
+
+    headers = ""
+    for name in signed_headers.split(";"):
+        raw_value = request.headers.get(name, "")
+        collapsed_value = " ".join(raw_value.split())
+        headers += f"{name}:{collapsed_value}\n"
     return "\n".join([request.method, quote(path or "/"), query, headers, signed_headers, request.digest])
 
 

@@ -13,8 +13,10 @@ def describe_branch_build(world: World, project: Project, branch: str) -> dict[s
     """Describe a build of a branch's head, or return None if the project's repository or the branch is missing."""
     repositories = world.state("github")["repositories"].values()
     repository = next((candidate for candidate in repositories if candidate["name"] == project["name"]), None)
-    sha = repository["refs"].get(f"heads/{branch}") if repository else None
-    return describe_build(world, project, repository, sha) if repository and sha else None
+    if repository is None:
+        return None
+    sha = repository["refs"].get(f"heads/{branch}")
+    return describe_build(world, project, repository, sha) if sha else None
 
 
 def describe_build(world: World, project: Project, repository: Repository, sha: str) -> dict[str, object]:
@@ -24,25 +26,24 @@ def describe_build(world: World, project: Project, repository: Repository, sha: 
     fix.
     """
     commit = repository["commits"][sha]
-    changes = set(repository["trees"][commit["tree"]])
+    changes = set(repository["trees"][commit["tree"]])  # a simulated tree lists release versions and other changes
     deployments = [
         deployment
         for deployment in world.state("vercel")["deployments"].values()
         if deployment["project"] == project["id"]
     ]
-    included_releases = sorted(
-        (deployment for deployment in deployments if deployment["version"] in changes),
-        key=lambda deployment: deployment["created"],
-    )
+    included_releases = [deployment for deployment in deployments if deployment["version"] in changes]
+    included_releases.sort(key=lambda deployment: deployment["created"])
     extra_changes = changes - {deployment["version"] for deployment in included_releases}
     version = included_releases[-1]["version"] if included_releases else "v0.0.0"
+    has_broken_release = any(deployment["broken"] for deployment in included_releases)
+    has_fix = any("fix" in change.lower() for change in extra_changes)
     return {
         "version": f"{version}+{sha[:7]}" if extra_changes else version,
         "commit": sha,
         "author": commit["author"]["name"],
         "message": commit["message"].splitlines()[0],
-        "broken": any(deployment["broken"] for deployment in included_releases)
-        and not any("fix" in change.lower() for change in extra_changes),
+        "broken": has_broken_release and not has_fix,
     }
 
 
@@ -64,8 +65,9 @@ def trigger_production_build(world: World, repository: Repository, sha: str) -> 
 
 def revert_migration(world: World, repository: Repository, migration: str) -> None:
     """Simulate the team's script reverting a migration in the matching Supabase project."""
-    projects = world.state("supabase")["projects"].values()
-    for project in (candidate for candidate in projects if candidate["name"] == repository["name"]):
+    for project in world.state("supabase")["projects"].values():
+        if project["name"] != repository["name"]:
+            continue
         project["history"] = [
             {**entry, "migration": ""} if entry.get("migration") == migration else entry for entry in project["history"]
         ]

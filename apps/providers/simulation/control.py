@@ -113,7 +113,8 @@ def list_faults(app: "SimulatorApp", request: Request) -> Response:
 def add_faults(app: "SimulatorApp", request: Request) -> Response:
     """Append one or more fault rules and return all rules."""
     body = request.json_object()
-    for rule in body.get("faults", [body]):
+    rules = body.get("faults", [body])  # without "faults", the body is a single rule
+    for rule in rules:
         app.faults.add(rule)
     return json_response(200, [fault.as_json() for fault in app.faults.rules])
 

@@ -57,29 +57,37 @@ class Fault:
     @classmethod
     def from_rule(cls, rule: dict[str, Any]) -> "Fault":
         """Parse a rule. Raises UnknownFaultError for an unknown kind or field."""
-        unknown_fields = set(rule) - (
-            {rule_field.name for rule_field in fields(cls)} - {"hits", "seen", "past", "past_since"}
-        )
+        internal_fields = {"hits", "seen", "past", "past_since"}
+        allowed_fields = {rule_field.name for rule_field in fields(cls)} - internal_fields
+        unknown_fields = sorted(name for name in rule if name not in allowed_fields)
         if unknown_fields or rule.get("kind") not in FAULT_KINDS:
-            raise UnknownFaultError(
-                f"Unknown fault kind or field: {sorted(unknown_fields) or rule.get('kind')}. Valid kinds: "
-                f"{', '.join(sorted(FAULT_KINDS))}."
-            )
+            invalid_input = unknown_fields or rule.get("kind")
+            valid_kinds = ", ".join(sorted(FAULT_KINDS))
+            raise UnknownFaultError(f"Unknown fault kind or field: {invalid_input}. Valid kinds: {valid_kinds}.")
         if isinstance(rule.get("retry_after"), int | float):
             rule = {**rule, "retry_after": str(rule["retry_after"])}
         return cls(**rule)
 
+    @property
+    def is_exhausted(self) -> bool:
+        return self.hits >= self.times
+
+    def is_awaiting_stale_state(self, slug: str) -> bool:
+        """Return True if this is a `stale` rule for the provider that has not captured a state yet."""
+        applies_to_provider = self.slug in ("", slug)
+        return self.kind == "stale" and self.past is None and applies_to_provider
+
     def matches(self, slug: str, request: Request, mutates: bool) -> bool:
-        return (
-            self.slug in ("", slug)
-            and self.method in ("", request.method)
-            and bool(re.search(self.path, request.original_path))
-            and self.matches_mark(request)
-            and (self.reads is None or self.reads != mutates)
-        )
+        """Return True if the rule applies to the request. A criterion that is not set matches anything."""
+        if self.slug not in ("", slug) or self.method not in ("", request.method):
+            return False
+        if not re.search(self.path, request.original_path) or not self.matches_mark(request):
+            return False
+        is_read = not mutates
+        return self.reads is None or self.reads == is_read
 
     def matches_mark(self, request: Request) -> bool:
-        """Return True if the rule has no `mark`, or the request contains it."""
+        """Return True if the `mark` regex is empty, or is found in the path, Authorization header or body."""
         if not self.mark:
             return True
         path_and_auth = f"{request.original_path}\n{request.headers.get('authorization', '')}\n"
@@ -87,9 +95,9 @@ class Fault:
 
     def as_json(self) -> dict[str, object]:
         """Serialize the rule and its counters for the control API."""
-        return {rule_field.name: getattr(self, rule_field.name) for rule_field in fields(self)} | {
-            "past": self.past is not None
-        }
+        payload = {rule_field.name: getattr(self, rule_field.name) for rule_field in fields(self)}
+        payload["past"] = self.past is not None  # report only whether a stale state was captured
+        return payload
 
 
 class FaultInjector:
@@ -106,12 +114,17 @@ class FaultInjector:
 
     def clear(self, mark: str = "") -> None:
         """Remove all rules, or only those whose mark contains `mark`."""
-        self.rules = [fault for fault in self.rules if mark and mark not in fault.mark]
+        if mark:
+            self.rules = [fault for fault in self.rules if mark not in fault.mark]
+        else:
+            self.rules = []
 
     def consume_fault(self, slug: str, request: Request, mutates: bool) -> Fault | None:
         """Return the first rule that hits this request and count the hit, or None."""
         for fault in self.rules:
-            if fault.kind == "stale" or fault.hits >= fault.times or not fault.matches(slug, request, mutates):
+            if fault.kind == "stale" or fault.is_exhausted:  # `get_stale_state` applies stale rules
+                continue
+            if not fault.matches(slug, request, mutates):
                 continue
             fault.seen += 1
             if fault.seen > fault.skip:
@@ -122,28 +135,30 @@ class FaultInjector:
     def capture_stale_state(self, slug: str, previous_state: State, request: Request) -> None:
         """After a write, store the previous state in each matching `stale` rule that has none yet."""
         for fault in self.rules:
-            if (
-                fault.kind == "stale"
-                and fault.past is None
-                and fault.slug in ("", slug)
-                and fault.matches_mark(request)
-            ):
-                fault.slug, fault.past, fault.past_since = slug, previous_state, time.monotonic()
+            if fault.is_awaiting_stale_state(slug) and fault.matches_mark(request):
+                fault.slug = slug
+                fault.past = previous_state
+                fault.past_since = time.monotonic()
 
     def get_stale_state(self, slug: str, request: Request) -> dict[str, object] | None:
         """Return the stale state to serve to this read, or None for the current state. Flapping rules alternate."""
         for fault in self.rules:
-            if fault.kind != "stale" or fault.past is None or fault.slug != slug or fault.hits >= fault.times:
+            if fault.kind != "stale" or fault.is_exhausted:
+                continue
+            has_captured_state = fault.past is not None and fault.slug == slug
+            if not has_captured_state:
                 continue
             if not re.search(fault.path, request.original_path) or not fault.matches_mark(request):
                 continue
-            if time.monotonic() - fault.past_since > fault.seconds:
+            is_expired = time.monotonic() - fault.past_since > fault.seconds
+            if is_expired:
                 continue
             fault.hits += 1
-            if not fault.flapping or fault.hits % 2:
+            is_odd_hit = fault.hits % 2 == 1
+            if not fault.flapping or is_odd_hit:
                 return fault.past
         return None
 
     def needs_stale_state(self, slug: str) -> bool:
         """Return True if a `stale` rule needs a copy of the state from before the next write."""
-        return any(fault.kind == "stale" and fault.past is None and fault.slug in ("", slug) for fault in self.rules)
+        return any(fault.is_awaiting_stale_state(slug) for fault in self.rules)

@@ -10,6 +10,8 @@ from typing import Any
 
 Repository = dict[str, Any]
 BOT_AUTHOR = {"name": "rollback-portal", "email": "rollback-portal@users.noreply.example"}
+MIN_ABBREVIATED_SHA_LENGTH = 4
+COMMIT_INTERVAL_SECONDS = 600
 
 
 def compute_sha(*parts: object) -> str:
@@ -61,7 +63,8 @@ def write_branch(
     """Store (author, message) commits on top of `base`, ten minutes apart, and return the SHA of the last."""
     head = base
     for position, (author, message) in enumerate(commits, start=1):
-        timestamp = finished_at - (len(commits) - position) * 600
+        later_commit_count = len(commits) - position
+        timestamp = finished_at - later_commit_count * COMMIT_INTERVAL_SECONDS
         head = write_commit(
             repository,
             tree_sha=tree_sha,
@@ -76,7 +79,7 @@ def write_branch(
 def list_range(repository: Repository, base: str, head: str) -> list[str]:
     """Return the commits that are reachable from `head` but not from `base`, oldest first."""
     base_history = set(list_ancestors(repository, base))
-    return [sha for sha in list_ancestors(repository, head) if sha not in base_history][::-1]
+    return [sha for sha in reversed(list_ancestors(repository, head)) if sha not in base_history]
 
 
 def get_changes(repository: Repository, sha: str) -> set[str]:
@@ -86,7 +89,8 @@ def get_changes(repository: Repository, sha: str) -> set[str]:
 
 def list_ancestors(repository: Repository, sha: str) -> list[str]:
     """Return the SHAs of a commit and all its ancestors, newest first."""
-    time_by_sha, stack = {}, [sha]
+    time_by_sha = {}
+    stack = [sha]
     while stack:
         current_sha = stack.pop()
         if current_sha not in time_by_sha:
@@ -106,10 +110,12 @@ def find_merge_base(repository: Repository, sha: str, other_sha: str) -> str:
 def write_merge_tree(repository: Repository, base: str, head: str) -> str:
     """Store the tree that results from merging `head` into `base`, and return its SHA."""
     common_changes = get_changes(repository, find_merge_base(repository, base, head))
-    base_changes, head_changes = get_changes(repository, base), get_changes(repository, head)
-    return write_tree(
-        repository, sorted((base_changes | (head_changes - common_changes)) - (common_changes - head_changes))
-    )
+    base_changes = get_changes(repository, base)
+    head_changes = get_changes(repository, head)
+    added_changes = head_changes - common_changes
+    removed_changes = common_changes - head_changes
+    merged_changes = (base_changes | added_changes) - removed_changes
+    return write_tree(repository, sorted(merged_changes))
 
 
 def write_revert_tree(repository: Repository, base: str, commit_sha: str) -> str:
@@ -122,9 +128,13 @@ def write_revert_tree(repository: Repository, base: str, commit_sha: str) -> str
 def resolve_ref(repository: Repository, name: str) -> str:
     """Resolve a branch, tag or abbreviated SHA to a commit SHA, or ""."""
     for namespace in ("heads", "tags"):
-        if (ref_sha := repository["refs"].get(f"{namespace}/{name.removeprefix(f'refs/{namespace}/')}")) is not None:
+        short_name = name.removeprefix(f"refs/{namespace}/")
+        ref_sha = repository["refs"].get(f"{namespace}/{short_name}")
+        if ref_sha is not None:
             return peel_tag(repository, ref_sha)
-    matches = [sha for sha in repository["commits"] if sha.startswith(name)] if len(name) >= 4 else []
+    if len(name) < MIN_ABBREVIATED_SHA_LENGTH:
+        return ""
+    matches = [sha for sha in repository["commits"] if sha.startswith(name)]
     return matches[0] if len(matches) == 1 else ""
 
 

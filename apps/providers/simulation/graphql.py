@@ -60,16 +60,21 @@ def execute_request(
         operation_name=body.get("operationName") or None,
         field_resolver=_resolve_field,
     )
-    errors = [_format_error(error) for error in result.errors or []]
-    if result.data is None and errors and "path" not in errors[0]:
-        raise InvalidQueryError(errors[0]["message"])  # invalid variable type: nothing was executed
-    return {"data": result.data, **({"errors": errors} if errors else {})}
+    if not result.errors:
+        return {"data": result.data}
+
+    errors = [_format_error(error) for error in result.errors]
+    # An error without a path, such as an invalid variable type, means that nothing was executed.
+    if result.data is None and "path" not in errors[0]:
+        raise InvalidQueryError(errors[0]["message"])
+    return {"data": result.data, "errors": errors}
 
 
 def get_operation_type(body: Mapping[str, Any]) -> str:
     """Return "query" or "mutation". An unparseable document counts as a query."""
     try:
-        operation = get_operation_ast(parse(str(body.get("query") or "")), body.get("operationName") or None)
+        document = parse(str(body.get("query") or ""))
+        operation = get_operation_ast(document, body.get("operationName") or None)
     except GraphQLError:
         return "query"
     return "mutation" if operation and operation.operation is OperationType.MUTATION else "query"
@@ -83,4 +88,5 @@ def _resolve_field(source: Any, info: GraphQLResolveInfo, **arguments: object) -
 def _format_error(error: GraphQLError) -> dict[str, object]:
     """Format an entry of `errors`, including a FieldError's extra fields."""
     original_error = error.original_error
-    return {**error.formatted, **(original_error.error if isinstance(original_error, FieldError) else {})}
+    extra_fields = original_error.error if isinstance(original_error, FieldError) else {}
+    return {**error.formatted, **extra_fields}

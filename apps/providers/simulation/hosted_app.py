@@ -41,18 +41,20 @@ def add_release(state: State, version: str, created: float, *, broken: bool = Fa
 
 
 def add_rollout(state: State, shares: Mapping[int, float], started: float, seconds: float, trigger: str) -> Record:
-    """Store a rollout to the given percentages by release number. `release` is the one with the largest share."""
+    """Store a rollout and cancel any that are still running. `shares` maps release numbers to traffic percentages."""
     for earlier in state["rollouts"]:
         if earlier["ends"] > started:
             earlier.update(ends=started, result=RolloutStatus.CANCELLED)
+    main_release = max(shares, key=lambda number: shares[number])
+    should_fail = state.pop("fails_next_rollout", False)
     rollout = {
         "number": len(state["rollouts"]) + 1,
-        "release": max(shares, key=shares.__getitem__),
+        "release": main_release,
         "shares": [[number, percent] for number, percent in shares.items()],
         "trigger": trigger,  # "deploy" or "rollback"
         "started": started,
         "ends": started + seconds,
-        "result": RolloutStatus.FAILED if state.pop("fails_next_rollout", False) else RolloutStatus.SUCCEEDED,
+        "result": RolloutStatus.FAILED if should_fail else RolloutStatus.SUCCEEDED,
     }
     state["rollouts"].append(rollout)
     return rollout
@@ -62,7 +64,9 @@ class HostedApp:
     """A view of one simulator's state at the current simulated time. Simulators may add their own keys to records."""
 
     def __init__(self, world: World, slug: str) -> None:
-        self._state, self.settings, self.now = world.state(slug), world.settings(slug), world.now()
+        self._state = world.state(slug)
+        self.settings = world.settings(slug)
+        self.now = world.now()
 
     @property
     def state(self) -> State:

@@ -72,16 +72,19 @@ class HostSimulator:
     def build(self, **hooks: Any) -> BuiltHostSimulator:
         """Return the simulator. `hooks` are further `Simulator` fields."""
         site = Routes()
-        site.add("GET", SITE_PATH, f"{SITE_PATH}/")(self._serve_site)
-        shared_actions = {
+        register_site_handler = site.add("GET", SITE_PATH, f"{SITE_PATH}/")
+        register_site_handler(self._serve_site)
+        shared_actions: dict[str, ControlAction] = {
             "push": self._push,
             "switch": self._switch,
             "delete_release": self._delete_release,
             "fail_next_rollout": self._fail_next_rollout,
             "report": self._report,
-            **({"split": self._split} if self.supports_splits else {}),
-            **({"hold": self._hold} if self.supports_holds else {}),
         }
+        if self.supports_splits:
+            shared_actions["split"] = self._split
+        if self.supports_holds:
+            shared_actions["hold"] = self._hold
         return BuiltHostSimulator(
             host=self,
             slug=self.slug,
@@ -103,7 +106,7 @@ class HostSimulator:
         add_release(state, GOOD_VERSION, epoch - DAY / 4)
         add_release(state, BAD_VERSION, epoch - 10 * MINUTE, broken=True, API_KEY="simulated-key-2", NEW_CHECKOUT="on")
         for release in state["releases"]:
-            add_rollout(state, {release["number"]: 100}, release["created"], 0, "deploy")
+            add_rollout(state, shares={release["number"]: 100}, started=release["created"], seconds=0, trigger="deploy")
         self.seed(state)
         return state
 
@@ -139,6 +142,7 @@ class HostSimulator:
         return json_response(500 if release["broken"] else 200, {"version": release["version"]}, **headers)
 
     def _push(self, world: World, params: dict[str, Any]) -> dict[str, object]:
+        """Add a release, and roll it out to all traffic unless new releases are on hold."""
         app = HostedApp(world, self.slug)
         variables = params.get("variables", {})
         release = add_release(app.state, params["version"], app.now, broken=bool(params.get("broken")), **variables)
@@ -149,18 +153,22 @@ class HostSimulator:
 
     def _switch(self, world: World, params: dict[str, object]) -> dict[str, object]:
         app = HostedApp(world, self.slug)
-        app.start_rollout({_find_release(app, params)["number"]: 100})
+        release = _find_release(app, params)
+        app.start_rollout({release["number"]: 100})
         return self._report(world, params)
 
     def _split(self, world: World, params: dict[str, Any]) -> dict[str, object]:
+        """Send `percent` of the traffic to the given release, and the rest to the one that is serving."""
         app = HostedApp(world, self.slug)
         shares = {app.serving_rollout["release"]: 100 - params["percent"]}
         number = _find_release(app, params)["number"]
-        app.start_rollout({**shares, number: shares.get(number, 0) + params["percent"]}, "deploy")
+        shares[number] = shares.get(number, 0) + params["percent"]  # both may be the same release
+        app.start_rollout(shares, "deploy")
         return self._report(world, params)
 
     def _delete_release(self, world: World, params: dict[str, object]) -> dict[str, object]:
-        _find_release(HostedApp(world, self.slug), params)["available"] = False
+        release = _find_release(HostedApp(world, self.slug), params)
+        release["available"] = False
         return self._report(world, params)
 
     def _fail_next_rollout(self, world: World, params: dict[str, object]) -> dict[str, object]:
@@ -172,12 +180,14 @@ class HostSimulator:
         return self._report(world, params)
 
     def _report(self, world: World, params: dict[str, object]) -> dict[str, object]:
+        """Return the true state: traffic and references by version, whether releases are on hold, and rollouts."""
         app = HostedApp(world, self.slug)
+        latest_rollout = app.rollouts[0]
         return {
             "serving": {app.get_release(number)["version"]: percent for number, percent in app.serving.items()},
             "references": {release["version"]: self.get_reference(app, release) for release in app.releases},
             "held": app.state["held"],
-            "is_rolling_out": app.get_status(app.rollouts[0]) is RolloutStatus.IN_PROGRESS,
+            "is_rolling_out": app.get_status(latest_rollout) is RolloutStatus.IN_PROGRESS,
             "rollout_count": len(app.rollouts),
         }
 

@@ -69,4 +69,5 @@ def _describe_simulator(world: World, slug: str, url: str) -> dict[str, object]:
     if simulator.secondary_url_setting:
         for connection in connections.values():
             connection["settings"][simulator.secondary_url_setting] = url
-    return {"base_url": url, **connections[simulator.default_organisation.slug], "organisations": connections}
+    default_connection = connections[simulator.default_organisation.slug]
+    return {"base_url": url, **default_connection, "organisations": connections}

@@ -192,7 +192,7 @@ def organisation_from_params(params: Mapping[str, Any]) -> Organisation:
     """
     slug = str(params["organisation"])
     versions = [str(version) for version in params.get("versions", ())]
-    release_fields = params.get("releases") or [
+    default_release_fields = [
         {
             "version": version,
             "commit": hashlib.sha256(version.encode()).hexdigest()[:7],
@@ -202,7 +202,9 @@ def organisation_from_params(params: Mapping[str, Any]) -> Organisation:
         }
         for index, version in enumerate(versions)
     ]
+    release_fields = params.get("releases") or default_release_fields
     releases = tuple(Release(deployment=f"dpl_{slug}{index}", **fields) for index, fields in enumerate(release_fields))
+    flags = params.get("flags") or {}
     return Organisation(
         slug=slug,
         name=slug.capitalize(),
@@ -211,5 +213,5 @@ def organisation_from_params(params: Mapping[str, Any]) -> Organisation:
         project_name=slug,
         domains=(f"{slug}.example", f"api.{slug}.example"),
         releases=releases,
-        flags={str(flag_key): bool(enabled) for flag_key, enabled in (params.get("flags") or {}).items()},
+        flags={str(flag_key): bool(enabled) for flag_key, enabled in flags.items()},
     )

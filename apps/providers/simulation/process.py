@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 from .registry import SIMULATOR_MODULES
 
@@ -151,12 +152,15 @@ class Simulators:
         return [effect for entry in self.journal(slug) for effect in entry["effects"]]
 
     def _read_urls(self, process: "subprocess.Popen[str]") -> None:
+        """Read the URLs that the process prints for each simulator. Raises SimulatorProcessError if it exits first."""
         assert process.stdout is not None
         for line in process.stdout:
             slug, prefixed_url, root_url = line.rstrip("\n").split("\t")
             self._urls[slug] = (prefixed_url, root_url)
-            if set(self._urls) >= set(SIMULATOR_MODULES):
-                self.port = int(prefixed_url.split(":")[2].split("/")[0])
+            if all(expected_slug in self._urls for expected_slug in SIMULATOR_MODULES):
+                shared_port = urlsplit(prefixed_url).port
+                assert shared_port is not None
+                self.port = shared_port
                 return
         process.wait()
         self._clean_up(process)

@@ -37,7 +37,8 @@ class Routes:
 
     def add(self, method: str, *paths: str, mutates: bool | None = None) -> Callable[[Handler], Handler]:
         """Return a decorator that registers a handler. Unsafe methods count as mutating by default."""
-        is_mutating = method not in SAFE_METHODS if mutates is None else mutates
+        is_unsafe_method = method not in SAFE_METHODS
+        is_mutating = is_unsafe_method if mutates is None else mutates
 
         def register(handler: Handler) -> Handler:
             for path in paths:
@@ -50,8 +51,11 @@ class Routes:
         """Return the first matching route, or None. HEAD uses the GET route."""
         route_method = "GET" if method == "HEAD" else method
         for route in self._routes:
-            if route.method == route_method and (match := route.pattern.fullmatch(path)):
-                return RouteMatch(route, {name: unquote(value) for name, value in match.groupdict().items()})
+            if route.method != route_method:
+                continue
+            if match := route.pattern.fullmatch(path):
+                path_params = {name: unquote(value) for name, value in match.groupdict().items()}
+                return RouteMatch(route, path_params)
         return None
 
     def has_path(self, path: str) -> bool:
@@ -68,6 +72,7 @@ class Routes:
 def _compile_path(path: str) -> re.Pattern[str]:
     """Compile a route path to a regex. `{name}` matches one segment, and `{name:path}` one or more."""
     pattern = re.escape(path)
+    # Turn each placeholder, whose braces are now escaped, into a named group.
     pattern = re.sub(r"\\{(\w+):path\\}", r"(?P<\1>.+)", pattern)
     pattern = re.sub(r"\\{(\w+)\\}", r"(?P<\1>[^/]+)", pattern)
     return re.compile(pattern)

@@ -42,7 +42,10 @@ def serve(port: int, *, host: str = "127.0.0.1", data_dir: Path | None = None) -
         )
     dedicated_sockets = _bind_following_ports(host, port, len(simulator_by_slug))
     world = World(simulator_by_slug, open_storage(data_dir))
-    slug_by_port = dict(zip((_get_port(sock) for sock in dedicated_sockets), simulator_by_slug, strict=True))
+
+    dedicated_ports = [_get_port(sock) for sock in dedicated_sockets]
+    slug_by_port = dict(zip(dedicated_ports, simulator_by_slug, strict=True))
+    # Printed at startup: each simulator's slug, its URL on the shared port and its URL on its own port.
     lines = [
         f"{slug}\thttp://{host}:{_get_port(shared_socket)}/{slug}\thttp://{host}:{root_port}"
         for root_port, slug in slug_by_port.items()
@@ -78,7 +81,8 @@ def _bind_following_ports(host: str, port: int, count: int) -> list[socket.socke
     sockets: list[socket.socket] = []
     candidate = port
     while len(sockets) < count:
-        candidate = candidate + 1 if 0 < candidate < 65535 else 0
+        has_next_port = 0 < candidate < 65535
+        candidate = candidate + 1 if has_next_port else 0  # 0 lets the OS pick a free port
         sock = _try_listen(host, candidate)
         if sock is not None:
             sockets.append(sock)
