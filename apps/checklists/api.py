@@ -113,9 +113,8 @@ def list_checklists(request: Request, id: str, listing: Query[rest_api.Listing])
     """Returns the incident's checklists in creation order."""
     incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
-    checklists = Checklist.objects.filter(
-        build_run_filter(incident, "rollback_id"), incident=incident
-    ).prefetch_related("items__completions__person")
+    run_filter = build_run_filter(incident, "rollback_id")
+    checklists = Checklist.objects.filter(run_filter, incident=incident).prefetch_related("items__completions__person")
     return rest_api.paginate(request, checklists, order="id", render=ChecklistResponse.from_model)
 
 

@@ -21,6 +21,7 @@ def list_open_items(organisation_id: UUID) -> list[DueItem]:
     """Return the open items that have a due time, earliest first."""
     items = Item.objects.filter(organisation_id=organisation_id, state="open", due_at__isnull=False)
     items = items.filter(checklist__incident__merged_into=None)
+    earliest_items = items.select_related("checklist__incident", "owner").order_by("due_at")[:MAX_OPEN_ITEMS]
     return [
         DueItem(
             item.text,
@@ -29,8 +30,8 @@ def list_open_items(organisation_id: UUID) -> list[DueItem]:
             _get_item_url(item),
             get_scope(item.checklist.incident),
         )
-        for item in items.select_related("checklist__incident", "owner").order_by("due_at")[:MAX_OPEN_ITEMS]
-        if item.due_at
+        for item in earliest_items
+        if item.due_at  # always true; narrows the type
     ]
 
 
@@ -42,11 +43,14 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
     items = list(queryset.select_related("checklist__incident", "owner").prefetch_related("completions__person"))
     closure_events = _get_external_closure_events([item for item in items if item.is_closed_externally])
     for item in items:
-        completed_at, evidence = None, ""
-        if event := closure_events.get(str(item.pk)):
-            completed_at = event.occurred_at
-            evidence = ExternalClosureDetails.parse(event.details).url or event.text
-        elif (completion := item.latest_completion) and item.state != "open":
+        closure_event = closure_events.get(str(item.pk))  # set if an issue tracker closed the item
+        completion = item.latest_completion
+        completed_at = None
+        evidence = ""
+        if closure_event:
+            completed_at = closure_event.occurred_at
+            evidence = ExternalClosureDetails.parse(closure_event.details).url or closure_event.text
+        elif completion and item.state != "open":
             completed_at = completion.at
             evidence = completion.evidence or completion.note or f"Checked off by {completion.person.name}"
         yield FollowUp(
@@ -64,9 +68,11 @@ def _get_external_closure_events(items: list[Item]) -> dict[str, Event]:
     """Map each item id to the latest issue tracker event that closed it. No query if `items` is empty."""
     if not items:
         return {}
-    subject_filter = {"subject_kind": "item", "subject_id__in": [str(item.pk) for item in items]}
     closure_events = Event.objects.filter(
-        organisation_id=items[0].organisation_id, kind=ITEM_CLOSED_EXTERNALLY.name, **subject_filter
+        organisation_id=items[0].organisation_id,
+        kind=ITEM_CLOSED_EXTERNALLY.name,
+        subject_kind="item",
+        subject_id__in=[str(item.pk) for item in items],
     )
     return {event.subject_id: event for event in closure_events.order_by("occurred_at")}
 
@@ -76,8 +82,5 @@ def _get_item_url(item: Item) -> str:
 
 
 def _format_assignee_and_incident(item: Item) -> str:
-    return (
-        f"{item.assignee_label} · {item.checklist.incident.reference}"
-        if item.assignee_label
-        else item.checklist.incident.reference
-    )
+    reference = item.checklist.incident.reference
+    return f"{item.assignee_label} · {reference}" if item.assignee_label else reference

@@ -62,7 +62,7 @@ def create_checklist(
         )
         for position, item in enumerate(items, start=1)
     )
-    count_text = f"{len(items)} item" + ("" if len(items) == 1 else "s")
+    count_text = "1 item" if len(items) == 1 else f"{len(items)} items"
     record_event(events.CHECKLIST_OPENED, checklist, by=by, incident=incident, title=title, count=count_text)
     return checklist
 
@@ -87,13 +87,15 @@ def add_item(
             f"The item was not added because {owner.name} is deactivated. Select an active user.", field="owner"
         )
     Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
-    existing = Checklist.objects.filter(incident=incident, rollback_id=None, title=title).first()
-    checklist = existing or Checklist.objects.create(
-        organisation_id=incident.organisation_id,
-        incident=incident,
-        title=title,
-        position=incident.checklists.count() + 1,
-    )
+    checklist = Checklist.objects.filter(incident=incident, rollback_id=None, title=title).first()
+    if checklist is None:
+        checklist = Checklist.objects.create(
+            organisation_id=incident.organisation_id,
+            incident=incident,
+            title=title,
+            position=incident.checklists.count() + 1,
+        )
+
     item = Item.objects.create(
         organisation_id=incident.organisation_id,
         checklist=checklist,
@@ -119,11 +121,15 @@ def set_item_result(item: Item, *, by: Person, result: str, note: str = "", evid
     may_check_off(by, item).raise_if_denied()
     note = clean_text(note, "note", limit=MAX_NOTE_LENGTH, required=False)
     evidence = clean_text(evidence, "evidence", limit=MAX_NOTE_LENGTH, required=False)
+
+    # If an issue tracker closed the item, its completions do not reflect its state, so any result is a change.
     latest = item.completions.first()
-    if latest and not item.is_closed_externally and _is_duplicate(latest, by, result, note, evidence):
+    if latest is None:
+        if result == UNDONE and not item.is_closed_externally:
+            raise InvalidInputError("This item is already open.", field="result")
+    elif not item.is_closed_externally and _is_duplicate(latest, by, result, note, evidence):
         return latest
-    if latest is None and result == UNDONE and not item.is_closed_externally:
-        raise InvalidInputError("This item is already open.", field="result")
+
     apply_result(item, result)
     item.save(update_fields=["state"])
     completion = ItemCompletion.objects.create(
@@ -158,7 +164,8 @@ def close_from_tracker(
     """
     item = Item.objects.select_for_update(of=("self",)).select_related("checklist").get(pk=item.pk)
     latest = item.completions.first()
-    if item.state != OPEN or (latest and (closed_at is None or latest.at >= closed_at)):
+    has_newer_manual_result = latest is not None and (closed_at is None or latest.at >= closed_at)
+    if item.state != OPEN or has_newer_manual_result:
         return False
     apply_result(item, result)
     item.save(update_fields=["state"])
@@ -181,11 +188,9 @@ def _is_duplicate(completion: ItemCompletion, by: Person, result: str, note: str
     """Return True if the new result adds nothing to the latest completion."""
     if completion.result != result:
         return False
-    return not (note or evidence) or (completion.person_id, completion.note, completion.evidence) == (
-        by.pk,
-        note,
-        evidence,
-    )
+    if not note and not evidence:
+        return True
+    return completion.person_id == by.pk and completion.note == note and completion.evidence == evidence
 
 
 def move_run_checklists(duplicate: Incident, survivor: Incident) -> None:

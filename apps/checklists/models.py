@@ -34,9 +34,8 @@ class ItemManager(models.Manager["Item"]):
     def get_queryset(self) -> models.QuerySet[Item]:
         """Join the owner and annotate the organisation's display name for the role."""
         role = Role.objects.filter(organisation=models.OuterRef("organisation"), slug=models.OuterRef("role"))
-        return (
-            super().get_queryset().select_related("owner").annotate(role_name=models.Subquery(role.values("name")[:1]))
-        )
+        role_name = models.Subquery(role.values("name")[:1])
+        return super().get_queryset().select_related("owner").annotate(role_name=role_name)
 
 
 class Item(OrganisationRow):
@@ -64,7 +63,10 @@ class Item(OrganisationRow):
     @property
     def assignee_label(self) -> str:
         """The owner's name, else the role's name, or an empty string if unassigned."""
-        return self.owner.name if self.owner else getattr(self, "role_name", None) or self.role.replace("-", " ")
+        if self.owner:
+            return self.owner.name
+        role_name: str | None = getattr(self, "role_name", None)  # annotated by ItemManager
+        return role_name or self.role.replace("-", " ")
 
     @property
     def latest_completion(self) -> ItemCompletion | None:
@@ -74,9 +76,10 @@ class Item(OrganisationRow):
     @property
     def is_closed_externally(self) -> bool:
         """Whether an issue tracker closed the item and no person has set a result since."""
-        return self.state != OPEN and (
-            self.latest_completion is None or STATE_BY_RESULT[self.latest_completion.result] != self.state
-        )
+        if self.state == OPEN:
+            return False
+        # A tracker creates no completion, so the state then disagrees with the completion history.
+        return self.latest_completion is None or STATE_BY_RESULT[self.latest_completion.result] != self.state
 
 
 class ItemCompletion(OrganisationRow):

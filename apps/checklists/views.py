@@ -47,11 +47,8 @@ class CheckOffForm(forms.Form):
 def item_detail(request: Request, pk: UUID) -> HttpResponse:
     """Show an item with its completion history."""
     item = _get_item_or_404(request, pk)
-    return render(
-        request,
-        "checklists/item.html",
-        _build_item_context(request, item, ItemResultForm(initial={"result": item.state})),
-    )
+    form = ItemResultForm(initial={"result": item.state})
+    return render(request, "checklists/item.html", _build_item_context(request, item, form))
 
 
 @require_POST

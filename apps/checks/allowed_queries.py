@@ -16,11 +16,11 @@ def get_query_denial_reason(owner: OrganisationRow, provider: Provider, call: Ac
     permission.
     """
     queries = {query.strip() for query in provider.list_queries(call)}
-    if queries and not permissions.may_ask(by, owner):
-        return "The query was not run because you do not have permission to query databases manually."
     if not queries:
         return ""
+    if not permissions.may_ask(by, owner):
+        return "The query was not run because you do not have permission to query databases manually."
     published_queries = {query.strip() for query in iter_published_strings(owner.organisation_id)}
-    if queries <= published_queries:
+    if queries.issubset(published_queries):
         return ""
     return "The query was not run because it is not in a published playbook. Publish the playbook first."

@@ -68,4 +68,5 @@ def create_check_run(request: Request, id: str, body: NewCheckRun) -> CheckRunRe
     result = manual_checks.run_check(
         connection, by=rest_api.get_actor(request), check=body.check, parameters=body.parameters
     )
-    return CheckRunResponse.from_result(result, registry.get_provider(connection.provider).get_check(body.check).unit)
+    check = registry.get_provider(connection.provider).get_check(body.check)
+    return CheckRunResponse.from_result(result, check.unit)

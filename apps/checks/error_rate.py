@@ -37,21 +37,22 @@ class ErrorSample(NamedTuple):
 def sum_window(rounds: Iterable[ErrorSample], live_since: datetime | None) -> ErrorSample | None:
     """Sum the window that ends with the first of `rounds`, which are newest first. None if it has no requests.
 
-    A window that ends after `live_since` excludes the rounds of earlier releases.
+    The window grows from MIN_WINDOW towards MAX_WINDOW until it has enough requests. If it ends after `live_since`,
+    when the current release went live, it excludes the rounds of earlier releases.
     """
-    total: ErrorSample | None = None
-    for sample in rounds:
-        if total is None:
-            total = sample
-            continue
-        age = total.measured_at - sample.measured_at
-        if age >= (MIN_WINDOW if total.request_count >= MIN_SAMPLE_SIZE else MAX_WINDOW):
+    samples = iter(rounds)
+    total = next(samples, None)
+    if total is None:
+        return None
+
+    window_end = total.measured_at
+    for sample in samples:
+        age = window_end - sample.measured_at
+        max_age = MIN_WINDOW if total.request_count >= MIN_SAMPLE_SIZE else MAX_WINDOW
+        is_from_earlier_release = live_since is not None and sample.measured_at < live_since <= window_end
+        if age >= max_age or is_from_earlier_release:
             break
-        if live_since and sample.measured_at < live_since <= total.measured_at:
-            break
-        request_count, failure_count = (
-            total.request_count + sample.request_count,
-            total.failure_count + sample.failure_count,
-        )
-        total = ErrorSample(request_count, failure_count, total.measured_at, age)
-    return total if total and total.request_count else None
+        request_count = total.request_count + sample.request_count
+        failure_count = total.failure_count + sample.failure_count
+        total = ErrorSample(request_count, failure_count, window_end, span=age)
+    return total if total.request_count else None

@@ -7,6 +7,7 @@ operator has allowed the URL, at most 64 KB read within 5 seconds, and only a sh
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
@@ -64,8 +65,11 @@ class ProbeResult:
     @property
     def summary(self) -> str:
         """A short description, such as "/share returned 500"."""
-        path = "/" + self.url.split("://", 1)[-1].partition("/")[2]
-        return f"{path} returned {self.response.status}" if self.response else self.error
+        if not self.response:
+            return self.error
+        url_without_scheme = self.url.split("://", 1)[-1]
+        _host, _, path = url_without_scheme.partition("/")
+        return f"/{path} returned {self.response.status}"
 
 
 def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult:
@@ -76,14 +80,14 @@ def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult
     """
     url = build_url(environment, check)
     if not url:
-        return CheckResult(
-            False,
-            f"Cannot run the check because {environment} has no public URL. Add one in the environment settings.",
-            unreadable=True,
-        )
+        message = f"Cannot run the check because {environment} has no public URL. Add one in the environment settings."
+        return CheckResult(ok=False, message=message, unreadable=True)
+
     threshold = check.get("failing_percent")
-    if threshold is not None and not (check.get("path") or check.get("url")):
+    has_target = check.get("path") or check.get("url")
+    if threshold is not None and not has_target:
         return _check_error_rate(environment, float(threshold))
+
     response_check = _check_response(url, check)
     if threshold is None or not response_check.ok:
         return response_check
@@ -98,23 +102,31 @@ def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult
 def _check_response(url: str, check: Mapping[str, Any]) -> CheckResult:
     method = str(check.get("method") or "GET").upper()
     if method not in ALLOWED_METHODS:
-        return CheckResult(False, f"Unsupported HTTP method for a check: {method}.", unreadable=True)
+        return CheckResult(ok=False, message=f"Unsupported HTTP method for a check: {method}.", unreadable=True)
     try:
         response = fetch(url, method)
     except ProviderError as error:
-        return CheckResult(False, str(error), (("unknown", str(error)),), unreadable=True)
+        return _build_unreadable_result(str(error))
     readings = tuple(_evaluate_conditions(response, check))
     ok = all(mark == "done" for mark, _ in readings)
     milliseconds = round(response.seconds * 1000)
     return CheckResult(ok, _format_summary(url, response, readings), readings, response.status, milliseconds)
 
 
+def _build_unreadable_result(error: str) -> CheckResult:
+    reading = ("unknown", error)
+    return CheckResult(ok=False, message=error, readings=(reading,), unreadable=True)
+
+
 def build_url(environment: Environment, check: Mapping[str, object]) -> str:
     """Return the check's absolute URL, or an empty string if the environment has no public URL."""
     if url := str(check.get("url") or ""):
         return url
-    base_url = environment.public_url
-    return urljoin(base_url.rstrip("/") + "/", str(check.get("path") or "/").lstrip("/")) if base_url else ""
+    if not environment.public_url:
+        return ""
+    base_url = environment.public_url.rstrip("/") + "/"
+    path = str(check.get("path") or "/")
+    return urljoin(base_url, path.lstrip("/"))  # relative, to keep any path of the base URL
 
 
 def list_probe_urls(environment: Environment, min_count: int = 1) -> list[str]:
@@ -123,12 +135,20 @@ def list_probe_urls(environment: Environment, min_count: int = 1) -> list[str]:
     Falls back to the version endpoint's path. Paths are repeated until there are at least `min_count` URLs.
     """
     probe_config = environment.probe or {}
-    configured_paths, repeat_count = probe_config.get("paths"), probe_config.get("times")
-    paths = [path for path in configured_paths if isinstance(path, str)] if isinstance(configured_paths, list) else []
-    paths = paths or [str((environment.serving or {}).get("path") or "/")]
-    min_repeat_count = -(-min_count // len(paths))  # ceiling division
-    repeat_count = max(repeat_count if isinstance(repeat_count, int) and repeat_count > 0 else 1, min_repeat_count)
-    return [build_url(environment, {"path": path}) for path in (paths * repeat_count)[:MAX_REQUESTS_PER_ROUND]]
+    configured_paths = probe_config.get("paths")
+    paths = []
+    if isinstance(configured_paths, list):
+        paths = [path for path in configured_paths if isinstance(path, str)]
+    if not paths:
+        version_endpoint = environment.serving or {}
+        paths = [str(version_endpoint.get("path") or "/")]
+
+    repeat_count = probe_config.get("times")
+    if not isinstance(repeat_count, int) or repeat_count < 1:
+        repeat_count = 1
+    min_repeat_count = math.ceil(min_count / len(paths))
+    repeated_paths = paths * max(repeat_count, min_repeat_count)
+    return [build_url(environment, {"path": path}) for path in repeated_paths[:MAX_REQUESTS_PER_ROUND]]
 
 
 def probe_urls(urls: Sequence[str]) -> list[ProbeResult]:
@@ -153,32 +173,34 @@ def _check_error_rate(environment: Environment, threshold: float) -> CheckResult
     """Measure the error rate with a fresh round of requests, so that no data predates the change."""
     results = probe_urls(list_probe_urls(environment, MIN_SAMPLE_SIZE))
     if not any(result.dns_resolved for result in results):
-        return CheckResult(False, results[0].error, (("unknown", results[0].error),), unreadable=True)
+        return _build_unreadable_result(results[0].error)
+
     failures = [result for result in results if result.failed]
     error_rate = 100.0 * len(failures) / len(results)
     text = f"{len(failures)} of {len(results)} requests failed: {error_rate:.3g}% (threshold {threshold:g}%)."
-    text += f" {failures[0].summary}." if failures else ""
-    mark = "done" if error_rate <= threshold else "failed"
-    return CheckResult(error_rate <= threshold, text, ((mark, text),), failing_percent=error_rate)
+    if failures:
+        text += f" {failures[0].summary}."
+    ok = error_rate <= threshold
+    reading = _build_reading(ok, pass_text=text, fail_text=text)
+    return CheckResult(ok, text, readings=(reading,), failing_percent=error_rate)
 
 
 def fetch(url: str, method: str = "GET", limits: http_client.Limits = REQUEST_LIMITS) -> http_client.Response:
     """Send one request without credentials. Raises ProviderError with a user-facing message."""
-    url_parts = urlsplit(url)
-    request = http_client.Request(
-        url_parts.netloc or url[:100], method, url, {"Accept": "*/*", "Cache-Control": "no-cache"}
-    )
+    display_name = urlsplit(url).netloc or url[:100]
+    request = http_client.Request(display_name, method, url, {"Accept": "*/*", "Cache-Control": "no-cache"})
     return http_client.send(request, limits)
 
 
 def json_contains(actual: object, expected: object) -> bool:
     """Return True if `actual` contains `expected`: objects match as recursive subsets, other values by equality."""
     if isinstance(expected, Mapping):
-        return isinstance(actual, Mapping) and all(
-            key in actual and json_contains(actual[key], member) for key, member in expected.items()
-        )
-    # Without the type comparison, True would equal 1.
-    return isinstance(actual, bool) == isinstance(expected, bool) and bool(actual == expected)
+        if not isinstance(actual, Mapping):
+            return False
+        return all(key in actual and json_contains(actual[key], member) for key, member in expected.items())
+    if isinstance(actual, bool) != isinstance(expected, bool):  # otherwise True would equal 1
+        return False
+    return bool(actual == expected)
 
 
 def _evaluate_conditions(response: http_client.Response, check: Mapping[str, Any]) -> list[Reading]:
@@ -189,24 +211,29 @@ def _evaluate_conditions(response: http_client.Response, check: Mapping[str, Any
             _build_reading(is_present, f"contains “{expected_text}”", f"does not contain “{expected_text}”")
         )
     for name, expected in _parse_expected_headers(check.get("header")).items():
-        actual = response.headers.get(name.lower())
-        is_match = actual is not None and (not expected or actual == expected)
-        readings.append(
-            _build_reading(
-                is_match,
-                f"{name}: {actual}",
-                f"header {name} is {_quote(actual)}, expected {_quote(expected) if expected else 'any value'}",
-            )
-        )
+        readings.append(_check_header(response, name, expected))
     if (expected_json := check.get("json")) is not None:
         readings.append(_check_json(response, expected_json))
     return readings
 
 
+def _check_header(response: http_client.Response, name: str, expected: str) -> Reading:
+    """Compare a response header with `expected`. If that is empty, the header only has to be present."""
+    actual = response.headers.get(name.lower())
+    if expected:
+        is_match = actual == expected
+        expected_text = _quote(expected)
+    else:
+        is_match = actual is not None
+        expected_text = "any value"
+    return _build_reading(is_match, f"{name}: {actual}", f"header {name} is {_quote(actual)}, expected {expected_text}")
+
+
 def _check_status(response: http_client.Response, expected: int | str | None) -> Reading:
-    is_match = response.status == int(expected) if expected else response.ok
+    is_match = (response.status == int(expected)) if expected else response.ok
+    expected_text = expected or "2xx"
     return _build_reading(
-        is_match, f"returned {response.status}", f"returned {response.status}, expected {expected or '2xx'}"
+        is_match, f"returned {response.status}", f"returned {response.status}, expected {expected_text}"
     )
 
 
@@ -226,7 +253,9 @@ def _parse_expected_headers(spec: object) -> dict[str, str]:
     if isinstance(spec, str) and spec:
         name, _, value = spec.partition(":")
         return {name.strip(): value.strip()}
-    return {str(name): str(value) for name, value in spec.items()} if isinstance(spec, Mapping) else {}
+    if isinstance(spec, Mapping):
+        return {str(name): str(value) for name, value in spec.items()}
+    return {}
 
 
 def _build_reading(passed: bool, pass_text: str, fail_text: str) -> Reading:
@@ -240,4 +269,6 @@ def _quote(text: str | None) -> str:
 def _format_summary(url: str, response: http_client.Response, readings: tuple[Reading, ...]) -> str:
     failures = [text for mark, text in readings if mark == "failed"]
     path = urlsplit(url).path or "/"
-    return f"{path} {'; '.join(failures or [readings[0][1]])} ({response.seconds * 1000:.0f} ms)."
+    _mark, status_text = readings[0]  # the status is always checked first
+    outcome = "; ".join(failures) if failures else status_text
+    return f"{path} {outcome} ({response.seconds * 1000:.0f} ms)."

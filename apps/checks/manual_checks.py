@@ -28,10 +28,12 @@ def run_check(connection: Connection, *, by: Principal, check: str, parameters: 
     ForbiddenError, ApplicationError, or InvalidInputError for an unknown check or invalid parameters.
     """
     permissions.may_ask(by, connection).raise_if_denied()
-    provider, call = validate.require_provider(connection.provider), ActionCall(check, dict(parameters))
+    provider = validate.require_provider(connection.provider)
+    call = ActionCall(check, dict(parameters))
     if problems := provider.validate_check(call):
-        is_known_check = get_standard_name(check) in {get_standard_name(known.name) for known in provider.checks}
-        raise InvalidInputError(" ".join(problems), field="parameters" if is_known_check else "check")
+        supported_names = {get_standard_name(supported.name) for supported in provider.checks}
+        invalid_field = "parameters" if get_standard_name(check) in supported_names else "check"
+        raise InvalidInputError(" ".join(problems), field=invalid_field)
     if reason := get_query_denial_reason(connection, provider, call, by=by):
         raise ApplicationError(reason, code="not_published")
     record_check_request(connection, by=by, title=provider.get_check(check).title, call=call)
@@ -44,7 +46,7 @@ def run_check(connection: Connection, *, by: Principal, check: str, parameters: 
 def record_check_request(connection: Connection, *, by: Principal, title: str, call: ActionCall) -> None:
     """Write the audit log entry. Called before the check runs, so that no result goes unlogged."""
     parameter_text = "; ".join(f"{name} = {value}" for name, value in call.parameters.items())
-    description = title + (f" ({parameter_text})" if parameter_text else "")
+    description = f"{title} ({parameter_text})" if parameter_text else title
     with transaction.atomic():
         record_event(
             events.QUERIED, connection, by=by, name=connection.name, question=description[:MAX_DESCRIPTION_LENGTH]

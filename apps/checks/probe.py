@@ -27,7 +27,9 @@ from apps.deployments.production.live_sync import apply_url_reports
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM, record_event
 
-DEFAULT_INTERVAL_SECONDS, MIN_INTERVAL_SECONDS = 10.0, 2.0
+DEFAULT_INTERVAL_SECONDS = 10.0
+MIN_INTERVAL_SECONDS = 2.0
+MAX_DETAIL_LENGTH = 300
 # SQL expression for the probe interval of environment row `e`. Tolerates any value in the JSON field.
 INTERVAL_SQL = f"""least(3600, greatest({MIN_INTERVAL_SECONDS},
     CASE WHEN jsonb_typeof(e.probe->'every_seconds') = 'number'
@@ -83,20 +85,28 @@ def run_due_probes() -> int:
     stored_count = 0
     with ThreadPoolExecutor(http.MAX_CONCURRENT_REQUESTS, thread_name_prefix="probe") as executor:
         while True:
-            if len(in_flight) < MAX_ROUNDS_IN_FLIGHT:
-                now = database_now()
-                environments = claim_due_environments(now, MAX_ROUNDS_IN_FLIGHT - len(in_flight))
-                start_round = partial(_start_round, executor=executor, now=now)
-                in_flight += process_each(environments, start_round, lease=TYPICAL_INTERVAL)
+            free_capacity = MAX_ROUNDS_IN_FLIGHT - len(in_flight)
+            if free_capacity > 0:
+                in_flight += _start_due_rounds(executor, limit=free_capacity)
             if not in_flight:
                 return stored_count
-            has_backlog = len(in_flight) >= MAX_ROUNDS_IN_FLIGHT
-            wait([future for pending in in_flight for future in pending.futures], BATCH_WINDOW_SECONDS)
+            has_backlog = len(in_flight) >= MAX_ROUNDS_IN_FLIGHT  # at capacity, so more may be due
+
+            futures = [future for pending in in_flight for future in pending.futures]
+            wait(futures, BATCH_WINDOW_SECONDS)
             finished = [pending for pending in in_flight if pending.is_done]
             in_flight = [pending for pending in in_flight if pending not in finished]
-            stored_count += len(_store_rounds(finished))
+            stored_rounds = _store_rounds(finished)
+            stored_count += len(stored_rounds)
             if not in_flight and not has_backlog:
                 return stored_count
+
+
+def _start_due_rounds(executor: Executor, limit: int) -> list[PendingRound]:
+    now = database_now()
+    environments = claim_due_environments(now, limit)
+    start_round = partial(_start_round, executor=executor, now=now)
+    return process_each(environments, start_round, lease=TYPICAL_INTERVAL)
 
 
 def claim_due_environments(now: datetime, limit: int) -> list[Environment]:
@@ -114,6 +124,7 @@ def claim_due_environments(now: datetime, limit: int) -> list[Environment]:
 
 @transaction.atomic
 def _claim_environment_ids(now: datetime, limit: int) -> list[UUID]:
+    """Claim due probes by moving their due time one period on, and to at least half a period from now."""
     unlocked = get_due_probes(now).select_for_update(of=("self",), no_key=True, skip_locked=True)
     claimed_ids = list(unlocked.order_by("next_at").values_list("environment_id", flat=True)[:limit])
     if claimed_ids:
@@ -137,12 +148,16 @@ def _create_missing_probes(now: datetime) -> None:
 
 
 def _start_round(environment: Environment, executor: Executor, now: datetime) -> PendingRound:
+    """Submit the round's requests. The version endpoint reuses a probe request that has the same URL."""
     urls = http.list_probe_urls(environment)
     probe_futures = [executor.submit(http.probe_url, url) for url in urls]
     version_future = None
     if environment.serving:
-        url = http.build_url(environment, environment.serving)
-        version_future = probe_futures[urls.index(url)] if url in urls else executor.submit(http.probe_url, url)
+        version_url = http.build_url(environment, environment.serving)
+        if version_url in urls:
+            version_future = probe_futures[urls.index(version_url)]
+        else:
+            version_future = executor.submit(http.probe_url, version_url)
     return PendingRound(environment, now, probe_futures, version_future)
 
 
@@ -152,15 +167,14 @@ def _store_rounds(rounds: Sequence[PendingRound]) -> list[ProbeRound]:
     stored_rounds = process_batch(
         probe_rounds, ProbeRound.objects.bulk_create, key=attrgetter("environment_id"), lease=TYPICAL_INTERVAL
     )
+
     environments_by_id = {pending.environment.pk: pending.environment for pending in rounds}
-    apply_url_reports(
-        [
-            (environments_by_id[probe_round.environment_id], probe_round.version, probe_round.at)
-            for probe_round in stored_rounds
-            if probe_round.version
-        ],
-        lease=TYPICAL_INTERVAL,
-    )
+    version_reports = [
+        (environments_by_id[probe_round.environment_id], probe_round.version, probe_round.at)
+        for probe_round in stored_rounds
+        if probe_round.version
+    ]
+    apply_url_reports(version_reports, lease=TYPICAL_INTERVAL)
     process_batch(list(environments_by_id.values()), _record_threshold_crossings, lease=TYPICAL_INTERVAL)
     return stored_rounds
 
@@ -170,20 +184,23 @@ def _build_probe_round(finished: PendingRound) -> ProbeRound:
     results = [future.result() for future in finished.probe_futures]
     resolved = [result for result in results if result.dns_resolved]
     failures = [result for result in resolved if result.failed]
+    latencies_ms = [round(result.response.seconds * 1000) for result in resolved if result.response]
+    problems = failures if resolved else results  # if nothing resolved, report the DNS error
+    detail = problems[0].summary if problems else ""
+
     version_response = finished.version_future.result().response if finished.version_future else None
     version = None
     if version_response:
         version = served_version.parse_version(version_response, finished.environment.serving).version
-    problems = failures if resolved else results
     return ProbeRound(
         organisation_id=finished.environment.organisation_id,
         environment=finished.environment,
         at=finished.started_at,
         requests=len(resolved),
         failures=len(failures),
-        slowest_ms=max((round(result.response.seconds * 1000) for result in resolved if result.response), default=None),
+        slowest_ms=max(latencies_ms, default=None),
         version=version or "",
-        detail=problems[0].summary[:300] if problems else "",
+        detail=detail[:MAX_DETAIL_LENGTH],
     )
 
 
@@ -192,16 +209,20 @@ def _record_threshold_crossings(environments: Sequence[Environment]) -> None:
     environments_by_id = {environment.pk: environment for environment in environments}
     now = database_now()
     error_rates = readings.get_error_rates_since(environments_by_id, now - ERROR_RATE_WINDOW)
-    for pk, was_failing in Probe.objects.filter(environment__in=list(environments_by_id)).values_list(
-        "environment", "failing"
-    ):
-        if pk in error_rates and _is_failing(environments_by_id[pk], error_rates[pk], was_failing) != was_failing:
-            _record_threshold_crossing(environments_by_id[pk], now)
+    probes = Probe.objects.filter(environment__in=list(environments_by_id))
+    for environment_id, was_failing in probes.values_list("environment", "failing"):
+        if environment_id not in error_rates:
+            continue
+        environment = environments_by_id[environment_id]
+        is_failing = _is_failing(environment, error_rates[environment_id], was_failing)
+        if is_failing != was_failing:
+            _record_threshold_crossing(environment, now)
 
 
 def _is_failing(environment: Environment, errors: readings.RecentErrors, was_failing: bool) -> bool:
     """Return True if the error rate is above the threshold. One failed round alone does not start a failure."""
-    return errors.percent > environment.error_limit_percent and errors.failed_rounds >= (1 if was_failing else 2)
+    min_failed_rounds = 1 if was_failing else 2
+    return errors.percent > environment.error_limit_percent and errors.failed_rounds >= min_failed_rounds
 
 
 @transaction.atomic

@@ -13,7 +13,24 @@ from apps.deployments.models import Environment
 
 SAMPLE_ROUNDS = 6  # latest rounds; the median gap is used, so a single pause is ignored
 STALL_FACTOR = 3  # after this many intervals without a round, report that gap
-TOLERANCE_FACTOR, TOLERANCE_SECONDS = 1.25, 1.0  # too slow: over by 25% plus one second
+TOLERANCE_FACTOR = 1.25  # too slow: over by 25% plus one second
+TOLERANCE_SECONDS = 1.0
+
+# Selects each environment's ID, configured interval and actual interval. The actual interval is the median gap between
+# the latest rounds or, if the probe has stalled, the time since the last round.
+MEASURE_INTERVALS_SQL = f"""
+SELECT e.id, {INTERVAL_SQL},
+       CASE WHEN silence > %(stall_factor)s * {INTERVAL_SQL} THEN silence ELSE seconds END
+  FROM deployments_environment e CROSS JOIN LATERAL (
+    SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY extract(epoch FROM newer - at)) AS seconds,
+           extract(epoch FROM now() - max(newer)) AS silence
+      FROM (SELECT at, lag(at) OVER (ORDER BY at DESC) AS newer FROM
+             (SELECT at FROM checks_proberound WHERE environment_id = e.id
+               ORDER BY at DESC LIMIT %(rounds)s) newest) distances
+     WHERE newer IS NOT NULL) gaps
+ WHERE e.public_url <> '' AND e.archived_at IS NULL AND seconds IS NOT NULL
+   AND (%(environment_ids)s::uuid[] IS NULL OR e.id = ANY(%(environment_ids)s))
+"""  # nosec B608 # interpolates constants only
 
 
 @dataclass(frozen=True)
@@ -49,17 +66,7 @@ def measure_intervals(environments: Collection[Environment] | None = None) -> di
     environment_ids = None if environments is None else [environment.pk for environment in environments]
     with connection.cursor() as cursor:
         cursor.execute(
-            f"""SELECT e.id, {INTERVAL_SQL},
-                CASE WHEN silence > %(silent)s * {INTERVAL_SQL} THEN silence ELSE seconds END
-                FROM deployments_environment e CROSS JOIN LATERAL (
-                  SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY extract(epoch FROM newer - at)) AS seconds,
-                         extract(epoch FROM now() - max(newer)) AS silence
-                  FROM (SELECT at, lag(at) OVER (ORDER BY at DESC) AS newer FROM
-                         (SELECT at FROM checks_proberound WHERE environment_id = e.id
-                          ORDER BY at DESC LIMIT %(rounds)s) newest) distances
-                  WHERE newer IS NOT NULL) apart
-                WHERE e.public_url <> '' AND e.archived_at IS NULL AND seconds IS NOT NULL
-                  AND (%(keys)s::uuid[] IS NULL OR e.id = ANY(%(keys)s))""",  # nosec B608 # interpolates constants only
-            {"rounds": SAMPLE_ROUNDS, "silent": STALL_FACTOR, "keys": environment_ids},
+            MEASURE_INTERVALS_SQL,
+            {"rounds": SAMPLE_ROUNDS, "stall_factor": STALL_FACTOR, "environment_ids": environment_ids},
         )
         return {pk: ProbeInterval(configured, float(actual)) for pk, configured, actual in cursor.fetchall()}

@@ -25,6 +25,19 @@ LATEST_ROUND_WINDOW = timedelta(seconds=9)  # covers only the latest round
 MAX_CHART_GAP = timedelta(seconds=60)  # a longer gap breaks the chart's line
 STALE_AFTER = timedelta(seconds=90)  # extended for probes with a longer interval
 BASELINE_WINDOW = timedelta(hours=1)  # the period before the release went live
+MAX_CHART_GAP_BUCKETS = 4  # replaces MAX_CHART_GAP on a chart with wide buckets
+STALE_AFTER_INTERVALS = 2.5
+MAX_PROBE_INTERVAL_SECONDS = 3600
+
+# Selects the latest maximum latency, then the median error rate and median latency of the baseline period.
+CHART_METRICS_SQL = """
+SELECT max(slowest_ms) FILTER (WHERE at > %(recent)s),
+       percentile_cont(0.5) WITHIN GROUP (ORDER BY 100.0 * failures / nullif(requests, 0))
+         FILTER (WHERE at < %(baseline_end)s),
+       percentile_cont(0.5) WITHIN GROUP (ORDER BY slowest_ms) FILTER (WHERE at < %(baseline_end)s)
+  FROM checks_proberound WHERE environment_id = %(environment)s
+   AND (at > %(recent)s OR (at >= %(baseline_start)s AND at < %(baseline_end)s))
+"""
 
 Point = tuple[datetime, float | None]
 
@@ -52,20 +65,34 @@ def get_error_rate_series(environment: Environment, since: datetime, until: date
     """
     until = until or timezone.now()
     bucket_seconds = max(DEFAULT_PROBE_INTERVAL.total_seconds(), (until - since).total_seconds() / MAX_CHART_POINTS)
+    buckets = _load_buckets(environment, since, until, bucket_seconds)  # newest first
+
+    windows = []
+    for index, bucket in enumerate(buckets):
+        if bucket.measured_at < since:
+            break
+        if window := sum_window(buckets[index:], environment.live_since):
+            windows.append(window)
+    windows.reverse()
+
+    max_gap = max(MAX_CHART_GAP, timedelta(seconds=MAX_CHART_GAP_BUCKETS * bucket_seconds))
+    return list(_iter_points(windows, max_gap))
+
+
+def _load_buckets(
+    environment: Environment, since: datetime, until: datetime, bucket_seconds: float
+) -> list[ErrorSample]:
+    """Sum the probe rounds per time bucket, newest first. The bucket in which the release went live is split in two."""
+    earliest = since - MAX_WINDOW  # so that the first point has a full window
+    release_time = environment.live_since or since
     with connection.cursor() as cursor:
         cursor.execute(
             """SELECT sum(requests), sum(failures), max(at) FROM checks_proberound
                WHERE environment_id = %s AND at >= %s AND at <= %s AND requests > 0
                GROUP BY date_bin(make_interval(secs => %s), at, %s), at >= %s ORDER BY 3 DESC""",
-            [environment.pk, since - MAX_WINDOW, until, bucket_seconds, since, environment.live_since or since],
+            [environment.pk, earliest, until, bucket_seconds, since, release_time],
         )
-        buckets = [ErrorSample(*row) for row in cursor.fetchall()]
-    windows = [
-        window
-        for index in reversed(range(len(buckets)))
-        if buckets[index].measured_at >= since and (window := sum_window(buckets[index:], environment.live_since))
-    ]
-    return list(_iter_points(windows, max(MAX_CHART_GAP, timedelta(seconds=4 * bucket_seconds))))
+        return [ErrorSample(*row) for row in cursor.fetchall()]
 
 
 class RecentErrors(NamedTuple):
@@ -90,6 +117,22 @@ def get_error_rates_since(environment_ids: Iterable[UUID], since: datetime) -> d
 
 def iter_measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
     """Yield each environment's current error rate together with its threshold. One query."""
+    samples_by_environment = _load_latest_samples(environments)
+    for environment in environments:
+        sample = sum_window(samples_by_environment[environment.pk], environment.live_since)
+        if sample is None:
+            continue
+        threshold = environment.error_limit_percent
+        text = f"{format_percent(sample.percent)} error rate ({sample.description}, threshold {threshold:g}%)"
+        position = "above" if sample.percent > threshold else "within"
+        summary = f"The error rate is {position} the threshold"
+        is_stale = _is_stale(environment, sample.measured_at, now)
+        measurement = Measurement(sample.percent, threshold, text, sample.measured_at, is_stale, ERROR_RATE, summary)
+        yield environment.pk, measurement
+
+
+def _load_latest_samples(environments: Collection[Environment]) -> defaultdict[UUID, list[ErrorSample]]:
+    """Map each environment's ID to its latest probe rounds, newest first."""
     with connection.cursor() as cursor:
         cursor.execute(
             """SELECT e.id, r.at, r.requests, r.failures FROM deployments_environment e CROSS JOIN LATERAL
@@ -101,28 +144,21 @@ def iter_measurements(environments: Collection[Environment], now: datetime) -> I
         samples_by_environment = defaultdict(list)
         for pk, measured_at, request_count, failure_count in cursor.fetchall():
             samples_by_environment[pk].append(ErrorSample(request_count, failure_count, measured_at))
-    for environment in environments:
-        if sample := sum_window(samples_by_environment[environment.pk], environment.live_since):
-            threshold = environment.error_limit_percent
-            text = f"{format_percent(sample.percent)} error rate ({sample.description}, threshold {threshold:g}%)"
-            position = "above" if sample.percent > threshold else "within"
-            summary = f"The error rate is {position} the threshold"
-            is_stale = _is_stale(environment, sample.measured_at, now)
-            yield (
-                environment.pk,
-                Measurement(sample.percent, threshold, text, sample.measured_at, is_stale, ERROR_RATE, summary),
-            )
+    return samples_by_environment
 
 
 def _is_stale(environment: Environment, measured_at: datetime, now: datetime) -> bool:
     """Return True if newer rounds are overdue, or if the timestamp is in the future because of clock skew."""
-    interval_seconds = (environment.probe or {}).get("every_seconds")
-    max_age = (
-        timedelta(seconds=2.5 * min(interval_seconds, 3600))
-        if isinstance(interval_seconds, int | float)
-        else STALE_AFTER
-    )
-    return now - measured_at > max(STALE_AFTER, max_age) or measured_at > max(now, timezone.now()) + STALE_AFTER
+    probe_config = environment.probe or {}
+    configured_seconds = probe_config.get("every_seconds")
+    max_age = STALE_AFTER
+    if isinstance(configured_seconds, int | float):
+        interval_seconds = min(configured_seconds, MAX_PROBE_INTERVAL_SECONDS)
+        max_age = max(STALE_AFTER, timedelta(seconds=STALE_AFTER_INTERVALS * interval_seconds))
+
+    is_overdue = now - measured_at > max_age
+    is_in_future = measured_at > max(now, timezone.now()) + STALE_AFTER
+    return is_overdue or is_in_future
 
 
 def get_chart_metrics(
@@ -132,35 +168,31 @@ def get_chart_metrics(
     now = now or timezone.now()
     rounds = list(ProbeRound.objects.filter(environment=environment).order_by("-at")[:MAX_ROUNDS_PER_WINDOW])
     if not rounds:
-        return Readings(None, None, None, None, "", None, stale=True)
+        return Readings(stale=True)
     latest_round = rounds[0]
-    sample = sum_window(
-        [ErrorSample(probe_round.requests, probe_round.failures, probe_round.at) for probe_round in rounds],
-        environment.live_since,
-    )
+    samples = [ErrorSample(probe_round.requests, probe_round.failures, probe_round.at) for probe_round in rounds]
+    sample = sum_window(samples, environment.live_since)
+
+    recent_start = latest_round.at - LATEST_ROUND_WINDOW
+    baseline_end = before or recent_start
     with connection.cursor() as cursor:
         cursor.execute(
-            """SELECT max(slowest_ms) FILTER (WHERE at > %(recent)s),
-                      percentile_cont(0.5) WITHIN GROUP (ORDER BY 100.0 * failures / nullif(requests, 0))
-                        FILTER (WHERE at < %(before)s),
-                      percentile_cont(0.5) WITHIN GROUP (ORDER BY slowest_ms) FILTER (WHERE at < %(before)s)
-               FROM checks_proberound WHERE environment_id = %(environment)s
-                 AND (at > %(recent)s OR (at >= %(from)s AND at < %(before)s))""",
+            CHART_METRICS_SQL,
             {
                 "environment": environment.pk,
-                "recent": latest_round.at - LATEST_ROUND_WINDOW,
-                "before": before or latest_round.at - LATEST_ROUND_WINDOW,
-                "from": (before or latest_round.at - LATEST_ROUND_WINDOW) - BASELINE_WINDOW,
+                "recent": recent_start,
+                "baseline_start": baseline_end - BASELINE_WINDOW,
+                "baseline_end": baseline_end,
             },
         )
         max_latency, baseline_error_rate, baseline_latency = cursor.fetchone()
     return Readings(
-        sample.percent if sample else None,
-        baseline_error_rate,
-        max_latency,
-        None if baseline_latency is None else round(baseline_latency),
-        latest_round.version,
-        latest_round.at,
+        error_percent=sample.percent if sample else None,
+        baseline_error_percent=baseline_error_rate,
+        max_latency_ms=max_latency,
+        baseline_max_latency_ms=None if baseline_latency is None else round(baseline_latency),
+        version=latest_round.version,
+        at=latest_round.at,
         stale=_is_stale(environment, latest_round.at, now),
         detail=latest_round.detail,
         sample_description=sample.description if sample else "",
@@ -179,11 +211,14 @@ def exceeds_threshold(readings: Readings, threshold: float) -> bool:
 
 def _iter_points(windows: Sequence[ErrorSample], max_gap: timedelta) -> Iterator[Point]:
     """Yield the chart's points. A window that has only begun to fill would swing between 0 and 100%, so skip it."""
-    min_request_count = min(MIN_SAMPLE_SIZE, max((window.request_count for window in windows), default=0)) / 2
+    largest_request_count = max((window.request_count for window in windows), default=0)
+    full_window_size = min(MIN_SAMPLE_SIZE, largest_request_count)
     previous_at: datetime | None = None
     for window in windows:
         if previous_at and window.measured_at - previous_at > max_gap:
-            yield previous_at + max_gap, None
-        if window.request_count >= min_request_count or window is windows[-1]:
+            yield previous_at + max_gap, None  # breaks the line
+        is_half_full = window.request_count >= full_window_size / 2
+        is_latest = window is windows[-1]
+        if is_half_full or is_latest:
             yield window.measured_at, window.percent
         previous_at = window.measured_at

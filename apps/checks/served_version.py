@@ -13,6 +13,8 @@ from rollback_portal.sdk.contract import ProviderError
 from rollback_portal.sdk.http_client import Response
 
 SATISFIED, NOT_YET, UNREADABLE = "satisfied", "not_yet", "unreadable"
+MAX_VERSION_LENGTH = 100
+MIN_COMMIT_LENGTH = 7
 
 
 @dataclass(frozen=True)
@@ -37,7 +39,8 @@ def fetch_version(environment: Environment) -> VersionReading:
     """Fetch the served version as configured in `environment.serving`: `{path, header | json}`. Never raises."""
     endpoint = environment.serving or {}
     url = http.build_url(environment, endpoint)
-    if not url or not (endpoint.get("header") or endpoint.get("json")):
+    has_version_source = endpoint.get("header") or endpoint.get("json")
+    if not url or not has_version_source:
         return VersionReading(None, f"No version endpoint is configured for {environment}.")
     try:
         response = http.fetch(url)
@@ -48,14 +51,17 @@ def fetch_version(environment: Environment) -> VersionReading:
 
 def parse_version(response: Response, endpoint: Mapping[str, object]) -> VersionReading:
     """Extract the version from the response header or dotted JSON path configured in `endpoint`."""
-    version = (
-        _read_header(response, endpoint)
-        if endpoint.get("header")
-        else _read_json_path(response, str(endpoint.get("json") or ""))
-    )
+    if endpoint.get("header"):
+        version = _read_header(response, endpoint)
+        source_label = f"the {endpoint['header']} header"
+    else:
+        json_path = endpoint.get("json")
+        version = _read_json_path(response, str(json_path or ""))
+        source_label = f"“{json_path}”"
+
     if version:
-        return VersionReading(version[:100], f"The public URL is serving {version[:100]}.", response.status)
-    source_label = f"the {endpoint['header']} header" if endpoint.get("header") else f"“{endpoint.get('json')}”"
+        version = version[:MAX_VERSION_LENGTH]
+        return VersionReading(version, f"The public URL is serving {version}.", response.status)
     text = f"The public URL returned {response.status} without {source_label}, so the version is unknown."
     return VersionReading(None, text, response.status)
 
@@ -72,12 +78,14 @@ def check_serving(environment: Environment, deployment: Deployment) -> ServingCh
 
 def matches_deployment(version: str, deployment: Deployment) -> bool:
     """Return True if `version` identifies this deployment. Abbreviated commits need at least 7 characters."""
-    if version in {*deployment.references, deployment.version, deployment.commit} - {""}:
+    identifiers = {*deployment.references, deployment.version, deployment.commit}
+    if version and version in identifiers:
         return True
     if is_same_version(version, deployment.version):
         return True
+    # Either side may have the abbreviated commit.
     shorter, longer = sorted((version.lower(), deployment.commit.lower()), key=len)
-    return len(shorter) >= 7 and longer.startswith(shorter)
+    return len(shorter) >= MIN_COMMIT_LENGTH and longer.startswith(shorter)
 
 
 def _read_header(response: Response, endpoint: Mapping[str, object]) -> str:
@@ -85,10 +93,15 @@ def _read_header(response: Response, endpoint: Mapping[str, object]) -> str:
 
 
 def _read_json_path(response: Response, path: str) -> str:
+    """Return the string or integer at a dotted path in the JSON body as text, or "" if there is none."""
     try:
         node: object = json.loads(response.body)
     except (ValueError, RecursionError):
         return ""
     for key in path.split("."):
-        node = node.get(key) if isinstance(node, dict) else None
-    return str(node).strip() if isinstance(node, str | int) and not isinstance(node, bool) else ""
+        if not isinstance(node, dict):
+            return ""
+        node = node.get(key)
+    if isinstance(node, bool) or not isinstance(node, str | int):
+        return ""
+    return str(node).strip()

@@ -42,19 +42,15 @@ def choose_slot(
     Ties prefer the voter's own role over substituting, then the slot with the fewest other eligible people. Runs one
     query, or none if there is no choice to make.
     """
-    if len({tuple(candidate.slot.roles) for candidate in candidates}) < 2:
-        return next(iter(candidates), None)
-    voter_ids = {voter.person.pk, *(vote.person_id for vote in approval_request.votes.all())}
-    holdings = list(
-        get_eligible_holdings(approval_request, ()).exclude(person__in=voter_ids).values_list("role__slug", "person_id")
-    )
-    eligible_by_slot = {
-        slot.pk: [person for role, person in holdings if not slot.roles or role in slot.roles]
-        for slot in list_open_slots(approval_request)
-    }
+    if not candidates:
+        return None
+    first_candidate = candidates[0]
+    if all(candidate.slot.roles == first_candidate.slot.roles for candidate in candidates):
+        return first_candidate
+    eligible_by_slot = _list_other_eligible_people(voter, approval_request)
 
     def cost(candidate: SlotAssignment) -> SlotCost:
-        remaining_slots = [people for slot, people in eligible_by_slot.items() if slot != candidate.slot.pk]
+        remaining_slots = [people for slot_id, people in eligible_by_slot.items() if slot_id != candidate.slot.pk]
         return SlotCost(
             unfillable_count=len(find_unfillable_slots(remaining_slots)),
             is_substitute=candidate.is_substitute,
@@ -64,6 +60,20 @@ def choose_slot(
     return min(candidates, key=cost)
 
 
+def _list_other_eligible_people(voter: Voter, approval_request: ApprovalRequest) -> dict[UUID, list[UUID]]:
+    """Map each open slot's ID to the people who could fill it, excluding the voter and those who have voted."""
+    earlier_voter_ids = {vote.person_id for vote in approval_request.votes.all()}
+    holdings = get_eligible_holdings(approval_request, roles=()).exclude(
+        person__in={voter.person.pk, *earlier_voter_ids}
+    )
+    holders = list(holdings.values_list("role__slug", "person_id"))
+    eligible_by_slot = {}
+    for slot in list_open_slots(approval_request):
+        accepts_any_role = not slot.roles
+        eligible_by_slot[slot.pk] = [person_id for role, person_id in holders if accepts_any_role or role in slot.roles]
+    return eligible_by_slot
+
+
 def find_unfillable_slots(eligible_by_slot: Sequence[Sequence[Hashable]]) -> list[int]:
     """Return the zero-based indexes of slots left empty by a maximum matching; each person fills one slot.
 
@@ -71,8 +81,13 @@ def find_unfillable_slots(eligible_by_slot: Sequence[Sequence[Hashable]]) -> lis
     reported.
     """
     slot_by_person: dict[Hashable, int] = {}
-    slot_order = sorted(range(len(eligible_by_slot)), key=lambda slot: len(eligible_by_slot[slot]))
-    return sorted(slot for slot in slot_order if not _try_assign(slot, eligible_by_slot, slot_by_person, set()))
+    fewest_candidates_first = sorted(range(len(eligible_by_slot)), key=lambda slot: len(eligible_by_slot[slot]))
+    unfillable_slots = []
+    for slot in fewest_candidates_first:
+        is_filled = _try_assign(slot, eligible_by_slot, slot_by_person, visited=set())
+        if not is_filled:
+            unfillable_slots.append(slot)
+    return sorted(unfillable_slots)
 
 
 def _try_assign(
@@ -86,9 +101,10 @@ def _try_assign(
         if person in visited:
             continue
         visited.add(person)
-        if person not in slot_by_person or _try_assign(
-            slot_by_person[person], eligible_by_slot, slot_by_person, visited
-        ):
-            slot_by_person[person] = slot
-            return True
+        if person in slot_by_person:
+            found_replacement = _try_assign(slot_by_person[person], eligible_by_slot, slot_by_person, visited)
+            if not found_replacement:
+                continue
+        slot_by_person[person] = slot
+        return True
     return False

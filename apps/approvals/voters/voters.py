@@ -62,17 +62,21 @@ class Voter:
         A substitute must also have the request's permission through a role that they hold themselves.
         """
         permitted_roles = self.get_permitted_roles(approval_request)
-        matching_roles = [
-            slug for slug in slot.roles or sorted(permitted_roles) if slug in permitted_roles and role in {"", slug}
-        ]
-        if matching_roles:
-            return SlotAssignment(slot, matching_roles[0])
-        if not (
-            permitted_roles and self.is_substitute_for(slot) and slot.substitutes_from and now >= slot.substitutes_from
-        ):
+        if not permitted_roles:
             return None
-        substituted_roles = [slug for slug in slot.roles if slug in self.substitute_roles and role in {"", slug}]
-        return SlotAssignment(slot, substituted_roles[0], is_substitute=True) if substituted_roles else None
+        accepted_roles = slot.roles or sorted(permitted_roles)  # a slot without roles accepts any permitted one
+        if role:
+            accepted_roles = [slug for slug in accepted_roles if slug == role]
+        for slug in accepted_roles:
+            if slug in permitted_roles:
+                return SlotAssignment(slot, slug)
+
+        accepts_substitutes = slot.substitutes_from is not None and now >= slot.substitutes_from
+        if self.is_substitute_for(slot) and accepts_substitutes:
+            for slug in accepted_roles:
+                if slug in self.substitute_roles:
+                    return SlotAssignment(slot, slug, is_substitute=True)
+        return None
 
     def is_substitute_for(self, slot: ApproverSlot) -> bool:
         """Return True if the voter was a designated substitute when the slot was created, and still is."""
@@ -90,14 +94,13 @@ def load_voter(person: Person) -> Voter:
 
     A person without an active account gets an InactiveVoter, who cannot vote.
     """
-    if not person.active or person.user is None or not person.user.is_active:
-        return InactiveVoter(person, frozenset(), frozenset())
+    is_active = person.active and person.user is not None and person.user.is_active
+    if not is_active:
+        return InactiveVoter(person, role_slugs=frozenset(), grants=frozenset())
     rows = list(RoleAssignment.objects.filter(person=person).values_list("role__slug", PERMISSION_LOOKUP, SCOPE_LOOKUP))
-    return Voter(
-        person,
-        frozenset(role for role, _, _ in rows),
-        frozenset((role, permission, scope_id) for role, permission, scope_id in rows if permission is not None),
-    )
+    role_slugs = frozenset(role for role, _permission, _scope_id in rows)
+    grants = frozenset((role, permission, scope_id) for role, permission, scope_id in rows if permission is not None)
+    return Voter(person, role_slugs, grants)
 
 
 def list_open_slots(approval_request: ApprovalRequest) -> list[ApproverSlot]:
@@ -107,26 +110,23 @@ def list_open_slots(approval_request: ApprovalRequest) -> list[ApproverSlot]:
 
 
 def get_eligible_holdings(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:
-    """Return the holdings of `roles` (all roles if empty) that grant the request's permission in its scope.
+    """Return the assignments of `roles` (all roles if empty) that grant the request's permission in its scope.
 
     Excludes the requester. If only one vote is required, also excludes involved people and suspected duplicate accounts
     of the requester.
     """
-    holdings = (
-        RoleAssignment.objects.filter(
-            organisation_id=approval_request.organisation_id,
-            person__active=True,
-            person__user__is_active=True,
-            role__in=get_roles_with_permission(approval_request),
-        )
-        .exclude(person_id=approval_request.requester_id)
-        .exclude(
-            person_id__in=RawSQL(  # noqa: S611  # nosec B611 # parameterised constant SQL
-                DUPLICATE_ACCOUNTS_SQL,
-                [approval_request.organisation_id, approval_request.requester_id, approval_request.pk],
-            )
-        )
+    holdings = RoleAssignment.objects.filter(
+        organisation_id=approval_request.organisation_id,
+        person__active=True,
+        person__user__is_active=True,
+        role__in=get_roles_with_permission(approval_request),
     )
+    # The subquery is empty unless the request has exactly one slot.
+    requester_duplicates = RawSQL(  # noqa: S611  # nosec B611 # parameterised constant SQL
+        DUPLICATE_ACCOUNTS_SQL,
+        [approval_request.organisation_id, approval_request.requester_id, approval_request.pk],
+    )
+    holdings = holdings.exclude(person_id=approval_request.requester_id).exclude(person_id__in=requester_duplicates)
     if approval_request.involved and len(approval_request.slots.all()) == 1:
         holdings = holdings.exclude(person__in=approval_request.involved)
     return holdings.filter(role__slug__in=list(roles)) if roles else holdings
