@@ -15,15 +15,12 @@ LOOKBACK_MINUTES = 15
 def check_connection(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Never raises."""
     try:
-        if dig(get_json(access, "/api/v1/validate", None, "The API key"), "valid") is not True:
-            return [
-                Finding(
-                    "error", "Datadog rejected the API key as invalid.", "api-key", category=ErrorCategory.CREDENTIALS
-                )
-            ]
-        findings = [Finding("ok", "The API key is valid and can post events.", "api-key")]
+        validation = get_json(access, "/api/v1/validate", None, "The API key")
+        if dig(validation, "valid") is not True:
+            message = "Datadog rejected the API key as invalid."
+            return [Finding("error", message, "api-key", category=ErrorCategory.CREDENTIALS)]
         return [
-            *findings,
+            Finding("ok", "The API key is valid and can post events.", "api-key"),
             _check_metrics(access),
             _check_events(access),
             *check_webhook_secret(access.credentials, "Datadog"),

@@ -128,8 +128,10 @@ class Datadog(Provider):
         if not attempt:
             return Observation(ObservedState.OTHER, "Nothing has been sent to Datadog yet.", {"sent": "no"})
         tag = attempt.marker.lower()
-        if any(tag in (dig(event, "tags") or []) for event in iter_events(access, tag)):
-            return Observation(ObservedState.DESIRED, "The event was found in Datadog.", {"sent": "yes"})
+        for event in iter_events(access, tag):
+            event_tags = dig(event, "tags") or []
+            if tag in event_tags:
+                return Observation(ObservedState.DESIRED, "The event was found in Datadog.", {"sent": "yes"})
         return Observation(ObservedState.OTHER, "No event from this step was found in Datadog.", {"sent": "no"})
 
     @always_returns_outcome

@@ -18,11 +18,12 @@ class DatadogWebhookScheme(SharedSecretScheme):
     def alerts(self, payload: Mapping[str, object]) -> Sequence[Alert]:
         """Return the monitor's alert, with its scope tags as labels."""
         transition = clean_text(payload.get("transition")).lower().removeprefix("re-")  # Re-Warn repeats Warn
-        scope_tags = (tag.strip().partition(":") for tag in clean_text(payload.get("scope"), 1000).split(","))
-        labels: list[tuple[str, object]] = [
-            *((name, value) for name, _, value in scope_tags),
-            ("transition", transition),
-        ]
+        date = clean_text(payload.get("date"))
+        labels: list[tuple[str, object]] = []
+        for tag in clean_text(payload.get("scope"), 1000).split(","):
+            name, _, value = tag.strip().partition(":")
+            labels.append((name, value))
+        labels.append(("transition", transition))
         labels += [(name, payload.get(name)) for name in ("priority", "metric")]
         return build_alert(
             payload.get("cycle"),
@@ -30,6 +31,6 @@ class DatadogWebhookScheme(SharedSecretScheme):
             fires=bool(transition) and transition != RECOVERED_TRANSITION,
             labels=labels,
             url=payload.get("link"),
-            began_at=(date := clean_text(payload.get("date"))),
+            began_at=date,
             at=date,
         )

@@ -25,7 +25,8 @@ def _build_auth_headers(access: ConnectionConfig) -> dict[str, str]:
     """Accept a token with or without its scheme. Macaroons, which `fly tokens create` prints, use FlyV1."""
     token = require_credential(access, "token", "Fly.io").removeprefix("FlyV1 ").removeprefix("Bearer ").strip()
     is_macaroon = any(part.startswith(("fm1r_", "fm2_")) for part in token.split(","))
-    return {"Authorization": f"{'FlyV1' if is_macaroon else 'Bearer'} {token}"}
+    scheme = "FlyV1" if is_macaroon else "Bearer"
+    return {"Authorization": f"{scheme} {token}"}
 
 
 API = ApiClient("Fly.io", "https://api.machines.dev", _build_auth_headers)
@@ -48,15 +49,17 @@ def run_query(
     """Query one root field. Raises ProviderError."""
     body = {"query": query, "variables": dict(variables)}
     result = API.read_json(access, "/graphql", subject, method="POST", body=body, base_url=GRAPHQL_BASE_URL)
-    if isinstance(value := dig(result, "data", field), dict):
+    value = dig(result, "data", field)
+    if isinstance(value, dict):
         return QueryResult(value, dig(result, "errors") or [])
-    error_text = sanitise_text(
-        redact(str(dig(result, "errors", 0, "message") or ""), extract_secrets(access.credentials))
-    )
+
+    first_error = dig(result, "errors", 0)
+    raw_message = str(dig(first_error, "message") or "")
+    error_text = sanitise_text(redact(raw_message, extract_secrets(access.credentials)))
     if not error_text:
         raise InvalidResponseError("Fly.io returned a response with no data.")
     message = f"{subject} could not be read. Fly.io error: “{error_text}”."
-    if dig(result, "errors", 0, "extensions", "code") == "UNAUTHORIZED":
+    if dig(first_error, "extensions", "code") == "UNAUTHORIZED":
         cause = ErrorCause(ErrorCategory.CREDENTIALS, provider_message=error_text)
         raise AccessDeniedError(f"{message} Check the connection's token.", cause=cause)
     raise ProviderError(message, cause=ErrorCause(ErrorCategory.REJECTED, provider_message=error_text))

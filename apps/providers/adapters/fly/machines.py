@@ -85,10 +85,11 @@ class Machine:
     def has_failed(self) -> bool:
         """Whether it could not start, or is stopped because its process crashed."""
         exit_event = dig(self.payload, "events", 0, "request", "exit_event") or {}
-        has_crashed = (exit_event.get("exit_code") or exit_event.get("oom_killed")) and not exit_event.get(
-            "requested_stop"
-        )
-        return self.payload["state"] == "failed" or (self.payload["state"] == "stopped" and bool(has_crashed))
+        exited_abnormally = bool(exit_event.get("exit_code") or exit_event.get("oom_killed"))
+        has_crashed = exited_abnormally and not exit_event.get("requested_stop")
+        if self.payload["state"] == "stopped":
+            return has_crashed
+        return bool(self.payload["state"] == "failed")
 
     @property
     def should_run(self) -> bool:
@@ -104,10 +105,12 @@ class Machine:
     @property
     def is_healthy(self) -> bool:
         """Whether it runs and every configured check has reported success."""
-        services = self.config.get("services") or []
-        expected_count = len(self.config.get("checks") or {}) + sum(len(item.get("checks") or []) for item in services)
+        expected_count = len(self.config.get("checks") or {})
+        for service in self.config.get("services") or []:
+            expected_count += len(service.get("checks") or [])
         statuses = [check["status"] for check in self.payload.get("checks") or []]
-        return self.is_started and len(statuses) >= expected_count and all(status == "passing" for status in statuses)
+        all_passing = all(status == "passing" for status in statuses)
+        return self.is_started and len(statuses) >= expected_count and all_passing
 
 
 def format_machines(machines: Iterable[Machine]) -> str:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from urllib.parse import quote
 
 from apps.providers.adapters.fly import client, releases
-from apps.providers.adapters.fly.machines import format_machines
+from apps.providers.adapters.fly.machines import Machine, format_machines
 from apps.providers.adapters.fly.releases import App
 from apps.providers.adapters.fly.rolling_update import RollingUpdate
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
@@ -111,17 +111,7 @@ class Fly(HostingProvider[App]):
                 return ResolvedParameters(refusals=(f"The image of {goal.label} is no longer in its registry.",))
         except ProviderError as error:
             notes.append(("warning", f"The image of {goal.label} may no longer exist. {error}"))
-        groups = [machine.metadata.get("fly_process_group", "app") for machine in app.machines if machine.should_run]
-        if singles := sorted(sanitise_text(group) for group in groups if groups.count(group) == 1):
-            message = f"Process groups with only one running machine: {', '.join(singles)}."
-            notes.append(("warning", f"{message} They may be unavailable while it restarts."))
-        if unreachable := [machine for machine in outdated if not machine.is_reachable]:
-            notes.append(("warning", f"Unreachable machines cannot be updated: {format_machines(unreachable)}."))
-        if app.unmanaged:
-            message = (
-                f"Machines that fly deploy does not manage are left as they are: {format_machines(app.unmanaged)}."
-            )
-            notes.append(("warning", message))
+        notes += [("warning", warning) for warning in _iter_machine_warnings(app, outdated)]
         return ResolvedParameters(notes=notes)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
@@ -129,10 +119,28 @@ class Fly(HostingProvider[App]):
         return f"https://fly.io/apps/{quote(access.settings.get('app', ''), safe='')}/machines"
 
     def _compare(self, state: HostState[App], call: ActionCall) -> Observation:
-        """Give a half-finished update the identity that it started from, so that a retry does not count as drift."""
+        """Compare the app's state with the call.
+
+        A half-finished update is identified by the releases that it started from, so that a retry is not seen as drift.
+        """
         observation = super()._compare(state, call)
         target = state.find(call.parameters["deployment"]) if call.action in SWITCHES else None
         if target is None or len(state.shares) < 2:
             return observation
         origins = state.resource.list_origins(target.reference)
-        return replace(observation, identity={"live": origins[0]} if len(origins) == 1 else {"split": origins})
+        if len(origins) == 1:
+            return replace(observation, identity={"live": origins[0]})
+        return replace(observation, identity={"split": origins})
+
+
+def _iter_machine_warnings(app: App, outdated: Sequence[Machine]) -> Iterator[str]:
+    """Warn about downtime during the update, and about the machines that it cannot or does not change."""
+    groups = [machine.metadata.get("fly_process_group", "app") for machine in app.machines if machine.should_run]
+    single_machine_groups = sorted(sanitise_text(group) for group in groups if groups.count(group) == 1)
+    if single_machine_groups:
+        group_list = ", ".join(single_machine_groups)
+        yield f"Process groups with only one running machine: {group_list}. They may be unavailable while it restarts."
+    if unreachable := [machine for machine in outdated if not machine.is_reachable]:
+        yield f"Unreachable machines cannot be updated: {format_machines(unreachable)}."
+    if app.unmanaged:
+        yield f"Machines that fly deploy does not manage are left as they are: {format_machines(app.unmanaged)}."

@@ -29,6 +29,7 @@ query Releases($app: String!) {
 """
 IMAGE_QUERY = "query Image($app: String!, $image: String!) { app(name: $app) { image(ref: $image) { digest } } }"
 UNKNOWN_IMAGE = "unknown image"
+FlyRelease = Mapping[str, Any]  # a node of RELEASES_QUERY
 
 
 @dataclass(frozen=True)
@@ -37,7 +38,7 @@ class Image:
 
     name: str
     digest: str
-    releases: list[Mapping[str, Any]]
+    releases: list[FlyRelease]
 
     @property
     def reference(self) -> str:
@@ -68,7 +69,9 @@ class App:
         origins = set()
         for machine in self.machines:
             reference = self.references[machine.id]
-            origins.add(machine.metadata.get(PREVIOUS_RELEASE_KEY, target) if reference == target else reference)
+            if reference == target:
+                reference = machine.metadata.get(PREVIOUS_RELEASE_KEY, target)
+            origins.add(reference)
         return sorted(origins)
 
 
@@ -77,40 +80,49 @@ def read_state(access: ConnectionConfig) -> HostState[App]:
     payloads = client.API.read_json(access, client.build_machines_path(access), "The machines")
     all_machines = [Machine(payload) for payload in payloads]
     machines = [machine for machine in all_machines if machine.is_deployed]
+    unmanaged = [machine for machine in all_machines if machine.is_started and not machine.is_deployed]
     app = client.run_query(access, RELEASES_QUERY, {"app": client.get_app_name(access)}, "app", "The releases").data
     history = app["releasesUnprocessed"]
-    images: list[Image] = []
-    for release in sorted(history["nodes"], key=lambda node: node["version"]):
-        if name := release["imageRef"]:
-            digest = dig(release, "image", "digest") or name.partition("@")[2]
-            image = _find_or_add_image(images, name, digest)
-            image.releases.append(release)
-    references = {
-        machine.id: _find_or_add_image(images, machine.image, machine.digest).reference for machine in machines
-    }
-    counts = Counter(references.values())
-    is_uniform = len(counts) == 1
+
+    images = _group_releases_by_image(history["nodes"])
+    references = {}
+    for machine in machines:
+        image = _find_or_add_image(images, machine.image, machine.digest)
+        references[machine.id] = image.reference
+    images_by_reference = {image.reference: image for image in images}
+    releases = []
+    for image in reversed(images):
+        image_machines = [machine for machine in machines if references[machine.id] == image.reference]
+        releases.append(_build_release(image, image_machines))
+
+    machine_counts = Counter(references.values())
+    shares = {reference: 100 * count / len(machines) for reference, count in machine_counts.items()}
+    has_single_release = len(shares) == 1
     is_launching = any(machine.is_launching for machine in machines)
-    is_down = is_uniform and is_launching and not any(machine.is_started for machine in machines)
+    is_down = has_single_release and is_launching and not any(machine.is_started for machine in machines)
     changed = [machine for machine in machines if machine.is_recently_changed]
     return HostState(
-        releases=tuple(
-            _build_release(image, [machine for machine in machines if references[machine.id] == image.reference])
-            for image in reversed(images)
-        ),
-        serving={} if is_down else {reference: 100 * count / len(machines) for reference, count in counts.items()},
-        desired=next(iter(counts)) if is_uniform else "",
-        resource=App(
-            machines,
-            {image.reference: image for image in images},
-            references,
-            [machine for machine in all_machines if machine.is_started and not machine.is_deployed],
-        ),
+        releases=tuple(releases),
+        serving={} if is_down else shares,
+        desired=next(iter(shares)) if has_single_release else "",
+        resource=App(machines, images_by_reference, references, unmanaged),
         is_rolling_out=is_launching or any(machine.is_started and not machine.is_healthy for machine in changed),
         failures={references[machine.id]: f"Machine {machine} is down." for machine in changed if machine.has_failed},
         problem=_describe_problems(machines),
         is_complete=not history["pageInfo"]["hasNextPage"],
     )
+
+
+def _group_releases_by_image(releases: Sequence[FlyRelease]) -> list[Image]:
+    """Return the images of these Fly.io releases, oldest first, each with the releases that deployed it."""
+    images: list[Image] = []
+    for release in sorted(releases, key=lambda node: node["version"]):
+        if name := release["imageRef"]:
+            _, _, pinned_digest = name.partition("@")
+            digest = dig(release, "image", "digest") or pinned_digest
+            image = _find_or_add_image(images, name, digest)
+            image.releases.append(release)
+    return images
 
 
 @dataclass(frozen=True)
@@ -137,25 +149,33 @@ def _find_or_add_image(images: list[Image], name: str, digest: str) -> Image:
     for image in reversed(images):
         if image.matches(name, digest):
             return image
-    images.append(Image(name.partition("@")[0], digest, []))
-    return images[-1]
+    name_without_digest, _, _ = name.partition("@")
+    new_image = Image(name_without_digest, digest, releases=[])
+    images.append(new_image)
+    return new_image
 
 
 def _build_release(image: Image, machines: Sequence[Machine]) -> HostedDeployment:
+    """Describe an image as a portal release. Later Fly.io releases of the same image become its aliases."""
     first = image.releases[0] if image.releases else {}
-    has_served = any(release["status"] == "complete" for release in image.releases)
-    tag = image.name.rpartition("/")[2].partition(":")[2]
-    is_version = any(map(str.isdigit, tag)) and not tag.startswith("deployment-")  # flyctl generates such tags
+    has_served = any(release["status"] == "complete" for release in image.releases) or bool(machines)
+
+    _, _, last_segment = image.name.rpartition("/")
+    _, _, tag = last_segment.partition(":")
+    is_generated_tag = tag.startswith("deployment-")  # by flyctl
+    is_version_tag = any(character.isdigit() for character in tag) and not is_generated_tag
+    version = f"v{first['version']}" if first and not is_version_tag else tag
+
     labels = dig(machines[0].payload, "image_ref", "labels") if machines else None
     return HostedDeployment(
         reference=image.reference,
         created_at=parse_timestamp(first.get("createdAt", "")),
         ready=bool(image.name),
-        served_production=has_served or bool(machines),
+        served_production=has_served,
         commit=sanitise_text(dig(labels, "GH_SHA") or dig(labels, "org.opencontainers.image.revision")),
         message=sanitise_text(first.get("description")),
-        is_candidate=None if has_served or machines else False,
-        version=sanitise_text(tag if is_version or not first else f"v{first['version']}"),
+        is_candidate=None if has_served else False,  # None means unknown
+        version=sanitise_text(version),
         aliases=tuple(release["id"] for release in image.releases[1:]),
         image_digest=image.digest,
         images=(ContainerImage(image.pinned_name),) if image.name else (),

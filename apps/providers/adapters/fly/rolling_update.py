@@ -38,7 +38,7 @@ class RollingUpdate:
         return self.app.images[self.goal.reference]
 
     def run(self) -> None:
-        """Update stopped machines first, so that they can take traffic, then unhealthy ones, then the rest.
+        """Update stopped machines first, so that they can take traffic, then unhealthy, healthy and unreachable ones.
 
         The last machine is not awaited here; verification follows it.
         """
@@ -51,6 +51,7 @@ class RollingUpdate:
         current = [machine for machine in self.app.machines if machine not in outdated and machine.is_reachable]
         starting = [machine for machine in current if machine.should_run and not machine.is_healthy]
         while self.pending:
+            # Machines that already have the image must be healthy before the next one is restarted.
             while starting:
                 self._wait_until_healthy(starting.pop())
             machine = self._refresh(self.pending[0])
@@ -118,8 +119,9 @@ class RollingUpdate:
         metadata = dict(machine.metadata)
         if not self._has_image(machine):
             metadata[PREVIOUS_RELEASE_KEY] = self.app.references[machine.id]
-        if releases := self.image.releases:
-            metadata.update(fly_release_id=releases[-1]["id"], fly_release_version=str(releases[-1]["version"]))
+        if self.image.releases:
+            latest_release = self.image.releases[-1]
+            metadata.update(fly_release_id=latest_release["id"], fly_release_version=str(latest_release["version"]))
         config = {**machine.config, "image": self.image.pinned_name, "metadata": metadata}
         if containers := config.get("containers"):
             config["containers"] = [

@@ -78,7 +78,8 @@ def _request_installation_token(access: ConnectionConfig) -> InstallationToken:
     jwt_access = _with_token(access, _build_app_jwt(access))
     repository_path = get_repository_path(access)
     installation_response = API.read(jwt_access, f"{repository_path}/installation")
-    body: dict[str, object] = {"repositories": [repository_path.rpartition("/")[2]]}
+    _, _, repository_name = repository_path.rpartition("/")
+    body: dict[str, object] = {"repositories": [repository_name]}
     if redirect := detect_move(installation_response):
         installation_response = API.read(jwt_access, f"/repositories/{redirect.repository_id}/installation")
         body = {"repository_ids": [int(redirect.repository_id)]}
@@ -91,11 +92,15 @@ def _request_installation_token(access: ConnectionConfig) -> InstallationToken:
         )
     if not installation_response.ok:
         raise build_read_error(jwt_access, installation_response, "The GitHub App installation")
+
     path = f"/app/installations/{dig(installation_response.json(), 'id')}/access_tokens"
     token_response = API.read(jwt_access, path, method="POST", body=body)
     if not token_response.ok:
         raise build_read_error(jwt_access, token_response, "The GitHub App installation token")
-    payload = token_response.json()
+    return _parse_installation_token(token_response.json())
+
+
+def _parse_installation_token(payload: object) -> InstallationToken:
     expires_at = require_text(payload, "expires_at", expected="a token with an expiry time")
     permissions = dig(payload, "permissions")
     expiry = parse_timestamp(expires_at)

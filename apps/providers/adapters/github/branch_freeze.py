@@ -57,7 +57,8 @@ def _freeze_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     """Create the ruleset, or re-enable the existing one."""
     branch = read_prerequisite(partial(refs.get_target_branch, access, call))
     rulesets = read_prerequisite(partial(_list_freeze_rulesets, access, branch))
-    path, body = f"{get_repository_path(access)}/rulesets", _build_ruleset(access, branch)
+    path = f"{get_repository_path(access)}/rulesets"
+    body = _build_ruleset(access, branch)
     if rulesets:
         response = API.mutate(access, attempt, "PUT", f"{path}/{dig(rulesets, 0, 'id')}", body=body)
     else:
@@ -82,7 +83,10 @@ def _unfreeze_branch(access: ConnectionConfig, call: ActionCall, attempt: Attemp
     for index, ruleset in enumerate(rulesets):
         outcome = _delete_ruleset(access, attempt, branch, dig(ruleset, "id"))
         if outcome.kind is not OutcomeKind.SUCCEEDED:
-            return mark_partial(outcome, "Only some of the freeze rulesets were deleted.") if index else outcome
+            is_partly_deleted = index > 0
+            if is_partly_deleted:
+                return mark_partial(outcome, "Only some of the freeze rulesets were deleted.")
+            return outcome
     return outcome
 
 

@@ -14,6 +14,7 @@ from apps.providers.simulation.world import ConnectionDetails, ErrorDetails, Sim
 from . import events, metrics
 
 RATE_LIMIT_RESET_SECONDS = "30"
+FORBIDDEN_PATHS = {"no_query": ["/api/v1/query", "/api/v2/query/timeseries"], "no_events": ["/api/v1/events"]}
 
 
 def get_keys(organisation: Organisation) -> dict[str, str]:
@@ -54,15 +55,15 @@ def authenticate(world: World, request: Request) -> Response | None:
     slug = state["api_keys"].get(request.headers.get("dd-api-key", ""))
     if slug is None:
         return json_response(403, {"errors": ["Forbidden"]})
-    api_key_suffices = request.path == "/api/v1/validate" or (request.method, request.path) == (
-        "POST",
-        "/api/v1/events",
-    )
-    if not api_key_suffices and state["app_keys"].get(request.headers.get("dd-application-key", "")) != slug:
+    is_event_post = request.method == "POST" and request.path == "/api/v1/events"
+    if is_event_post or request.path == "/api/v1/validate":
+        return None  # these need only the API key
+
+    application_key = request.headers.get("dd-application-key", "")
+    if state["app_keys"].get(application_key) != slug:
         return json_response(403, {"errors": ["Forbidden"]})
-    query_paths, event_paths = ("/api/v1/query", "/api/v2/query/timeseries"), ("/api/v1/events",)
-    forbidden_paths = {"no_query": query_paths, "no_events": event_paths}.get(state["simulation"]["rights"], ())
-    if request.path in forbidden_paths and not api_key_suffices:
+    key_permissions = state["simulation"]["rights"]
+    if request.path in FORBIDDEN_PATHS.get(key_permissions, ()):
         return json_response(403, {"errors": ["Failed permission authorization checks"]})
     return None
 

@@ -20,10 +20,13 @@ def get_organisation_slug(world: World, request: Request) -> str:
 def create_event(world: World, request: Request) -> Response:
     """Create an event. Duplicates are not detected."""
     body = request.json_object()
-    if not body.get("title") or not isinstance(body.get("text"), str) or len(body["text"]) > 4000:
+    has_valid_text = isinstance(body.get("text"), str) and len(body["text"]) <= 4000
+    if not body.get("title") or not has_valid_text:
         raise HttpError(json_response(400, {"errors": ["Missing required attributes: title, text"]}))
-    stored_events = world.state("datadog")["events"][get_organisation_slug(world, request)]
-    event_id = FIRST_ID + sum(map(len, world.state("datadog")["events"].values()))
+    events_by_organisation = world.state("datadog")["events"]
+    stored_events = events_by_organisation[get_organisation_slug(world, request)]
+    event_count = sum(len(events) for events in events_by_organisation.values())
+    event_id = FIRST_ID + event_count
     event = {
         "id": event_id,
         "id_str": str(event_id),
@@ -44,18 +47,23 @@ def create_event(world: World, request: Request) -> Response:
 @ROUTES.add("GET", "/api/v1/events")
 def list_events(world: World, request: Request) -> Response:
     """List the events in a time range that have all the given tags. Times use the caller's clock."""
-    since, until = (request.int_query_param(name, 0) + world.now() - time.time() for name in ("start", "end"))
+    clock_offset = world.now() - time.time()
+    start = request.int_query_param("start", 0) + clock_offset
+    end = request.int_query_param("end", 0) + clock_offset
     if not request.query_param("start") or not request.query_param("end"):
         raise HttpError(json_response(400, {"errors": ["start and end are required"]}))
     tags = [tag for tag in request.query_param("tags").split(",") if tag]
-    matches = [
-        _serialize_event(event)
-        for event in world.state("datadog")["events"][get_organisation_slug(world, request)]
-        if _is_visible(world, event) and since <= event["date_happened"] <= until and set(tags) <= set(event["tags"])
-    ]
+
+    events = world.state("datadog")["events"][get_organisation_slug(world, request)]
+    matches = []
+    for event in reversed(events):
+        is_in_range = start <= event["date_happened"] <= end
+        has_all_tags = all(tag in event["tags"] for tag in tags)
+        if _is_visible(world, event) and is_in_range and has_all_tags:
+            matches.append(_serialize_event(event))
     page_size = world.settings("datadog")["page"]
     offset = request.int_query_param("page", 0) * page_size
-    return json_response(200, {"events": list(reversed(matches))[offset : offset + page_size], "status": "ok"})
+    return json_response(200, {"events": matches[offset : offset + page_size], "status": "ok"})
 
 
 @ROUTES.add("GET", "/api/v1/events/{number}")

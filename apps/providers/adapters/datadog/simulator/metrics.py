@@ -19,6 +19,7 @@ QUERY_RE = re.compile(
     r"(?P<aggr>\w+):(?P<metric>[\w.]+)\{(?P<scope>[^}]*)\}(?P<by>\s*by\s*\{[^}]*\})?(?:\.as_(?:count|rate)\(\))?"
     r"(?:\.rollup\((?:\w+\s*,\s*)?(?P<size>\d+)\))?"
 )
+QUERY_SEPARATOR_RE = re.compile(r",(?![^{(]*[})])")  # a comma outside braces and parentheses
 METRICS: dict[str, Callable[[MinuteStats], float]] = {
     "trace.http.request.hits": lambda minute: minute.requests,
     "trace.http.request.errors": lambda minute: minute.failures,
@@ -42,16 +43,26 @@ def query_timeseries(world: World, request: Request) -> Response:
     attributes = payload.get("attributes") or {}
     if error := world.settings("datadog")["error_with_200"]:
         return json_response(200, {"errors": error})
+
     queries = {query_spec.get("name"): query_spec["query"] for query_spec in attributes.get("queries") or []}
-    names = [formula["formula"] for formula in attributes.get("formulas") or []] or list(queries)
+    formulas = attributes.get("formulas")
+    names = [formula["formula"] for formula in formulas] if formulas else list(queries)
+    query_text = ",".join(queries[name] for name in names)
+    # The request's times are in milliseconds.
     interval = int(attributes.get("interval") or 60_000) // 1000
-    since, until = int(attributes.get("from") or 0) // 1000, int(attributes.get("to") or 0) // 1000
-    all_series = _run_queries(world, request, ",".join(queries[name] for name in names), since, until, interval)
+    start = int(attributes.get("from") or 0) // 1000
+    end = int(attributes.get("to") or 0) // 1000
+    all_series = _run_queries(world, request, query_text, start, end, interval)
+
     times = sorted({timestamp for series in all_series for timestamp, _ in series["pointlist"]})
+    values = []
+    for series in all_series:
+        value_by_time = dict(series["pointlist"])
+        values.append([value_by_time.get(timestamp) for timestamp in times])
     result = {
         "series": [{"group_tags": [], "query_index": index, "unit": None} for index, _ in enumerate(all_series)],
         "times": [int(timestamp) for timestamp in times],
-        "values": [[dict(series["pointlist"]).get(timestamp) for timestamp in times] for series in all_series],
+        "values": values,
     }
     return json_response(200, {"data": {"id": "0", "type": "timeseries_response", "attributes": result}})
 
@@ -60,14 +71,14 @@ def query_timeseries(world: World, request: Request) -> Response:
 def query_metrics(world: World, request: Request) -> Response:
     """Return the series of a metric query in a time range on the caller's clock."""
     query_text = request.query_param("query")
-    since, until = request.int_query_param("from", 0), request.int_query_param("to", 0)
+    since = request.int_query_param("from", 0)
+    until = request.int_query_param("to", 0)
     envelope = {"res_type": "time_series", "resp_version": 1, "query": query_text, "group_by": [], "message": ""}
     envelope.update(from_date=since * 1000, to_date=until * 1000, values=[], times=[])
     if error := world.settings("datadog")["error_with_200"]:
         return json_response(200, {**envelope, "status": "error", "error": error, "series": []})
-    return json_response(
-        200, {**envelope, "status": "ok", "series": _run_queries(world, request, query_text, since, until, 60)}
-    )
+    series = _run_queries(world, request, query_text, since, until, interval=60)
+    return json_response(200, {**envelope, "status": "ok", "series": series})
 
 
 @ROUTES.add("GET", "/api/v1/monitor")
@@ -89,15 +100,14 @@ def _run_queries(
     """Return the non-empty series of the queries. `interval` applies to those without a rollup."""
     if until <= since:
         raise HttpError(json_response(400, {"errors": ["from must be before to"]}))
-    matches = [QUERY_RE.fullmatch(part.strip()) for part in re.split(r",(?![^{(]*[})])", query_text)]
+    matches = [QUERY_RE.fullmatch(query.strip()) for query in QUERY_SEPARATOR_RE.split(query_text)]
     if not all(matches):
         raise HttpError(
             json_response(400, {"errors": [f"Error parsing query: unable to parse {query_text}: Rule 'scope_expr'"]})
         )
-    clock_offset = world.now() - time.time()
-    traffic = list(
-        iter_minutes(world, get_organisation_slug(world, request), since + clock_offset, until + clock_offset)
-    )
+    clock_offset = world.now() - time.time()  # converts the caller's times to simulated time
+    slug = get_organisation_slug(world, request)
+    traffic = list(iter_minutes(world, slug, since + clock_offset, until + clock_offset))
     all_series = [
         _build_series(world, request, match, traffic, clock_offset, index, interval)
         for index, match in enumerate(matches)
@@ -134,21 +144,28 @@ def _build_series(
     query_index: int,
     default_interval: int,
 ) -> dict[str, object]:
+    """Roll up the traffic for one parsed query. The series is empty for an unknown metric or another service's tags."""
     interval = int(match["size"] or default_interval)
     measure = METRICS.get(match["metric"])
     organisation = get_organisation(get_organisation_slug(world, request))
     service_tags = {f"service:{organisation.project_name}", "env:production", "*"}
     scope = {tag.strip() for tag in match["scope"].split(",")}
     buckets: dict[int, list[float]] = {}
-    if measure and scope <= service_tags:
+    if measure and scope.issubset(service_tags):
         for minute in traffic:
-            bucket_start = round(minute.start - clock_offset) // interval * interval
+            caller_time = round(minute.start - clock_offset)
+            bucket_start = caller_time // interval * interval
             buckets.setdefault(bucket_start, []).append(measure(minute))
+
     is_count = match["metric"].endswith((".hits", ".errors"))
-    points = [
-        [timestamp * 1000.0, float(sum(values) if is_count else max(values))]
-        for timestamp, values in sorted(buckets.items())
-    ]
+    points = []
+    for timestamp, values in sorted(buckets.items()):
+        value = sum(values) if is_count else max(values)
+        points.append([timestamp * 1000.0, float(value)])
+    start_ms = end_ms = 0
+    if buckets:
+        start_ms = min(buckets) * 1000
+        end_ms = (max(buckets) + interval) * 1000 - 1  # inclusive
     return {
         "aggr": match["aggr"],
         "metric": match["metric"],
@@ -159,8 +176,8 @@ def _build_series(
         "query_index": query_index,
         "interval": interval,
         "length": len(points),
-        "start": int(points[0][0]) if points else 0,
-        "end": int(points[-1][0]) + interval * 1000 - 1 if points else 0,
+        "start": start_ms,
+        "end": end_ms,
         "unit": [None, None],
         "pointlist": points,
         "attributes": {},

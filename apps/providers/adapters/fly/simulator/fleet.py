@@ -35,34 +35,38 @@ class Fleet:
     def __init__(self, app: HostedApp) -> None:
         self.app = app
         self.machines: list[Record] = app.state["machines"]
-        # A deploy that fails does so in its release command, before it reaches any machine.
-        rollout = next(rollout for rollout in app.rollouts if rollout["result"] == RolloutStatus.SUCCEEDED)
+        # Move every machine that is behind to the latest successful rollout. Failed deploys are ignored, because they
+        # fail in the release command, before they reach any machine.
+        latest = next(rollout for rollout in app.rollouts if rollout["result"] == RolloutStatus.SUCCEEDED)
         cancelled = {rollout["number"] for rollout in app.rollouts if rollout["result"] == RolloutStatus.CANCELLED}
         for machine in self.machines:
-            if machine["rollout"] < rollout["number"] or machine["rollout"] in cancelled:
-                config = {**machine["config"], "image": format_image(app.get_release(rollout["release"]))}
-                self._replace(machine, config, rollout["release"], rollout["ends"])
-                machine.update(rollout=rollout["number"], has_failed=False)
+            if machine["rollout"] < latest["number"] or machine["rollout"] in cancelled:
+                image = format_image(app.get_release(latest["release"]))
+                config = {**machine["config"], "image": image}
+                self._replace(machine, config, latest["release"], ready_at=latest["ends"])
+                machine.update(rollout=latest["number"], has_failed=False)
 
     def find_release(self, image: str) -> Record | None:
         """Return the release whose image this is, if the registry still has it."""
         name, _, digest = image.partition("@")
         for release in self.app.releases:
-            if release["available"] and name == format_image(release) and digest in ("", release["digest"]):
+            digest_matches = not digest or digest == release["digest"]
+            if release["available"] and name == format_image(release) and digest_matches:
                 return release
         return None
 
     def update(self, machine: Record, config: Record, release: Record, *, is_running: bool) -> None:
         """Replace a machine's config. The rollout is recorded once every machine has the image."""
         app = self.app
-        self._replace(machine, config, release["number"], app.now + app.settings["rollout_seconds"])
-        machine.update(is_running=is_running, has_failed=is_running and app.state.get("fails_next_rollout", False))
+        self._replace(machine, config, release["number"], ready_at=app.now + app.settings["rollout_seconds"])
+        should_fail = app.state.get("fails_next_rollout", False)
+        machine.update(is_running=is_running, has_failed=is_running and should_fail)
         if all(other["release"] == release["number"] for other in self.machines):
             rollout = app.start_rollout({release["number"]: 100})
             for other in self.machines:
                 other["rollout"] = rollout["number"]
         elif machine["has_failed"]:
-            del app.state["fails_next_rollout"]
+            del app.state["fails_next_rollout"]  # the injected failure applies only once
 
     def get_state(self, machine: Record) -> str:
         """Return the machine's state in Fly.io's terms."""
@@ -74,7 +78,8 @@ class Fleet:
 
     def serialize(self, machine: Record) -> Record:
         """Return the machine as the Machines API shows it."""
-        release, state = self.app.get_release(machine["release"]), self.get_state(machine)
+        release = self.app.get_release(machine["release"])
+        state = self.get_state(machine)
         is_passing = state == "started" and release["version"] not in self.app.settings["failing_checks"]
         return {
             "id": machine["id"],

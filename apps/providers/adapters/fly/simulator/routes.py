@@ -79,7 +79,8 @@ def wait_for_machine(world: World, request: Request, app_name: str, machine_id: 
 @routes.add("POST", MACHINES_PATH + "/{machine_id}")
 def update_machine(world: World, request: Request, app_name: str, machine_id: str) -> Response:
     """Replace the machine's config. The effect records how many other machines were down at that moment."""
-    fleet, body = _load_fleet(world, app_name), request.json_object()
+    fleet = _load_fleet(world, app_name)
+    body = request.json_object()
     machine = _find_machine(fleet, machine_id)
     if body.get("current_version") not in (None, fleet.serialize(machine)["instance_id"]):
         raise _build_error(409, "aborted: machine version does not match current_version")
