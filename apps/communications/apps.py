@@ -53,7 +53,7 @@ class CommunicationsConfig(AppConfig):
         hook_received.connect(phone_reports.handle_webhook, dispatch_uid="communications.calling")
 
     def _register_alert_hooks(self) -> None:
-        """Register the pages for alerts and failed verifications."""
+        """Register the paging of responders for alerts and failed verifications."""
         from apps.communications.notifications import alert_paging, failed_verifications
         from apps.core.periodic_tasks import register_periodic_task
         from apps.detection.failed_verifications import register_failure_notifier

@@ -46,14 +46,16 @@ def create_chat_account(request: Request, body: NewChatAccount) -> Status[ChatAc
     rest_api.require_scope(request, rest_api.APPROVE)
     person = rest_api.require_person(request)
     token = accounts.parse_link_token(body.ticket, person.organisation_id)
-    return Status(201, ChatAccountResponse.from_model(accounts.link_account(token, by=person)))
+    account = accounts.link_account(token, by=person)
+    return Status(201, ChatAccountResponse.from_model(account))
 
 
 @router.delete("/chat-accounts/{id}", response={204: None}, summary="Unlink a chat account")
 def delete_chat_account(request: Request, id: str) -> Status:
     """You can unlink your own accounts; administrators can unlink any. Idempotent."""
     rest_api.require_scope(request, rest_api.WRITE)
-    accounts.unlink_account(rest_api.get_or_404(ChatAccount, request, pk=id), by=rest_api.require_person(request))
+    account = rest_api.get_or_404(ChatAccount, request, pk=id)
+    accounts.unlink_account(account, by=rest_api.require_person(request))
     return Status(204, None)
 
 
@@ -106,7 +108,8 @@ def put_groups(request: Request, id: str, body: ChatGroupMapping) -> ChatGroupsR
     """Replaces the mapping. Idempotent."""
     rest_api.require_scope(request, rest_api.ADMIN)
     connection = rest_api.get_or_404(Connection, request, pk=id)
-    return ChatGroupsResponse(groups=role_mentions.set_groups(connection, by=request.actor, groups=body.groups))
+    groups = role_mentions.set_groups(connection, by=request.actor, groups=body.groups)
+    return ChatGroupsResponse(groups=groups)
 
 
 class ExternalIncidentLink(rest_api.Body):

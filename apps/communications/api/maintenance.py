@@ -63,9 +63,8 @@ def create_maintenance(
     rest_api.require_scope(request, rest_api.WRITE)
     window = rest_api.resolve_reference(ReleaseWindow, request, "window", pk=body.window) if body.window else None
     announcement = _build_announcement(request, body, window)
-    return _build_response(
-        lifecycle.announce(request.organisation, announcement, by=request.actor, window=window), created=True
-    )
+    outcome = lifecycle.announce(request.organisation, announcement, by=request.actor, window=window)
+    return _build_response(outcome, created=True)
 
 
 @router.put(
@@ -79,7 +78,9 @@ def put_maintenance(
     """Replaces the announcement. Idempotent."""
     rest_api.require_scope(request, rest_api.WRITE)
     maintenance = rest_api.get_or_404(Maintenance, request, pk=id)
-    return _build_response(lifecycle.revise(maintenance, _build_announcement(request, body, None), by=request.actor))
+    announcement = _build_announcement(request, body, window=None)
+    outcome = lifecycle.revise(maintenance, announcement, by=request.actor)
+    return _build_response(outcome)
 
 
 @router.delete("/maintenance/{id}", response={204: None}, summary="Cancel scheduled maintenance")
@@ -92,12 +93,17 @@ def delete_maintenance(request: Request, id: str) -> Status:
 
 def _build_announcement(request: Request, body: MaintenanceAnnouncement, window: ReleaseWindow | None) -> Announcement:
     """Build an announcement from the request body, using the release window for omitted fields."""
-    starts_at = body.starts_at or (window.starts_at if window else None)
-    ends_at = body.ends_at or (window.ends_at if window else None)
+    title = body.title
+    starts_at = body.starts_at
+    ends_at = body.ends_at
+    if window:
+        title = title or window.name
+        starts_at = starts_at or window.starts_at
+        ends_at = ends_at or window.ends_at
     if starts_at is None or ends_at is None:
-        raise InvalidInputError(
-            "Start and end times are required.", field="starts_at" if starts_at is None else "ends_at"
-        )
+        missing_field = "starts_at" if starts_at is None else "ends_at"
+        raise InvalidInputError("Start and end times are required.", field=missing_field)
+
     all_components = Component.objects.active().filter(organisation=request.organisation)
     if window and not body.components:
         components = list(all_components.filter(environment=window.environment_id))
@@ -105,8 +111,8 @@ def _build_announcement(request: Request, body: MaintenanceAnnouncement, window:
         components = [
             rest_api.resolve_reference(all_components, request, "components", name=name) for name in body.components
         ]
-    title = body.title or (window.name if window else "")
-    return Announcement(title, body.text, starts_at, ends_at, tuple(component.pk for component in components))
+    component_ids = tuple(component.pk for component in components)
+    return Announcement(title, body.text, starts_at, ends_at, component_ids)
 
 
 def _build_response(

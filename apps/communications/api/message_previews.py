@@ -70,12 +70,12 @@ def create_message_preview(request: Request, body: MessageToPreview) -> MessageP
     permissions.may_edit(rest_api.require_person(request), request.organisation).raise_if_denied()
     content = drafts.STARTER_PLAYBOOK
     if body.playbook is not None:
-        content, _ = drafts.get_editor_content(
-            rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)
-        )
+        playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)
+        content, _ = drafts.get_editor_content(playbook)
     definition = parse(content)
-    message = Message("", Audience(body.audience), body.text, body.channel.strip(), body.subject.strip())
-    preview = TemplateRenderer(request.organisation, definition).render(message)
+
+    unnamed_message = Message("", Audience(body.audience), body.text, body.channel.strip(), body.subject.strip())
+    preview = TemplateRenderer(request.organisation, definition).render(unnamed_message)
     if not preview.renderings:
         raise InvalidInputError(preview.error or "“text” is required.", field="text")
     return MessagePreviewResponse(

@@ -46,15 +46,15 @@ def get_status_page(request: Request) -> StatusPageResponse:
 def put_status_page(request: Request, body: StatusPageSettings) -> StatusPageResponse:
     """Replaces the configuration, except for the logo. Idempotent."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    component_names = {
-        rest_api.resolve_reference(Environment, request, "parts", pk=environment_id).pk: name
-        for environment_id, name in body.components.items()
-    }
-    email_connection = (
-        rest_api.resolve_reference(Connection, request, "email_connection", pk=body.email_connection)
-        if body.email_connection
-        else None
-    )
+    component_names = {}
+    for environment_id, name in body.components.items():
+        # Errors use the field's legacy name, `parts`.
+        environment = rest_api.resolve_reference(Environment, request, "parts", pk=environment_id)
+        component_names[environment.pk] = name
+    email_connection = None
+    if body.email_connection:
+        email_connection = rest_api.resolve_reference(Connection, request, "email_connection", pk=body.email_connection)
+
     public_page.configure(
         request.organisation,
         by=request.actor,
@@ -74,7 +74,8 @@ def upload_status_page_logo(
 ) -> StatusPageResponse:
     """`multipart/form-data`: a PNG, JPEG or WebP image of up to 512 KB. Replaces the current logo."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    set_logo(request.organisation, logo.read(MAX_LOGO_BYTES + 1) if logo else b"", by=request.actor)
+    content = logo.read(MAX_LOGO_BYTES + 1) if logo else b""  # one extra byte, to detect an oversized file
+    set_logo(request.organisation, content, by=request.actor)
     return StatusPageResponse.from_model(request.organisation)
 
 

@@ -47,10 +47,9 @@ def list_notification_rules(
 ) -> rest_api.Page[NotificationRuleResponse]:
     """Active rules, oldest first."""
     may(request.actor, ADMINISTER).raise_if_denied()
-    active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.actor).select_related(
-        "service", "client"
-    )
-    return rest_api.paginate(request, active_routes, order="id", render=NotificationRuleResponse.from_model)
+    active_routes = Route.objects.filter(retired_at=None).select_related("service", "client")
+    visible_routes = filter_visible_to(active_routes, request.actor)
+    return rest_api.paginate(request, visible_routes, order="id", render=NotificationRuleResponse.from_model)
 
 
 @router.post("/notification-rules", response={201: NotificationRuleResponse}, summary="Create a notification rule")
@@ -60,9 +59,9 @@ def create_notification_rule(request: Request, body: NewNotificationRule) -> Sta
     rest_api.require_scope(request, rest_api.ADMIN)
     fields = body.model_dump(exclude={"connection", "service", "client"})
     connection = rest_api.resolve_reference(Connection, request, "connection", pk=body.connection)
-    service = (
-        rest_api.resolve_reference(Service, request, "service", slug__or_former=body.service) if body.service else None
-    )
+    service = None
+    if body.service:
+        service = rest_api.resolve_reference(Service, request, "service", slug__or_former=body.service)
     client = rest_api.resolve_reference(Client, request, "client", name=body.client) if body.client else None
     route = routes.create_route(
         request.organisation, by=request.actor, connection=connection, service=service, client=client, **fields

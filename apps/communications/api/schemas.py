@@ -159,11 +159,12 @@ class ShareLinkResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, link: Link) -> Self:
+        is_expired_or_revoked = link.over
         return cls(
             id=link.pk,
             incident=link.incident_id,
             audience=Visibility(link.audience),
-            url=None if link.over else shared_links.get_url(link),
+            url=None if is_expired_or_revoked else shared_links.get_url(link),
             created_at=link.created_at,
             expires_at=link.expires_at,
             revoked_at=link.revoked_at,

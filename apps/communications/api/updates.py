@@ -129,7 +129,9 @@ def create_update(
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     may_post_update(request.actor, incident).raise_if_denied()
-    text, channel = body.text, body.channel
+
+    text = body.text
+    channel = body.channel
     if not text and body.template:
         template = render_template(incident, body.template)
         if template.problem:
@@ -143,6 +145,8 @@ def create_update(
             channel = template.channel
     if not text:
         raise InvalidInputError("Either text or template is required.", field="text")
+
+    # The decorator runs the returned function in a transaction.
     return lambda: _post_update(request, incident, body, text, channel or "")
 
 
@@ -155,7 +159,8 @@ def put_update(
     """Pages mark the update as edited; no email is resent. Returns 202 with `approval` if approval is required."""
     rest_api.require_scope(request, rest_api.WRITE)
     update = rest_api.get_or_404(Update, request, pk=id)
-    return _build_response(corrections.correct_update(update, by=request.actor, text=body.text), 200)
+    outcome = corrections.correct_update(update, by=request.actor, text=body.text)
+    return _build_response(outcome, status=200)
 
 
 @router.post(
@@ -169,12 +174,12 @@ def exclude_from_status_page(
 ) -> Status[StatusPageExclusionResponse]:
     """Stops the reminders to post a public update. A public update can still be posted later."""
     rest_api.require_scope(request, rest_api.WRITE)
-    decision = unannounced_incidents.mark_not_public(
-        get_unmerged_or_404(request, id), by=request.actor, reason=body.reason
+    incident = get_unmerged_or_404(request, id)
+    decision = unannounced_incidents.mark_not_public(incident, by=request.actor, reason=body.reason)
+    response = StatusPageExclusionResponse(
+        incident=decision.incident_id, reason=decision.reason, at=decision.created_at
     )
-    return Status(
-        201, StatusPageExclusionResponse(incident=decision.incident_id, reason=decision.reason, at=decision.created_at)
-    )
+    return Status(201, response)
 
 
 def _post_update(

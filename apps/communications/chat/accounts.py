@@ -9,7 +9,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Iterable
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.conf import settings
@@ -58,11 +58,16 @@ class LinkToken:
 def get_secret_fingerprint(connection: Connection) -> str:
     """Return the fingerprint of the chat's signing secret, or an empty string if it has none."""
     provider = get_chat_provider(connection)
+    if not provider:
+        return ""
     try:
-        secret = provider.get_signing_secret(credentials.load_offline_config(connection)) if provider else ""
+        config = credentials.load_offline_config(connection)
+        secret = provider.get_signing_secret(config)
     except (DecryptionError, EncryptionKeysError):
         return ""
-    return salted_hmac(SALT, f"{connection.provider}:{secret}", algorithm="sha256").hexdigest() if secret else ""
+    if not secret:
+        return ""
+    return salted_hmac(SALT, f"{connection.provider}:{secret}", algorithm="sha256").hexdigest()
 
 
 def build_link_url(connection: Connection, interaction: ChatInteraction) -> str:
@@ -87,8 +92,11 @@ def parse_link_token(signed_token: str, organisation_id: UUID) -> LinkToken:
 def fetch_profile(token: LinkToken) -> Profile | None:
     """Fetch the account's profile from the chat provider. Return None if it is unavailable."""
     provider = get_chat_provider(token.connection)
+    if not provider:
+        return None
     try:
-        return provider.get_profile(credentials.load_config(token.connection), token.account) if provider else None
+        config = credentials.load_config(token.connection)
+        return provider.get_profile(config, token.account)
     except (ProviderError, DecryptionError, EncryptionKeysError):
         return None
 
@@ -100,18 +108,7 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
     Raises ApplicationError if the token was already used or the account is linked to another person.
     """
     now = database_now()
-    existing_links = ChatAccount.objects.filter(
-        organisation_id=by.organisation_id,
-        signer=get_secret_fingerprint(token.connection),
-        account=token.account,
-        ended_at=None,
-    )
-    for existing in existing_links.select_for_update():  # the same workspace may have another id
-        if existing.person_id == by.pk or existing.expires_at <= now:
-            existing.ended_at = now
-            existing.save(update_fields=["ended_at"])
-        elif existing.team != token.team:
-            raise ApplicationError(f"{ALREADY_LINKED_MESSAGE} Nothing was changed.")
+    _end_replaced_links(token, by, now)
     chat_account = ChatAccount(
         organisation_id=by.organisation_id,
         person=by,
@@ -127,10 +124,10 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
         with transaction.atomic():
             chat_account.save(force_insert=True)
     except IntegrityError as error:
-        is_token_used = "a_ticket_links_once" in str(error)
-        raise ApplicationError(
-            f"{TOKEN_USED_MESSAGE if is_token_used else ALREADY_LINKED_MESSAGE} Nothing was changed."
-        ) from None
+        is_token_used = "a_ticket_links_once" in str(error)  # the unique constraint on the token's nonce
+        reason = TOKEN_USED_MESSAGE if is_token_used else ALREADY_LINKED_MESSAGE
+        raise ApplicationError(f"{reason} Nothing was changed.") from None
+
     record_event(events.CHAT_LINKED, chat_account, by=by, account=chat_account.name, place=chat_account.connection_name)
     text = f"This account is now linked to {by.name} in Rollback Portal. Your button clicks will be attributed to them."
     enqueue(
@@ -140,6 +137,23 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
         channel=chat_account.account,
     )
     return chat_account
+
+
+def _end_replaced_links(token: LinkToken, by: Person, now: datetime) -> None:
+    """End the chat account's expired links and those to `by`, to make room for a new link."""
+    existing_links = ChatAccount.objects.filter(
+        organisation_id=by.organisation_id,
+        signer=get_secret_fingerprint(token.connection),
+        account=token.account,
+        ended_at=None,
+    )
+    for existing in existing_links.select_for_update():
+        if existing.person_id == by.pk or existing.expires_at <= now:
+            existing.ended_at = now
+            existing.save(update_fields=["ended_at"])
+        elif existing.team != token.team:
+            # A workspace may have several IDs. The unique constraint only rejects a second link under the same one.
+            raise ApplicationError(f"{ALREADY_LINKED_MESSAGE} Nothing was changed.")
 
 
 @transaction.atomic
@@ -206,22 +220,24 @@ def get_transport_label(notification: Notification) -> str:
 
 
 def get_recipient_label(notification: Notification) -> str:
-    """Return the name of the notice's channel, or of the recipient if it is a direct message."""
+    """Return the name of the notification's channel, or of the recipient if it is a direct message."""
     if notification.person is not None:
         return notification.person.name
     if notification.connection is None:
         return ""
-    if notification.channel in ("", notification.connection.settings.get("channel")):
-        return notification.channel
-    incident_channels = IncidentChannel.objects.filter(
-        incident=notification.incident_id, reference=notification.channel
-    )
-    if notification.incident_id and (incident_channel := incident_channels.first()):
-        return f"#{incident_channel.name}"
-    chat_accounts = ChatAccount.objects.filter(
-        organisation_id=notification.organisation_id, account=notification.channel
-    )
-    return chat_accounts.order_by("-linked_at").values_list("person__name", flat=True).first() or notification.channel
+    channel = notification.channel
+    default_channel = notification.connection.settings.get("channel")
+    if not channel or channel == default_channel:
+        return channel
+
+    # Any other value may be the provider's ID of an incident channel or of a linked chat account.
+    if notification.incident_id:
+        incident_channel = IncidentChannel.objects.filter(incident=notification.incident_id, reference=channel).first()
+        if incident_channel:
+            return f"#{incident_channel.name}"
+    chat_accounts = ChatAccount.objects.filter(organisation_id=notification.organisation_id, account=channel)
+    person_name = chat_accounts.order_by("-linked_at").values_list("person__name", flat=True).first()
+    return person_name or channel
 
 
 def get_profile_context(person: Person) -> dict[str, list[ChatAccount]]:

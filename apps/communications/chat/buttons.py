@@ -22,7 +22,10 @@ from apps.deployments.production.account_usage import reaches_production
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Message
 
-APPROVE, REJECT, READ = "approve", "reject", "read"
+APPROVE = "approve"
+REJECT = "reject"
+READ = "read"
+MAX_REASON_LENGTH = 120
 VOTE_CONFIRMATIONS = {APPROVE: "You approved: {title}", REJECT: "You rejected: {title}"}
 NOT_LINKED_MESSAGE = (
     "Your decision was not recorded because this chat account is not linked to the portal. Link your account: {url}"
@@ -50,21 +53,23 @@ def affects_production(approval_request: ApprovalRequest) -> bool:
     # A request without an environment is treated as production, the stricter case.
     if approval_request.environment is None:
         return True
-    decided_by = approval_request.rule.get("decided_by") or {"situation": {"places": []}}
-    if scopes := decided_by["situation"]["places"]:
-        return any(is_production(scope["kind"]) for scope in scopes)
+    policy_inputs = approval_request.rule.get("decided_by")
+    recorded_scopes = policy_inputs["situation"]["places"] if policy_inputs else []
+    if recorded_scopes:
+        return any(is_production(scope["kind"]) for scope in recorded_scopes)
     return reaches_production(approval_request.environment)
 
 
 def build_approval_buttons(requests: Sequence[ApprovalRequest], *, shows_all: bool = True) -> tuple[Button, ...]:
     """Return a link to the requests, and vote buttons if they are allowed and the message shows every request."""
-    approval_request = requests[0]
+    approval_request = requests[0]  # the requests are decided together, so any one stands for all
     url = get_request_url(approval_request)
     if any(request.state != ApprovalState.OPEN for request in requests):
         return (Button("View result", READ, url=url),)
-    if not (shows_all and may_vote_in_chat(requests)):
+    if not shows_all or not may_vote_in_chat(requests):
         return (Button("Review request", READ, url=url),)
-    button_value, title = f"{approval_request.pk}:{approval_request.decision_hash}", approval_request.decision_title
+    button_value = f"{approval_request.pk}:{approval_request.decision_hash}"
+    title = approval_request.decision_title
     return (
         Button("Approve", APPROVE, button_value, tone="primary", confirm=f"Approve: {title}"),
         Button("Reject", REJECT, button_value, tone="danger"),
@@ -87,13 +92,9 @@ def build_reply(text: str) -> Message:
 
 def handle_vote(connection: Connection, interaction: ChatInteraction, delivery: str) -> None:
     """Cast the vote of a pressed button, and queue an ephemeral reply with the result."""
-    enqueue(
-        connection,
-        _cast_vote(connection, interaction),
-        reason=f"pressed:{delivery}"[:120],
-        channel=interaction.channel,
-        recipients=[interaction.user],
-    )
+    reply = _cast_vote(connection, interaction)
+    deduplication_key = f"pressed:{delivery}"[:MAX_REASON_LENGTH]
+    enqueue(connection, reply, reason=deduplication_key, channel=interaction.channel, recipients=[interaction.user])
 
 
 def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:
@@ -105,9 +106,13 @@ def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:
     approval_request = _find_approval_request(connection, request_id)
     if approval_request is None:
         return REQUEST_MISSING_MESSAGE
+
     requests = list_decided_together(approval_request)
-    if approval_request.state == ApprovalState.OPEN and not (permission := may_vote_in_chat(requests)):
-        return f"{permission.reason} Your decision was not recorded: {get_request_url(approval_request)}"
+    if approval_request.state == ApprovalState.OPEN:
+        permission = may_vote_in_chat(requests)
+        if not permission:
+            return f"{permission.reason} Your decision was not recorded: {get_request_url(approval_request)}"
+
     try:
         mfa_policy.may_proceed(person).raise_if_denied()
         note = f"via {connection.name}"

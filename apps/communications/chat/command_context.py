@@ -21,6 +21,7 @@ from rollback_portal.sdk.capabilities.chat import Button
 from rollback_portal.sdk.capabilities.chat_forms import MAX_OPTIONS, FieldKind, FormField
 
 RUN_COMMAND = "command"  # action prefix of a button that runs its value as a command
+MAX_ACTION_SUFFIX_LENGTH = 20
 # A bare number is a reference only on its own: in "3 regions are down" it belongs to the text.
 REFERENCE_RE = re.compile(r"INC-([0-9]{1,9})\b:?|([0-9]{1,9})\Z", re.IGNORECASE)
 
@@ -55,18 +56,23 @@ class CommandContext:
         match = REFERENCE_RE.match(self.text)
         if match is None:
             return IncidentArgument(self.find_default_incident(), self.text)
-        number = int(match[1] or match[2])
-        if (incident := self.incidents.filter(number=number).first()) is None:
+        prefixed_number, bare_number = match.groups()  # "INC-7" or "7"
+        number = int(prefixed_number or bare_number)
+        incident = self.incidents.filter(number=number).first()
+        if incident is None:
             raise NotFoundError(f"Incident INC-{number} not found.")
-        return IncidentArgument(follow_merge(incident, self.person), self.text[match.end() :].strip())
+        remaining_text = self.text[match.end() :].strip()
+        return IncidentArgument(follow_merge(incident, self.person), remaining_text)
 
     def find_default_incident(self) -> Incident | None:
         """Return the incident of this channel, else the only active incident, else None."""
-        channels = IncidentChannel.objects.filter(connection=self.connection, reference=self.channel)
-        if self.channel and (incident_id := channels.values_list("incident", flat=True).first()):
-            incident = self.incidents.filter(pk=incident_id).first()
-            return follow_merge(incident, self.person) if incident else None
-        active_incidents = list(self.incidents.active()[:2])
+        if self.channel:
+            channels = IncidentChannel.objects.filter(connection=self.connection, reference=self.channel)
+            incident_id = channels.values_list("incident", flat=True).first()
+            if incident_id:
+                incident = self.incidents.filter(pk=incident_id).first()
+                return follow_merge(incident, self.person) if incident else None
+        active_incidents = list(self.incidents.active()[:2])  # a second row is enough to make it ambiguous
         return active_incidents[0] if len(active_incidents) == 1 else None
 
     def build_incident_field(self, selected: Incident | None, permission: str, *, active_only: bool) -> FormField:
@@ -74,24 +80,28 @@ class CommandContext:
 
         Raises NotFoundError if there are none.
         """
-        incidents = filter_by_visibility(
-            Incident.objects.visible_to(self.person).unmerged(), get_visibility(self.person, permission)
-        )
-        incidents = incidents.active() if active_only else incidents
-        choices = list(incidents.order_by(F("resolved_at").desc(nulls_first=True), "-number")[:MAX_OPTIONS])
+        visible_incidents = Incident.objects.visible_to(self.person).unmerged()
+        incidents = filter_by_visibility(visible_incidents, get_visibility(self.person, permission))
+        if active_only:
+            incidents = incidents.active()
+        unresolved_first = F("resolved_at").desc(nulls_first=True)
+        choices = list(incidents.order_by(unresolved_first, "-number")[:MAX_OPTIONS])
         if selected and selected not in choices:
-            choices = [selected, *choices[: MAX_OPTIONS - 1]]
+            choices = [selected, *choices][:MAX_OPTIONS]
         if not choices:
-            raise NotFoundError(f"No {'active ' if active_only else ''}incidents found. Declare an incident first.")
+            noun = "active incidents" if active_only else "incidents"
+            raise NotFoundError(f"No {noun} found. Declare an incident first.")
+
+        help_text = ""
+        if len(choices) == MAX_OPTIONS:
+            help_text = "For an incident that is not listed, add its number to the command, such as INC-7."
         return FormField(
             "incident",
             "Incident",
             FieldKind.SELECT,
             initial=str(selected.pk) if selected else "",
             options=tuple((str(incident.pk), _format_option(incident)) for incident in choices),
-            help="For an incident that is not listed, add its number to the command, such as INC-7."
-            if len(choices) == MAX_OPTIONS
-            else "",
+            help=help_text,
         )
 
 
@@ -108,7 +118,7 @@ def get_submitted_incident(person: Person, incident_id: str) -> Incident:
 def build_command_button(label: str, arguments: str) -> Button:
     """Return a button that runs a command, such as "update INC-7", as the user who presses it."""
     subcommand = next(iter(arguments.split()), "")
-    return Button(label, f"{RUN_COMMAND}:{subcommand[:20]}", value=arguments)
+    return Button(label, f"{RUN_COMMAND}:{subcommand[:MAX_ACTION_SUFFIX_LENGTH]}", value=arguments)
 
 
 def build_link_button(label: str, path: str) -> Button:
@@ -117,4 +127,5 @@ def build_link_button(label: str, path: str) -> Button:
 
 
 def _format_option(incident: Incident) -> str:
-    return f"{incident.reference} {'(resolved)' if incident.resolved_at else incident.severity} {incident.title}"
+    status = "(resolved)" if incident.resolved_at else incident.severity
+    return f"{incident.reference} {status} {incident.title}"

@@ -18,6 +18,7 @@ from rollback_portal.sdk.capabilities.chat_forms import MAX_INPUT_LENGTH, Dialog
 
 DEFAULT_COMMAND = "/rollback"
 MAX_RETRY_LENGTH = 2000  # of the arguments that a button can carry
+MAX_QUOTED_NAME_LENGTH = 40  # of an unknown subcommand
 NOT_LINKED_MESSAGE = "This chat account is not linked to the portal. Link your account, then try again."
 
 
@@ -48,13 +49,16 @@ SUBCOMMANDS = {
 def run_command(connection: Connection, interaction: ChatInteraction) -> Dialog:
     """Return the reply to a command, or to a message that was shared with the portal."""
     person = accounts.find_linked_person(connection, interaction)
-    name, text = [*interaction.arguments.strip().split(maxsplit=1), "", ""][:2]
+    arguments = interaction.arguments.strip()
+    name = arguments.split()[0] if arguments else ""
+    text = arguments.removeprefix(name).lstrip()
     subcommand = SUBCOMMANDS.get(name.lower())
     if subcommand is None and interaction.shared_message is None:
         return _build_help(connection, interaction, person, name)
     if person is None:
         link_button = build_account_link_button(connection, interaction)
         return build_retry_message(NOT_LINKED_MESSAGE, interaction, link_button)
+
     context = CommandContext(connection, person, interaction.channel, text)
     try:
         mfa_policy.may_proceed(person).raise_if_denied()
@@ -78,9 +82,12 @@ def build_retry_message(text: str, interaction: ChatInteraction, *buttons: Butto
     text = _append_typed_text(text, interaction)
     if len(interaction.arguments) > MAX_RETRY_LENGTH:
         # A message with buttons would truncate the text.
-        return Message("\n".join([text, *(f"{button.text}: {button.url}" for button in buttons)]))
-    retry_buttons = (build_command_button("Try again", interaction.arguments),) if interaction.arguments else ()
-    return Message(text, buttons=(*buttons, *retry_buttons))
+        link_lines = [f"{button.text}: {button.url}" for button in buttons]
+        return Message("\n".join([text, *link_lines]))
+    if not interaction.arguments:
+        return Message(text, buttons=buttons)
+    retry_button = build_command_button("Try again", interaction.arguments)
+    return Message(text, buttons=(*buttons, retry_button))
 
 
 def _append_typed_text(text: str, interaction: ChatInteraction) -> str:
@@ -91,14 +98,19 @@ def _append_typed_text(text: str, interaction: ChatInteraction) -> str:
 
 
 def _build_help(connection: Connection, interaction: ChatInteraction, person: Person | None, name: str) -> Message:
+    """List the subcommands. `name` is the one that the user typed, and `person` is None for an unlinked account."""
     command = interaction.command or DEFAULT_COMMAND
-    lines = [
-        f"`{command} {f'{subcommand_name} {subcommand.usage}'.strip()}`: {subcommand.description}"
-        for subcommand_name, subcommand in SUBCOMMANDS.items()
-    ]
+    lines = []
+    for subcommand_name, subcommand in SUBCOMMANDS.items():
+        usage = f"{subcommand_name} {subcommand.usage}".strip()
+        lines.append(f"`{command} {usage}`: {subcommand.description}")
     lines += [f"`{command} help`: Show this list", "To save a message, select “Add to incident timeline” in its menu."]
     lines.append(f"This chat account is linked to {person.name}." if person else NOT_LINKED_MESSAGE)
     text = "\n".join(lines)
-    if name.lower() not in ("", "help"):
-        text = _append_typed_text(f"Unknown command “{name[:40]}”. Available commands:\n{text}", interaction)
-    return Message(text, buttons=() if person else (build_account_link_button(connection, interaction),))
+
+    if name and name.lower() != "help":
+        text = f"Unknown command “{name[:MAX_QUOTED_NAME_LENGTH]}”. Available commands:\n{text}"
+        text = _append_typed_text(text, interaction)
+    if person:
+        return Message(text)
+    return Message(text, buttons=(build_account_link_button(connection, interaction),))
