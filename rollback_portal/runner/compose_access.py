@@ -41,48 +41,60 @@ def list_problems(project: Project) -> list[AccessProblem]:
 
 
 def _plan_earlier_release(project: Project, local_images: Mapping[str, str]) -> None:
-    """Raise JobRejectedError if a rollback of the application's images would be rejected."""
+    """Plan a rollback to a made-up earlier release, without running it. Raises JobRejectedError if that fails."""
     state = ProjectState.read(project)
     history = History(project)
-    containers = {service: containers[0] for service, containers in state.containers.items() if containers}
-    if not containers:  # nothing shows which file a rollback would edit, so either will do
+    container_by_service = {service: containers[0] for service, containers in state.containers.items() if containers}
+    if not container_by_service:
+        # Nothing shows whether a rollback would edit the env file or the override file, so one writable file is enough.
         if not is_writable(project.env_path):
-            require_writable({Hold.read(project).path: ""})
+            override_path = Hold.read(project).path
+            require_writable({override_path: ""})
         return
-    images_by_id = history.describe_images({entry.image_id: entry.image_name for entry in containers.values()})
-    images = {service: images_by_id[container.image_id] for service, container in containers.items()}
+
+    images = history.describe_container_images(container_by_service)
     earlier_images = {service: _build_earlier_image(images[service]) for service in _select_application(state, images)}
-    release = Release(EARLIER_VERSION, "an earlier release", "", images | earlier_images, None)
-    earlier_ids = {
-        name: image.id
-        for image in earlier_images.values()
-        for name in (image.id, image.digest, ImageName.parse(image.name).key)
-        if name
-    }
-    Rollback(project, state, history, release, local_images={**earlier_ids, **local_images})
+    release = Release(
+        reference=EARLIER_VERSION,
+        version="an earlier release",
+        created_at="",
+        images=images | earlier_images,
+        has_served=None,
+    )
+    # Pretend that the made-up images are on the server, so that nothing is pulled.
+    assumed_ids_by_name = {}
+    for image in earlier_images.values():
+        for name in (image.id, image.digest, ImageName.parse(image.name).key):
+            if name:
+                assumed_ids_by_name[name] = image.id
+    # The constructor runs all the checks.
+    Rollback(project, state, history, release, local_images={**assumed_ids_by_name, **local_images})
 
 
 def _select_application(state: ProjectState, images: Mapping[str, Image]) -> list[str]:
     """Return the services that change with each release, unlike a proxy or another third-party image."""
     main_image = get_main_image(images)
     main_name = ImageName.parse(main_image.name)
-    return [
-        service
-        for service, image in images.items()
-        if image.id == main_image.id
-        or "build" in state.config.services[service]
-        or (main_name.has_version_tag and ImageName.parse(image.name).tag == main_name.tag)
-    ]
+    services = []
+    for service, image in images.items():
+        uses_main_image = image.id == main_image.id
+        is_built_here = "build" in state.config.services[service]
+        shares_version = main_name.has_version_tag and ImageName.parse(image.name).tag == main_name.tag
+        if uses_main_image or is_built_here or shares_version:
+            services.append(service)
+    return services
 
 
 def _build_earlier_image(image: Image) -> Image:
-    """Return an image that is named as the team names its releases: by digest, by version or by a moving tag."""
+    """Return a made-up earlier image, named in the same style: by digest, by version or by a tag such as `latest`."""
     name = ImageName.parse(image.name)
-    digest = f"sha256:{hashlib.sha256(image.id.encode()).hexdigest()}"
+    fake_digest = "sha256:" + hashlib.sha256(image.id.encode()).hexdigest()
     earlier_name = image.name
     if name.repository and name.digest:
         tag = f":{name.tag}" if name.tag else ""
-        earlier_name = f"{name.repository}{tag}@{digest}"
+        earlier_name = f"{name.repository}{tag}@{fake_digest}"
     elif name.has_version_tag:
         earlier_name = f"{name.repository}:{EARLIER_VERSION}"
-    return Image(digest, earlier_name, f"{name.repository}@{digest}" if name.repository and image.digest else "")
+    is_from_registry = name.repository and image.digest
+    pullable_name = f"{name.repository}@{fake_digest}" if is_from_registry else ""
+    return Image(id=fake_digest, name=earlier_name, digest=pullable_name)

@@ -31,15 +31,21 @@ class Hold:
 
     @classmethod
     def read(cls, project: Project) -> Hold:
-        """Read the hold, which has no services if there is none."""
+        """Read the block that pins images from the project's override file. Without one, `services` is empty."""
         path = project.list_files().override
         text = compose_files.read_file(path) or ""
         written_at = datetime.fromtimestamp(path.stat().st_mtime, UTC).isoformat() if text else ""
-        return cls(path, compose_files.list_held_services(text), compose_files.remove_hold(text), written_at)
+        return cls(
+            path,
+            services=compose_files.list_held_services(text),
+            team_text=compose_files.remove_hold(text),
+            written_at=written_at,
+        )
 
     def describe_lifting(self) -> str:
-        """Return how the team deploys again, for a message that has named the file."""
-        removal = "its “Rollback Portal hold” block" if self.team_text else "that file"
+        """Return instructions for removing the hold. They follow a sentence that names the hold's file."""
+        has_other_content = bool(self.team_text)
+        removal = "its “Rollback Portal hold” block" if has_other_content else "that file"
         return (
             f"To lift the hold, delete {removal} and deploy; or pull the fixed image on the server, register its "
             "version as a deployment and roll forward."
@@ -59,23 +65,24 @@ class Edits:
     held_images: dict[str, str] = field(default_factory=dict)  # digest or ID by service
 
     def list_notes(self) -> list[tuple[str, str]]:
-        """Return what the edits do and what they mean for the next deployment, as plan notes."""
-        notes = [
-            (
-                "ok",
+        """Return plan notes, each a level and a text, on the edits and their effect on the next deployment."""
+        notes = []
+        for name, value in self.variables.items():
+            text = (
                 f"Sets {name}={value} in {self.project.env_path}, so “docker compose up” keeps this release. "
-                f"The next deployment that sets {name} replaces it.",
+                f"The next deployment that sets {name} replaces it."
             )
-            for name, value in self.variables.items()
-        ]
-        notes += [
-            ("ok", f"Tags image {shorten_id(image_id)} as {name}. Building or pulling that name replaces it.")
-            for name, image_id in self.tags.items()
-        ]
+            notes.append(("ok", text))
+        for name, image_id in self.tags.items():
+            text = f"Tags image {shorten_id(image_id)} as {name}. Building or pulling that name replaces it."
+            notes.append(("ok", text))
+
+        # A hold is a block in the override file that pins images. `team_text` is the rest of that file.
         if self.held_images:
-            edit = "Appends a hold to" if self.hold.team_text else "Writes a hold to"
-            effect = f"“docker compose up” keeps this release and ignores new images for {', '.join(self.held_images)}"
-            notes.append(("warning", f"{edit} {self.hold.path}: {effect}. {self.hold.describe_lifting()}"))
+            action = "Appends a hold to" if self.hold.team_text else "Writes a hold to"
+            held_services = ", ".join(self.held_images)
+            effect = f"“docker compose up” keeps this release and ignores new images for {held_services}"
+            notes.append(("warning", f"{action} {self.hold.path}: {effect}. {self.hold.describe_lifting()}"))
         elif self.hold.services:
             notes.append(("ok", f"Removes the hold from {self.hold.path}, so deployments take effect again."))
         return notes
@@ -88,22 +95,23 @@ class Edits:
             for name, value in self.variables.items():
                 text = compose_files.set_variable(text, name, value)
             files[self.project.env_path] = text
-        if self.held_images or self.hold.services:
-            files[self.hold.path] = self._build_last_file() or None
+        if self.held_images or self.hold.services:  # image pins are added to the override file, or removed from it
+            files[self.hold.path] = self._build_override_text() or None
         return {path: text for path, text in files.items() if text != compose_files.read_file(path)}
 
     def preview(self) -> ProjectConfig:
         """Return the configuration after the edits."""
-        return self.project.preview_config(self._build_last_file(), self.variables)
+        return self.project.preview_config(self._build_override_text(), self.variables)
 
     def list_unresolved(self, config: ProjectConfig) -> list[str]:
         """Return the services for which a configuration would not start the release's image."""
-        images = {**self.local_images, **self.tags}
-        return [
-            service
-            for service, image in self.images.items()
-            if images.get(ImageName.parse(config.get_image(service)).key) != image.id
-        ]
+        image_ids_by_name = {**self.local_images, **self.tags}
+        unresolved = []
+        for service, release_image in self.images.items():
+            configured_name = ImageName.parse(config.get_image(service))
+            if image_ids_by_name.get(configured_name.key) != release_image.id:
+                unresolved.append(service)
+        return unresolved
 
     def apply(self) -> None:
         """Write the files and verify them with Compose. Raises JobRejectedError after restoring the files."""
@@ -113,7 +121,8 @@ class Edits:
                 original = compose_files.read_file(path)
                 compose_files.write_file(path, text)
                 originals[path] = original
-            if unresolved := self.list_unresolved(self.project.read_config()):
+            edited_config = self.project.read_config()
+            if unresolved := self.list_unresolved(edited_config):
                 raise JobRejectedError(f"Compose ignored the edited files for {', '.join(unresolved)}.")
         except (OSError, JobRejectedError) as error:
             for path, original in originals.items():
@@ -123,11 +132,12 @@ class Edits:
     def apply_tags(self) -> str:
         """Tag the images. Return why that failed, or an empty string."""
         for name, image_id in self.tags.items():
-            if not has_succeeded(result := self.project.run_docker("tag", image_id, name)):
+            result = self.project.run_docker("tag", image_id, name)
+            if not has_succeeded(result):
                 return describe_failure("docker tag", result)
         return ""
 
-    def _build_last_file(self) -> str:
+    def _build_override_text(self) -> str:
         text = self.hold.team_text
         return compose_files.add_hold(text, self.held_images) if self.held_images else text
 
@@ -139,14 +149,28 @@ def plan_edits(
     local_images: Mapping[str, str],
     moving_names: Collection[str],
 ) -> Edits:
-    """Choose the edit for each service. `moving_names` are known to have named several images."""
+    """Choose how to point each service at its image: set a variable, move a local tag, or pin it with a hold.
+
+    A hold is a block in the override file. `moving_names` are names, such as `app:latest`, seen on several images.
+    """
     hold = Hold.read(project)
-    config = project.preview_config(hold.team_text, {})
-    edited = {name: image for name, image in images.items() if name not in unchanged_services or name in hold.services}
-    edits = Edits(project, hold, edited, local_images)
-    if services := edits.list_unresolved(config):
-        stable = [name for name in services if _has_stable_name(images[name], config.get_image(name), moving_names)]
-        config = _plan_variables(edits, config, stable, images) if stable else config
+    config = project.preview_config(hold.team_text, variables={})  # without any existing hold
+    # A service in an existing hold needs an edit even if its image stays, because the hold is rewritten.
+    images_to_set = {
+        service: image
+        for service, image in images.items()
+        if service not in unchanged_services or service in hold.services
+    }
+    edits = Edits(project, hold, images_to_set, local_images)
+
+    stable_services = [
+        service
+        for service in edits.list_unresolved(config)
+        if _has_stable_name(images[service], config.get_image(service), moving_names)
+    ]
+    if stable_services:
+        config = _plan_variables(edits, config, stable_services, images)
+
     for service in edits.list_unresolved(config):
         image = images[service]
         if _is_local_build(config, service, images):
@@ -157,65 +181,97 @@ def plan_edits(
 
 
 def _has_stable_name(image: Image, configured_name: str, moving_names: Collection[str]) -> bool:
-    """Return whether `docker compose pull` can be expected to keep the image under the name it was deployed with."""
-    name, configured = ImageName.parse(image.name), ImageName.parse(configured_name)
-    if name.digest:
-        return bool(name.repository)
-    is_version_range = configured.tag.startswith(f"{name.tag}.")
-    return name.has_version_tag and name.key not in (configured.key, *moving_names) and not is_version_range
+    """Return whether the name that the image was deployed with should still mean that image after a pull."""
+    deployed = ImageName.parse(image.name)
+    configured = ImageName.parse(configured_name)
+    if deployed.digest:
+        return bool(deployed.repository)  # a bare image ID cannot be pulled
+    if not deployed.has_version_tag:
+        return False
+    # The configured name is known not to resolve to this image, so a name equal to it has moved.
+    has_moved = deployed.key == configured.key or deployed.key in moving_names
+    is_version_range = configured.tag.startswith(f"{deployed.tag}.")  # "1.2" if "1.2.3" is configured
+    return not has_moved and not is_version_range
 
 
 def _plan_variables(
     edits: Edits, config: ProjectConfig, services: Collection[str], images: Mapping[str, Image]
 ) -> ProjectConfig:
-    """Use the variables that the services' image names end with, unless that changes another service's image."""
+    """Plan to select the services' images through variables, as in `app:${TAG}`, and return the new configuration.
+
+    Stores the variables and any tags they need in `edits`. If variables cannot be used, returns `config` unchanged.
+    """
     try:
         templates = edits.project.preview_config(edits.hold.team_text, {}, "--no-interpolate")
-    except JobRejectedError:  # Compose cannot print every valid file this way, and a hold needs no variable
+    except JobRejectedError:  # Compose cannot print every valid file this way; the other edits need no variable
         return config
-    variables, tags = {}, {}
+
+    variables = {}
+    tags = {}
     for service in services:
         match = TRAILING_VARIABLE_PATTERN.fullmatch(templates.get_image(service))
-        if match and match["name"] not in edits.project.settings.variables:
-            image, name = images[service], ImageName.parse(images[service].name)
-            tag = f"{name.tag}@{name.digest}" if name.digest else name.tag
-            variables[match["name"]] = tag if match["prefix"] else image.name
-            if name.key not in edits.local_images and not name.digest:
-                tags[name.key] = image.id
+        # A variable from the runner's own settings would override the env file.
+        if not match or match["name"] in edits.project.settings.variables:
+            continue
+        image = images[service]
+        name = ImageName.parse(image.name)
+        tag = f"{name.tag}@{name.digest}" if name.digest else name.tag
+        sets_only_tag = bool(match["prefix"])  # `app:${TAG}` as opposed to `${IMAGE}`
+        variables[match["name"]] = tag if sets_only_tag else image.name
+        if name.key not in edits.local_images and not name.digest:
+            tags[name.key] = image.id
+
     # If neither file is writable, plan the variables, so that the refusal names the file that should be edited.
-    needs_hold = not compose_files.is_writable(edits.project.env_path) and compose_files.is_writable(edits.hold.path)
-    if not variables or needs_hold:
+    is_env_file_writable = compose_files.is_writable(edits.project.env_path)
+    must_use_override_file = not is_env_file_writable and compose_files.is_writable(edits.hold.path)
+    if not variables or must_use_override_file:
         return config
-    edited = edits.project.preview_config(edits.hold.team_text, variables)
-    image_ids = {**edits.local_images, **tags}
+
+    edited_config = edits.project.preview_config(edits.hold.team_text, variables)
+    if _has_unintended_image_change(config, edited_config, images, {**edits.local_images, **tags}):
+        return config
+    edits.variables = variables
+    edits.tags = tags
+    return edited_config
+
+
+def _has_unintended_image_change(
+    config: ProjectConfig,
+    edited_config: ProjectConfig,
+    release_images: Mapping[str, Image],
+    ids_by_name: Mapping[str, str],
+) -> bool:
+    """Return whether the edit changes a long-running service's image to anything but the release's image for it."""
     for service in set(config.services) - config.one_off_services:
-        edited_name = edited.get_image(service)
-        is_release_image = service in images and image_ids.get(ImageName.parse(edited_name).key) == images[service].id
-        if edited_name != config.get_image(service) and not is_release_image:
-            return config
-    edits.variables, edits.tags = variables, tags
-    return edited
+        edited_name = edited_config.get_image(service)
+        if edited_name == config.get_image(service):
+            continue
+        edited_id = ids_by_name.get(ImageName.parse(edited_name).key)
+        if service not in release_images or edited_id != release_images[service].id:
+            return True
+    return False
 
 
 def _is_local_build(config: ProjectConfig, service: str, images: Mapping[str, Image]) -> bool:
-    """Return whether only an explicit build changes the service's image, and its name can be moved back.
-
-    The name is shared, so it is enough that one of the services that use it has `build`.
-    """
+    """Return whether the service uses a locally built image that can be rolled back by moving its tag."""
     image = images[service]
     name = ImageName.parse(config.get_image(service))
-    users = [other for other in config.services if ImageName.parse(config.get_image(other)) == name]
-    definitions = [config.services[other] for other in users]
+    if name != ImageName.parse(image.name):
+        return False
+
+    # The tag affects every service that uses the name, so all long-running ones must need the same image.
+    sharing_services = [other for other in config.services if ImageName.parse(config.get_image(other)) == name]
+    for other in sharing_services:
+        needs_same_image = other in images and images[other].id == image.id
+        if not needs_same_image and other not in config.one_off_services:
+            return False
+
+    # Only an explicit build may replace the tag. It is enough that one of the services has `build`.
+    definitions = [config.services[other] for other in sharing_services]
     is_built = any("build" in definition for definition in definitions)
     is_always_built = any(definition.get("pull_policy") == "build" for definition in definitions)
-    is_pulled = any("image" in definition and definition.get("pull_policy") != "never" for definition in definitions)
-    all_get_image = all(
-        other in config.one_off_services or (other in images and images[other].id == image.id) for other in users
-    )
-    return (
-        is_built
-        and not is_always_built
-        and not (is_pulled and image.digest)
-        and name == ImageName.parse(image.name)
-        and all_get_image
-    )
+    allows_pull = any("image" in definition and definition.get("pull_policy") != "never" for definition in definitions)
+    is_from_registry = bool(image.digest)
+    if allows_pull and is_from_registry:
+        return False
+    return is_built and not is_always_built

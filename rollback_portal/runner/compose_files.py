@@ -27,7 +27,8 @@ def read_file(path: Path) -> str | None:
 
 
 def find_assignment(env_text: str, name: str) -> re.Match[str] | None:
-    """Return the assignment in an env file that takes effect. Its group `value` excludes a trailing comment."""
+    """Return the last assignment to `name` in an env file. Its group `value` excludes a trailing comment."""
+    # Matches `[export] NAME=value` or `NAME: value`, where the value is double-quoted, single-quoted or bare.
     pattern = rf"""^[ \t]*(?:export[ \t]+)?{name}[ \t]*[=:][ \t]*(?P<value>"[^"\n]*"|'[^'\n]*'|\S*)"""
     matches = list(re.finditer(pattern, env_text, re.MULTILINE))
     return matches[-1] if matches else None
@@ -36,36 +37,51 @@ def find_assignment(env_text: str, name: str) -> re.Match[str] | None:
 def set_variable(env_text: str, name: str, value: str) -> str:
     """Return an env file with a new value. An existing line is edited, so that a deployment script still finds it."""
     if assignment := find_assignment(env_text, name):
-        return f"{env_text[: assignment.start('value')]}{value}{env_text[assignment.end('value') :]}"
+        value_start, value_end = assignment.span("value")
+        return env_text[:value_start] + value + env_text[value_end:]
     separator = "\n" if env_text and not env_text.endswith("\n") else ""
     return f"{env_text}{separator}{name}={value}\n"
 
 
 def add_hold(compose_text: str, images: Mapping[str, str]) -> str:
     """Return a Compose file with an additional YAML document that overrides the image of each service."""
-    has_content = any(line.strip()[:1] not in ("", "#") for line in compose_text.splitlines())
-    lines = [
+    lines = [compose_text] if compose_text else []
+    lines += [
         HOLD_START,
         "# These services were rolled back, and ignore new images while this block exists.",
         "# To deploy again, roll forward in the portal, or delete this block (or the file, if it has nothing else).",
-        *(["---"] if has_content else []),
-        "services:",
     ]
+    stripped_lines = [line.strip() for line in compose_text.splitlines()]
+    has_content = any(line and not line.startswith("#") for line in stripped_lines)
+    if has_content:
+        lines.append("---")
+    lines.append("services:")
     for service, image in sorted(images.items()):
-        pull_policy = "missing" if "@" in image else "never"
+        has_digest = "@" in image  # otherwise it is a local image ID, which cannot be pulled
+        pull_policy = "missing" if has_digest else "never"
         lines += [f'  "{service}":', f"    image: {image}", f"    pull_policy: {pull_policy}", "    build: !reset null"]
-    return "\n".join([*([compose_text] if compose_text else []), *lines, HOLD_END, ""])
+    lines.append(HOLD_END)
+    return "\n".join(lines) + "\n"
 
 
 def remove_hold(compose_text: str) -> str:
     """Return a Compose file as it was before `add_hold`, with any edits that were made since."""
-    return HOLD_PATTERN.sub(lambda hold: "\n" if hold.start() and hold.end() < len(compose_text) else "", compose_text)
+
+    def get_replacement(hold: re.Match[str]) -> str:
+        # The match includes the newlines on both sides, so restore one between the surrounding lines.
+        is_between_lines = hold.start() > 0 and hold.end() < len(compose_text)
+        return "\n" if is_between_lines else ""
+
+    return HOLD_PATTERN.sub(get_replacement, compose_text)
 
 
 def list_held_services(compose_text: str) -> list[str]:
     """Return the services in a Compose file's hold."""
     hold = HOLD_PATTERN.search(compose_text)
-    return re.findall(r"""^ +["']([^"']+)["']:""", hold[0], re.MULTILINE) if hold else []
+    if not hold:
+        return []
+    # Service names are the block's only quoted keys.
+    return re.findall(r"""^ +["']([^"']+)["']:""", hold.group(), re.MULTILINE)
 
 
 def is_writable(path: Path) -> bool:
@@ -75,16 +91,19 @@ def is_writable(path: Path) -> bool:
 
 
 def require_writable(files: Mapping[Path, str | None]) -> None:
-    """Raise JobRejectedError unless `write_file` can be expected to store each text, or delete the file for None."""
-    subjects = []
+    """Raise JobRejectedError unless the runner may write each file, or delete it if its new text is None."""
+    blocked_paths = []
     for path, text in files.items():
-        if text is None and not os.access(path.parent, os.W_OK):
-            subjects.append(f"{path.parent}, to delete {path.name}")
-        elif text is not None and not is_writable(path):
-            subjects.append(str(path) if path.exists() else f"{path.parent}, to create {path.name}")
-    if subjects:
+        if text is None:
+            if not os.access(path.parent, os.W_OK):
+                blocked_paths.append(f"{path.parent}, to delete {path.name}")
+        elif not is_writable(path):
+            description = str(path) if path.exists() else f"{path.parent}, to create {path.name}"
+            blocked_paths.append(description)
+    if blocked_paths:
+        path_list = " and ".join(blocked_paths)
         raise JobRejectedError(
-            f"The runner needs write access to {' and '.join(subjects)}. Grant it to the user {get_user_name()}. "
+            f"The runner needs write access to {path_list}. Grant it to the user {get_user_name()}. "
             "Under systemd, also list the project's directory in ReadWritePaths."
         )
 
@@ -97,12 +116,14 @@ def write_file(path: Path, text: str | None) -> None:
     if text is None:
         path.unlink(missing_ok=True)
         return
-    path, content = path.resolve(), text.encode(errors="surrogateescape")
+    path = path.resolve()
+    content = text.encode(errors="surrogateescape")
     exists = path.exists()
     if exists and not os.access(path.parent, os.W_OK):
         _write_in_place(path, content)
         return
-    owner = (path if exists else path.parent).stat()
+
+    owner = path.stat() if exists else path.parent.stat()  # a new file gets its directory's owner
     with tempfile.TemporaryDirectory(dir=path.parent, prefix=".rollback-portal-") as directory:
         staged = Path(directory) / path.name
         _write_in_place(staged, content)
@@ -119,7 +140,8 @@ def write_file(path: Path, text: str | None) -> None:
 
 
 def _write_in_place(path: Path, content: bytes) -> None:
-    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT, 0o600)
+    with open(descriptor, "wb") as file:
         file.write(content)
         file.truncate()
         file.flush()

@@ -12,7 +12,7 @@ from typing import Any
 
 from rollback_portal.runner.compose_files import read_file, write_file
 from rollback_portal.runner.compose_images import Image, ImageName, shorten_id
-from rollback_portal.runner.compose_project import Project, describe_failure, has_succeeded
+from rollback_portal.runner.compose_project import Container, Project, describe_failure, has_succeeded
 from rollback_portal.runner.targets import JobRejectedError
 
 MAX_RELEASES, MAX_LOCAL_RELEASES = 50, 10
@@ -40,12 +40,16 @@ class Release:
 
 def compute_reference(image_ids: Mapping[str, str]) -> str:
     """Return a reference that depends only on which service runs which image."""
-    return f"release-{hashlib.sha256(json.dumps(sorted(image_ids.items())).encode()).hexdigest()[:12]}"
+    canonical_json = json.dumps(sorted(image_ids.items()))
+    digest = hashlib.sha256(canonical_json.encode()).hexdigest()
+    return f"release-{digest[:12]}"
 
 
 def get_main_image(images: Mapping[str, Image]) -> Image:
     """Return the image that names a release: the newest one that is not a reverse proxy."""
-    return max(images.values(), key=lambda image: (not ImageName.parse(image.name).is_proxy, image.created_at))
+    application_images = [image for image in images.values() if not ImageName.parse(image.name).is_proxy]
+    candidates = application_images or list(images.values())
+    return max(candidates, key=lambda image: image.created_at)
 
 
 class History:
@@ -56,7 +60,8 @@ class History:
     """
 
     def __init__(self, project: Project) -> None:
-        self.project, self.path = project, project.context.state_directory / "history.json"
+        self.project = project
+        self.path = project.context.state_directory / "history.json"
         self._saved_text = read_file(self.path)
         try:
             values = json.loads(self._saved_text or '{"releases": [], "aliases": {}}')
@@ -76,33 +81,58 @@ class History:
 
     def get(self, name: str) -> Release | None:
         """Return the release with this reference or version."""
-        return next(
-            (release for release in self.releases.values() if name in (release.reference, release.version)), None
-        )
+        for release in self.releases.values():
+            if name in (release.reference, release.version):
+                return release
+        return None
+
+    def get_images_by_id(self) -> dict[str, Image]:
+        """Return the images of all releases. An image that several releases share comes from the oldest."""
+        return {image.id: image for release in self.list_releases() for image in release.images.values()}
 
     def describe_images(self, names_by_id: Mapping[str, str]) -> dict[str, Image]:
-        """Return images by ID. Known ones keep their first name, because a hold deploys them by digest."""
-        known = {image.id: image for release in self.releases.values() for image in release.images.values()}
-        unknown = {image_id: name for image_id, name in names_by_id.items() if image_id not in known}
-        return known | self.project.describe_images(unknown)
+        """Return the history's images and the requested ones by ID, asking Docker only about new ones.
+
+        An image in the history keeps its original name, because a rollback may have deployed it by digest.
+        """
+        recorded_images = {image.id: image for release in self.releases.values() for image in release.images.values()}
+        new_names_by_id = {image_id: name for image_id, name in names_by_id.items() if image_id not in recorded_images}
+        return recorded_images | self.project.describe_images(new_names_by_id)
+
+    def describe_container_images(self, container_by_service: Mapping[str, Container]) -> dict[str, Image]:
+        """Return the image of each service's container."""
+        names_by_id = {container.image_id: container.image_name for container in container_by_service.values()}
+        images_by_id = self.describe_images(names_by_id)
+        return {service: images_by_id[container.image_id] for service, container in container_by_service.items()}
 
     def add(self, images: Mapping[str, Image], created_at: str, has_served: bool | None) -> Release:
-        """Add a release, with a version that no other release has.
+        """Add and return a release with a unique version, or return the existing release with the same images.
 
-        It replaces the latest release if that was only an intermediate state of the same deployment.
+        `has_served` is False for a release that was blocked from deploying, and None if it was not seen healthy yet.
         """
         reference = compute_reference({service: image.id for service, image in images.items()})
         main_image = get_main_image(images)
-        for latest in self.list_releases()[:1]:
-            age = datetime.fromisoformat(created_at) - datetime.fromisoformat(latest.created_at)
-            is_recent = has_served is not False and timedelta() < age < MAX_DEPLOYMENT_DURATION
-            is_intermediate = latest.images.keys() == images.keys() and get_main_image(latest.images) == main_image
-            if is_recent and is_intermediate:
-                del self.releases[latest.reference]
+        if has_served is not False:
+            self._drop_intermediate_release(images, created_at)
         version = main_image.version or reference
         if any(release.version == version for release in self.releases.values()):
-            version = f"{version}+{reference[-6:]}"
-        return self.releases.setdefault(reference, Release(reference, version, created_at, images, has_served))
+            unique_suffix = reference[-6:]
+            version = f"{version}+{unique_suffix}"
+        if reference not in self.releases:
+            self.releases[reference] = Release(reference, version, created_at, images, has_served)
+        return self.releases[reference]
+
+    def _drop_intermediate_release(self, images: Mapping[str, Image], created_at: str) -> None:
+        """Delete the latest release if it was recorded halfway through the deployment of `images`."""
+        if not self.releases:
+            return
+        latest = self.list_releases()[0]
+        age = datetime.fromisoformat(created_at) - datetime.fromisoformat(latest.created_at)
+        is_recent = timedelta(0) < age < MAX_DEPLOYMENT_DURATION
+        has_same_services = latest.images.keys() == images.keys()
+        is_same_deployment = has_same_services and get_main_image(latest.images) == get_main_image(images)
+        if is_recent and is_same_deployment:
+            del self.releases[latest.reference]
 
     def add_alias(self, image_ids: Mapping[str, str], reference: str) -> None:
         """Count these images as the given release from now on."""
@@ -118,62 +148,79 @@ class History:
         self.releases[release.reference] = replace(release, never_healthy=not release.has_served)
 
     def add_older_local_images(self, current: Release, local_images: Mapping[str, str]) -> None:
-        """Add releases for older tags of the application's repositories, if it is clear which ones belong together."""
-        names = {service: ImageName.parse(image.name) for service, image in current.images.items()}
+        """Add releases for the application's older local tags, if it is clear which images belong together.
+
+        `local_images` maps the names of the server's images to their IDs.
+        """
         main_image = get_main_image(current.images)
         main_name = ImageName.parse(main_image.name)
-        # Services that share the main image's version tag are released together.
-        services = [
-            service
-            for service, name in names.items()
-            if name == main_name or (name.tag == main_name.tag and name.has_version_tag)
-        ]
-        other_repositories = {name.repository for service, name in names.items() if service not in services}
-        local_names = [name for name in map(ImageName.parse, local_images) if name.tag]
-        if any(
-            name.repository in other_repositories
-            and not name.is_proxy
-            and local_images[name.key] not in current.image_ids.values()
-            for name in local_names
-        ):
-            return
-        tags = [name.tag for name in local_names if name.repository == main_name.repository]
-        candidates = [{service: f"{names[service].repository}:{tag}" for service in services} for tag in tags]
-        candidates = [keys for keys in candidates if all(key in local_images for key in keys.values())]
-        candidates = candidates[: MAX_LOCAL_RELEASES + 1]  # Docker lists the newest first
-        images = self.describe_images({local_images[key]: key for keys in candidates for key in keys.values()})
-        for keys in candidates:
-            older = {service: images[local_images[key]] for service, key in keys.items()}
-            created_at = get_main_image(older).created_at
-            if created_at and created_at < main_image.created_at:
-                self.add({**current.images, **older}, created_at, None)
+        # Services that share the main image or its version tag are released together.
+        repository_by_service = {}
+        other_repositories = set()
+        for service, image in current.images.items():
+            name = ImageName.parse(image.name)
+            shares_version = name.tag == main_name.tag and name.has_version_tag
+            if name == main_name or shares_version:
+                repository_by_service[service] = name.repository
+            else:
+                other_repositories.add(name.repository)
+        if _has_other_versions(other_repositories, current, local_images):
+            return  # it is unknown which version of the other services belongs to an older release
+
+        candidates = _list_local_candidates(main_name.repository, repository_by_service, local_images)
+        self._add_older_candidates(current, candidates, local_images)
+
+    def _add_older_candidates(
+        self, current: Release, candidates: list[dict[str, str]], local_images: Mapping[str, str]
+    ) -> None:
+        """Add a release for each candidate that predates `current`. A candidate maps services to image names."""
+        names_by_id = {}
+        for candidate in candidates:
+            for name in candidate.values():
+                names_by_id[local_images[name]] = name
+        images_by_id = self.describe_images(names_by_id)
+
+        current_created_at = get_main_image(current.images).created_at
+        for candidate in candidates:
+            images = {service: images_by_id[local_images[name]] for service, name in candidate.items()}
+            created_at = get_main_image(images).created_at
+            if created_at and created_at < current_created_at:
+                self.add({**current.images, **images}, created_at, has_served=None)
 
     def protect_images(self, current: Release, count: int, local_images: Mapping[str, str]) -> None:
         """Tag the images of the latest releases, so that `docker image prune` keeps them, and untag the others."""
-        target_name = re.sub(r"[^a-z0-9]+", "-", self.path.parent.name.lower()).strip("-")
-        repository = f"{KEEP_REGISTRY}/{target_name}"
-        releases = [current, *self.list_releases()[:count]] if count else []
-        tags = {
-            f"{repository}:{shorten_id(image_id)}": image_id
-            for release in releases
-            for image_id in release.image_ids.values()
-        }
-        commands: list[tuple[str, ...]] = [
-            ("tag", image_id, tag)
-            for tag, image_id in tags.items()
-            if tag not in local_images and image_id in local_images
-        ]
-        commands += [("rmi", key) for key in local_images if key.startswith(f"{repository}:") and key not in tags]
-        for command in commands:
-            if not has_succeeded(result := self.project.run_docker(*command)):  # retried with the next status
-                self.project.context.log(describe_failure(f"docker {command[0]}", result))
+        target_name = self.path.parent.name
+        target_slug = re.sub(r"[^a-z0-9]+", "-", target_name.lower()).strip("-")
+        repository = f"{KEEP_REGISTRY}/{target_slug}"
+        image_ids_by_tag = {}
+        if count:
+            latest_releases = self.list_releases()[:count]
+            for release in (current, *latest_releases):
+                for image_id in release.image_ids.values():
+                    tag = f"{repository}:{shorten_id(image_id)}"
+                    image_ids_by_tag[tag] = image_id
+
+        # The keys of `local_images` include both names and IDs.
+        for tag, image_id in image_ids_by_tag.items():
+            if image_id in local_images and tag not in local_images:
+                self._try_docker("tag", image_id, tag)
+        for name in local_images:
+            if name.startswith(f"{repository}:") and name not in image_ids_by_tag:
+                self._try_docker("rmi", name)
+
+    def _try_docker(self, subcommand: str, *arguments: str) -> None:
+        """Run a Docker command and only log a failure, because the next status job repeats it."""
+        result = self.project.run_docker(subcommand, *arguments)
+        if not has_succeeded(result):
+            self.project.context.log(describe_failure(f"docker {subcommand}", result))
 
     def save(self, current_reference: str = "") -> None:
         """Write the latest releases and the current one, if anything has changed."""
+        references_in_use = {current_reference, *self.aliases.values()}  # saved however old they are
         releases = [
             asdict(release)
             for position, release in enumerate(self.list_releases())
-            if position < MAX_RELEASES or release.reference in (current_reference, *self.aliases.values())
+            if position < MAX_RELEASES or release.reference in references_in_use
         ]
         text = json.dumps({"releases": releases, "aliases": self.aliases}, indent=1)
         if text != self._saved_text:
@@ -182,4 +229,30 @@ class History:
 
 
 def _parse_release(values: dict[str, Any]) -> Release:
-    return Release(**{**values, "images": {service: Image(**image) for service, image in values["images"].items()}})
+    images = {service: Image(**image) for service, image in values["images"].items()}
+    return Release(**{**values, "images": images})
+
+
+def _has_other_versions(repositories: set[str], current: Release, local_images: Mapping[str, str]) -> bool:
+    """Return whether one of the repositories has a local tagged image that `current` does not use. Ignores proxies."""
+    for name in map(ImageName.parse, local_images):
+        if not name.tag or name.is_proxy:
+            continue
+        if name.repository in repositories and local_images[name.key] not in current.image_ids.values():
+            return True
+    return False
+
+
+def _list_local_candidates(
+    main_repository: str, repository_by_service: Mapping[str, str], local_images: Mapping[str, str]
+) -> list[dict[str, str]]:
+    """Return the image names by service for each tag of the main repository that all services have locally."""
+    candidates = []
+    for name in map(ImageName.parse, local_images):
+        if not name.tag or name.repository != main_repository:
+            continue
+        candidate = {service: f"{repository}:{name.tag}" for service, repository in repository_by_service.items()}
+        if all(image_name in local_images for image_name in candidate.values()):
+            candidates.append(candidate)
+    # Docker lists the newest first. The extra candidate allows for the current release.
+    return candidates[: MAX_LOCAL_RELEASES + 1]

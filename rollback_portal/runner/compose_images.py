@@ -27,13 +27,15 @@ class ImageName:
     def parse(cls, text: str) -> ImageName:
         """Parse `repository[:tag][@digest]` or an image ID."""
         if text.startswith("sha256:"):
-            return cls("", "", text)
+            return cls(repository="", tag="", digest=text)
         name, _, digest = text.partition("@")
         repository, separator, tag = name.rpartition(":")
-        if not separator or "/" in tag:
-            repository, tag = name, "" if digest else "latest"
-        if short_name := re.fullmatch(r"(?:(?:index\.)?docker\.io/)?(?:library/)?(.+)", repository):
-            repository = short_name[1]
+        if not separator or "/" in tag:  # no tag: any colon belongs to the registry's port
+            repository = name
+            tag = "" if digest else "latest"
+        # Drop Docker Hub's implicit prefixes: "docker.io/library/nginx" is "nginx".
+        if match := re.fullmatch(r"(?:(?:index\.)?docker\.io/)?(?:library/)?(?P<short_name>.+)", repository):
+            repository = match["short_name"]
         return cls(repository, tag, digest)
 
     @property
@@ -78,5 +80,6 @@ def shorten_id(image_id: str) -> str:
 
 def is_data_store(service: str, image_name: str) -> bool:
     """Return whether the service's name or image is that of a well-known database, cache or queue."""
-    names = [service, *ImageName.parse(image_name).repository.removesuffix("/server").split("/")[-1:]]
-    return any(DATA_STORE_PATTERN.fullmatch(name) for name in names)
+    repository = ImageName.parse(image_name).repository.removesuffix("/server")  # as in mssql/server
+    _, _, product = repository.rpartition("/")
+    return any(DATA_STORE_PATTERN.fullmatch(name) for name in (service, product))

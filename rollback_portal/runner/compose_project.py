@@ -25,6 +25,9 @@ OVERRIDE_FILES = (
     "docker-compose.override.yaml",
 )
 CRASH_LOOP_WINDOW = timedelta(seconds=10)  # Docker's own limit for a successful start
+MAX_ERROR_LINE_LENGTH = 300
+MAX_VERSION_LENGTH = 80
+MAX_COMMIT_LENGTH = 64
 
 
 class ComposeFiles(NamedTuple):
@@ -74,24 +77,24 @@ class ProjectConfig:
     @property
     def one_off_services(self) -> set[str]:
         """Services that are not expected to keep running, such as migrations."""
-        names = {
-            name
-            for service in self.services.values()
-            for name, dependency in (service.get("depends_on") or {}).items()
-            if dependency.get("condition") == "service_completed_successfully"
-        }
-        return names | {
-            name
-            for name, service in self.services.items()
-            if 0 in (service.get("scale"), (service.get("deploy") or {}).get("replicas"))
-        }
+        names = set()
+        for name, service in self.services.items():
+            deploy = service.get("deploy") or {}
+            if service.get("scale") == 0 or deploy.get("replicas") == 0:
+                names.add(name)
+            dependencies = service.get("depends_on") or {}
+            for dependency_name, dependency in dependencies.items():
+                if dependency.get("condition") == "service_completed_successfully":
+                    names.add(dependency_name)
+        return names
 
 
 class Project:
     """A project, as seen by one job. Methods raise JobRejectedError if Docker or a file cannot be read."""
 
     def __init__(self, settings: ProjectSettings, context: JobContext) -> None:
-        self.settings, self.context = settings, context
+        self.settings = settings
+        self.context = context
         self.env_path = settings.directory / (settings.env_file or ".env")
 
     def run_docker(self, *arguments: str, capture: bool = True) -> JobResult:
@@ -100,42 +103,64 @@ class Project:
 
     def run_compose(self, *arguments: str) -> JobResult:
         """Run Compose as the team does, and stream its output."""
-        return self._run([*self._build_compose_argv(self.settings.files), *arguments], {}, False)
+        return self._run([*self._build_compose_argv(self.settings.files), *arguments], variables={}, capture=False)
 
     def list_files(self) -> ComposeFiles:
+        """Return the files that Compose loads, and the one that takes precedence, which may not exist yet."""
         directory = self.settings.directory
-        names = list(self.settings.files)
-        if not names and (value := self._get_variable("COMPOSE_FILE")):
-            names = value.split(self._get_variable("COMPOSE_PATH_SEPARATOR") or ":")
-        if names:
-            return ComposeFiles([directory / name for name in names], directory / names[-1])
-        base = next((directory / name for name in DEFAULT_FILES if read_file(directory / name) is not None), None)
-        if base is None:
-            raise JobRejectedError(f"There is no Compose file in {directory}.")
-        override = next((directory / name for name in OVERRIDE_FILES if (directory / name).exists()), None)
-        if override:
-            return ComposeFiles([base, override], override)
-        return ComposeFiles([base], base.with_suffix(f".override{base.suffix}"))
+        if names := self._list_configured_files():
+            paths = [directory / name for name in names]
+            return ComposeFiles(loaded=paths, override=paths[-1])
+
+        base = self._find_default_file()
+        for name in OVERRIDE_FILES:
+            override = directory / name
+            if override.exists():
+                return ComposeFiles(loaded=[base, override], override=override)
+        return ComposeFiles(loaded=[base], override=base.with_suffix(f".override{base.suffix}"))
+
+    def _list_configured_files(self) -> list[str]:
+        """Return the file names from the runner's settings or else from COMPOSE_FILE, if either is set."""
+        if self.settings.files:
+            return list(self.settings.files)
+        compose_file = self._get_variable("COMPOSE_FILE")
+        if not compose_file:
+            return []
+        separator = self._get_variable("COMPOSE_PATH_SEPARATOR") or ":"
+        return compose_file.split(separator)
+
+    def _find_default_file(self) -> Path:
+        for name in DEFAULT_FILES:
+            path = self.settings.directory / name
+            if read_file(path) is not None:
+                return path
+        raise JobRejectedError(f"There is no Compose file in {self.settings.directory}.")
 
     def read_config(self) -> ProjectConfig:
         """Return the configuration that `docker compose up` would apply now."""
         return self._read_config(self._build_compose_argv(self.settings.files), {})
 
     def preview_config(self, last_file_text: str, variables: Mapping[str, str], *options: str) -> ProjectConfig:
-        """Return the configuration with other variables and another last file, without changing the project."""
-        files, last_file = self.list_files()
-        with tempfile.NamedTemporaryFile(dir=self.context.state_directory, suffix=".yaml") as copy:
-            copy.write(last_file_text.encode(errors="surrogateescape"))
-            copy.flush()
-            names = [str(path) for path in files if path != last_file] + ([copy.name] if last_file_text else [])
-            argv = [*self._build_compose_argv(names), "--project-directory", str(files[0].parent)]
+        """Return the configuration as if the override file held `last_file_text` and `variables` were set."""
+        files, override_file = self.list_files()
+        with tempfile.NamedTemporaryFile(dir=self.context.state_directory, suffix=".yaml") as substitute:
+            substitute.write(last_file_text.encode(errors="surrogateescape"))
+            substitute.flush()
+            names = [str(path) for path in files if path != override_file]
+            if last_file_text:
+                names.append(substitute.name)
+            project_directory = files[0].parent
+            argv = [*self._build_compose_argv(names), "--project-directory", str(project_directory)]
             return self._read_config(argv, variables, *options)
 
     def select_services(self, config: ProjectConfig) -> list[str]:
-        """Return the services that make up a release."""
-        if unknown := [name for name in self.settings.services if name not in config.services]:
+        """Return the services of a release: those configured, or else all but data stores and one-off services."""
+        unknown = [name for name in self.settings.services if name not in config.services]
+        if unknown:
             raise JobRejectedError(f"“services” lists {', '.join(unknown)}, which the Compose file does not define.")
-        services = list(self.settings.services) or [
+        if self.settings.services:
+            return sorted(self.settings.services)
+        services = [
             name
             for name in config.services
             if name not in config.one_off_services and not is_data_store(name, config.get_image(name))
@@ -146,8 +171,10 @@ class Project:
 
     def list_containers(self, config: ProjectConfig) -> dict[str, list[Container]]:
         """Return the containers of each service, including stopped ones."""
-        filters = [f"--filter=label={LABEL_PREFIX}{label}" for label in (f"project={config.name}", "oneoff=False")]
-        container_ids = self._get_stdout(self.run_docker("ps", "--all", "--quiet", *filters), "docker ps").split()
+        project_filter = f"--filter=label={LABEL_PREFIX}project={config.name}"
+        no_one_off_filter = f"--filter=label={LABEL_PREFIX}oneoff=False"
+        result = self.run_docker("ps", "--all", "--quiet", project_filter, no_one_off_filter)
+        container_ids = self._get_stdout(result, "docker ps").split()
         containers: dict[str, list[Container]] = {name: [] for name in config.services}
         for details in self._inspect("container", container_ids):
             service = details["Config"]["Labels"][f"{LABEL_PREFIX}service"]
@@ -155,11 +182,17 @@ class Project:
         return containers
 
     def list_local_images(self) -> dict[str, str]:
-        """Return the ID of each local image by every `ImageName.key` that it has, its ID included."""
+        """Map every name of each local image (its ID, repository:tag and repository@digest) to the image's ID."""
         template = "--format={{.ID}} {{.Repository}}:{{.Tag}} {{.Repository}}@{{.Digest}}"
-        output = self._get_stdout(self.run_docker("images", "--no-trunc", "--digests", template), "docker images")
-        rows = [line.split() for line in output.splitlines()]
-        return {ImageName.parse(name).key: row[0] for row in rows for name in row if "<none>" not in name}
+        result = self.run_docker("images", "--no-trunc", "--digests", template)
+        ids_by_name = {}
+        for line in self._get_stdout(result, "docker images").splitlines():
+            names = line.split()
+            for name in names:
+                if "<none>" not in name:  # Docker's placeholder for a missing repository, tag or digest
+                    image_id = names[0]
+                    ids_by_name[ImageName.parse(name).key] = image_id
+        return ids_by_name
 
     def describe_images(self, names_by_id: Mapping[str, str]) -> dict[str, Image]:
         """Return images by ID. An image that has been deleted has only its ID and name."""
@@ -173,12 +206,13 @@ class Project:
         if not object_ids:
             return []
         result = self.run_docker(kind, "inspect", *object_ids)
+        # Ignore the exit code: Docker exits with 1 if an object has been removed, but still prints the others.
         if result.status is JobStatus.FINISHED and result.data["stdout"].startswith("["):
-            return list(json.loads(result.data["stdout"]))  # exit code 1 if some were removed in the meantime
+            return list(json.loads(result.data["stdout"]))
         raise JobRejectedError(describe_failure(f"docker {kind} inspect", result))
 
     def _read_config(self, argv: Sequence[str], variables: Mapping[str, str], *options: str) -> ProjectConfig:
-        result = self._run([*argv, "config", "--format=json", *options], variables, True)
+        result = self._run([*argv, "config", "--format=json", *options], variables, capture=True)
         try:
             values = json.loads(self._get_stdout(result, "docker compose config"))
             return ProjectConfig(values["name"], values["services"])
@@ -186,9 +220,12 @@ class Project:
             raise JobRejectedError("“docker compose config” did not print a project with services.") from None
 
     def _build_compose_argv(self, files: Sequence[str]) -> list[str]:
-        options = {"--project-name": self.settings.name, "--env-file": self.settings.env_file}
-        argv = [*self.settings.compose_command, *(f"{name}={value}" for name, value in options.items() if value)]
-        return [*argv, *(f"--file={name}" for name in files)]
+        argv = list(self.settings.compose_command)
+        if self.settings.name:
+            argv.append(f"--project-name={self.settings.name}")
+        if self.settings.env_file:
+            argv.append(f"--env-file={self.settings.env_file}")
+        return argv + [f"--file={name}" for name in files]
 
     def _get_variable(self, name: str) -> str:
         if name in self.settings.variables:
@@ -218,53 +255,96 @@ def describe_failure(command: str, result: JobResult) -> str:
     """Return a sentence about a failed process, with its last line of output."""
     if result.status is not JobStatus.FINISHED:
         return f"“{command}” did not finish. {result.message}"
-    last_line = "".join(f": {line.strip().rstrip('.')[:300]}" for line in result.output.strip().splitlines()[-1:])
-    return f"“{command}” exited with code {result.exit_code}{last_line}."
+    summary = f"“{command}” exited with code {result.exit_code}"
+    lines = result.output.strip().splitlines()
+    if not lines:
+        return f"{summary}."
+    last_line = lines[-1].strip().rstrip(".")
+    return f"{summary}: {last_line[:MAX_ERROR_LINE_LENGTH]}."
 
 
 def _parse_container(details: Mapping[str, Any]) -> Container:
     config = details["Config"]
+    config_files_label = config["Labels"].get(f"{LABEL_PREFIX}project.config_files", "")
+    environment = {}
+    for assignment in config.get("Env") or ():
+        name, _, value = assignment.partition("=")
+        environment[name] = value
     return Container(
         image_id=details["Image"],
         image_name=config["Image"],
         created_at=_parse_time(details["Created"]).isoformat(),
         problem=_find_container_problem(details),
         has_health_check=bool(details["State"].get("Health")),
-        config_files=tuple(filter(None, config["Labels"].get(f"{LABEL_PREFIX}project.config_files", "").split(","))),
-        environment=dict(entry.partition("=")[::2] for entry in config.get("Env") or ()),
+        config_files=tuple(path for path in config_files_label.split(",") if path),
+        environment=environment,
     )
 
 
 def _find_container_problem(details: Mapping[str, Any]) -> str:
+    """Return what is wrong with an inspected container, as a phrase to follow its name, or "" if it is healthy."""
     state = details["State"]
     if state["Status"] == "exited":
         return f"has exited with code {state['ExitCode']}"
+    if state["Status"] == "created":
+        return "has not started"
     if state["Status"] != "running":
-        return "has not started" if state["Status"] == "created" else f"is {state['Status']}"
-    if health := (state.get("Health") or {}).get("Status"):
-        return {"healthy": "", "starting": "has not passed its health check yet"}.get(health, "is unhealthy")
-    if details["RestartCount"] and datetime.now(UTC) - _parse_time(state["StartedAt"]) < CRASH_LOOP_WINDOW:
-        return "is restarting"
+        return f"is {state['Status']}"
+
+    health = state.get("Health") or {}
+    health_status = health.get("Status")
+    if health_status == "healthy":
+        return ""
+    if health_status == "starting":
+        return "has not passed its health check yet"
+    if health_status:
+        return "is unhealthy"
+
+    # Without a health check, a recent restart is the sign of a crash loop.
+    if details["RestartCount"]:
+        uptime = datetime.now(UTC) - _parse_time(state["StartedAt"])
+        if uptime < CRASH_LOOP_WINDOW:
+            return "is restarting"
     return ""
 
 
+def _list_repository_names(deployed_name: ImageName, details: Mapping[str, Any]) -> list[ImageName]:
+    """Return the deployed name, followed by the inspected image's tags and digests in the same repository."""
+    tags = details.get("RepoTags") or []
+    digests = details.get("RepoDigests") or []
+    names = [deployed_name]
+    for text in [*tags, *digests]:
+        name = ImageName.parse(text)
+        if name.repository == deployed_name.repository:
+            names.append(name)
+    return names
+
+
 def _parse_image(image_id: str, name: str, details: Mapping[str, Any]) -> Image:
+    """Build an image from the output of `docker image inspect`, which is empty for a deleted image."""
     deployed_name = ImageName.parse(name)
-    labels = (details.get("Config") or {}).get("Labels") or {}
-    names = [
-        deployed_name,
-        *map(ImageName.parse, [*(details.get("RepoTags") or ()), *(details.get("RepoDigests") or ())]),
-    ]
-    names = [candidate for candidate in names if candidate.repository == deployed_name.repository]
-    # A tag comes first, because an image inherits the labels of its base image.
-    version = next((candidate.tag for candidate in names if candidate.has_version_tag), "")
-    fallback = f"{deployed_name.tag or 'image'}-{shorten_id(image_id)[:7]}"
+    config = details.get("Config") or {}
+    labels = config.get("Labels") or {}
+    names = _list_repository_names(deployed_name, details)
+    version_tags = [candidate.tag for candidate in names if candidate.has_version_tag]
+    pullable_digests = [candidate.key for candidate in names if candidate.repository and candidate.digest]
+
+    # Prefer a tag to the label, because an image inherits the labels of its base image.
+    if version_tags:
+        version = version_tags[0]
+    elif version_label := labels.get("org.opencontainers.image.version"):
+        version = version_label
+    else:
+        prefix = deployed_name.tag or "image"
+        short_id = shorten_id(image_id)[:7]
+        version = f"{prefix}-{short_id}"
+
     return Image(
         id=image_id,
         name=name,
-        digest=next((candidate.key for candidate in names if candidate.repository and candidate.digest), ""),
-        version=(version or labels.get("org.opencontainers.image.version") or fallback)[:80],
-        commit=labels.get("org.opencontainers.image.revision", "")[:64],
+        digest=pullable_digests[0] if pullable_digests else "",
+        version=version[:MAX_VERSION_LENGTH],
+        commit=labels.get("org.opencontainers.image.revision", "")[:MAX_COMMIT_LENGTH],
         created_at=_parse_time(details["Created"]).isoformat() if details.get("Created") else "",
     )
 

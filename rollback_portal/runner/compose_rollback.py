@@ -33,23 +33,33 @@ class Rollback:
         *,
         local_images: Mapping[str, str] | None = None,
     ) -> None:
-        self.project, self.project_state, self.release = project, state, release
+        """Plan the switch to `release` and check that it can be made. Raises JobRejectedError if not."""
+        self.project = project
+        self.project_state = state
+        self.release = release
         self.images = {service: image for service, image in release.images.items() if service in state.containers}
         if not self.images:
             raise JobRejectedError(f"None of the services of {release.version} is still part of the project.")
-        known_images = [image for entry in history.list_releases() for image in entry.images.values()]
-        self.labels = {image.id: image.label for image in known_images}
-        unchanged = [service for service, image in self.images.items() if state.get_image_ids(service) == {image.id}]
-        self.restarted_services = [
-            service
-            for service in self.images
-            if service not in unchanged or any(container.problem for container in state.containers[service])
-        ]
+        history_images = history.get_images_by_id().values()
+        self.labels = {image.id: image.label for image in history_images}
+
+        unchanged_services = []
+        self.restarted_services: list[str] = []
+        for service, image in self.images.items():
+            is_unchanged = state.get_image_ids(service) == {image.id}
+            is_unhealthy = any(container.problem for container in state.containers[service])
+            if is_unchanged:
+                unchanged_services.append(service)
+            if is_unhealthy or not is_unchanged:
+                self.restarted_services.append(service)
         self._check_files_in_use()
-        local_images = local_images or self._pull_missing_images()
-        names = [ImageName.parse(image.name).key for image in {image.id: image for image in known_images}.values()]
+
+        if not local_images:
+            local_images = self._pull_missing_images()
+        # A name that several images have had, such as `app:latest`, cannot identify one of them.
+        names = [ImageName.parse(image.name).key for image in history_images]
         moving_names = {name for name in names if names.count(name) > 1}
-        self.edits = plan_edits(project, self.images, unchanged, local_images, moving_names)
+        self.edits = plan_edits(project, self.images, unchanged_services, local_images, moving_names)
         require_writable(self.edits.build_files())
         self.config = self.edits.preview()
         if unresolved := self.edits.list_unresolved(self.config):
@@ -76,7 +86,8 @@ class Rollback:
             services = ", ".join(self.restarted_services)
             notes.append(("warning", f"Expect a short outage while the containers of {services} are replaced."))
         notes += [("warning", warning) for warning in self._list_warnings()]
-        if untouched := sorted(set(self.config.services) - set(self.restarted_services)):
+        untouched = sorted(service for service in self.config.services if service not in self.restarted_services)
+        if untouched:
             notes.append(("ok", f"Not changed or restarted: {', '.join(untouched)}."))
         return notes + self.edits.list_notes()
 
@@ -85,42 +96,50 @@ class Rollback:
         self.edits.apply()
         for _, note in self.edits.list_notes():
             self.project.context.log(note)
-        failure = self.edits.apply_tags()
+        failure = self.edits.apply_tags()  # an error message, or empty on success
         if not failure and self.restarted_services:
             result = self.project.run_compose(*self._build_up_arguments(wait_seconds))
             if result.status in (JobStatus.TIMED_OUT, JobStatus.STOPPED, JobStatus.INTERRUPTED):
                 return result
-            failure = "" if has_succeeded(result) else describe_failure("docker compose up", result)
+            if not has_succeeded(result):
+                failure = describe_failure("docker compose up", result)
         try:
             return self._verify(failure)
-        except JobRejectedError as error:  # too late to reject the job
-            return JobResult(JobStatus.FINISHED, f"The containers could not be checked afterwards. {error}", 1)
+        except JobRejectedError as error:  # changes were made, so report a failure instead of a rejection
+            return JobResult(
+                JobStatus.FINISHED, f"The containers could not be checked afterwards. {error}", exit_code=1
+            )
 
     def _build_up_arguments(self, wait_seconds: int) -> list[str]:
-        counts = {service: len(self.project_state.containers[service]) for service in self.restarted_services}
-        return [
-            *("up", "--detach", "--wait", f"--wait-timeout={wait_seconds}"),
-            *("--no-deps", "--no-build", "--pull=never", "--force-recreate"),
-            *(f"--scale={service}={count}" for service, count in counts.items() if count > 1),
-            *("--", *self.restarted_services),
-        ]
+        arguments = ["up", "--detach", "--wait", f"--wait-timeout={wait_seconds}"]
+        arguments += ["--no-deps", "--no-build", "--pull=never", "--force-recreate"]
+        for service in self.restarted_services:
+            container_count = len(self.project_state.containers[service])
+            if container_count > 1:  # keep the current scale
+                arguments.append(f"--scale={service}={container_count}")
+        return [*arguments, "--", *self.restarted_services]
 
     def _verify(self, failure: str) -> JobResult:
+        """Check the containers after the switch and return the job's result. `failure` is an earlier error, or ""."""
         state = ProjectState.read(self.project)
         containers = [container for service in self.restarted_services for container in state.containers[service]]
-        if not failure and not all(container.has_health_check for container in containers):
+        lacks_health_check = any(not container.has_health_check for container in containers)
+        if lacks_health_check and not failure:
+            # Without a health check, wait to see whether the container keeps running.
             time.sleep(STARTUP_SECONDS)
             state = ProjectState.read(self.project)
         summary = state.describe(self.labels)
-        if not failure and not state.problem and state.image_ids == self.expected_image_ids:
-            return JobResult(JobStatus.FINISHED, f"Switched to {self.release.version}. {summary}", 0)
+        problem = state.problem or failure
+        if not problem and state.image_ids == self.expected_image_ids:
+            return JobResult(JobStatus.FINISHED, f"Switched to {self.release.version}. {summary}", exit_code=0)
         message = (
-            f"{self.release.version} did not become healthy. {state.problem or failure} {summary} "
+            f"{self.release.version} did not become healthy. {problem} {summary} "
             "The previous containers were not restored, and the edits to the project remain."
         )
-        return JobResult(JobStatus.FINISHED, message, 1, data={"changed": True})
+        return JobResult(JobStatus.FINISHED, message, exit_code=1, data={"changed": True})
 
     def _pull_missing_images(self) -> dict[str, str]:
+        """Pull the release's missing images and return all local image IDs by name. Raises JobRejectedError."""
         local_images = self.project.list_local_images()
         for service, image in self.images.items():
             if image.id in local_images:
@@ -128,7 +147,8 @@ class Rollback:
             problem = f"The image {image.label} of {service} is no longer on the server"
             if not image.digest:
                 raise JobRejectedError(f"{problem}, and it did not come from a registry. Select another target.")
-            if not has_succeeded(result := self.project.run_docker("pull", image.digest, capture=False)):
+            result = self.project.run_docker("pull", image.digest, capture=False)
+            if not has_succeeded(result):
                 raise JobRejectedError(f"{problem}. {describe_failure('docker pull', result)}")
             local_images = self.project.list_local_images()
             if image.id not in local_images:
@@ -137,12 +157,13 @@ class Rollback:
 
     def _check_files_in_use(self) -> None:
         """Reject the job if it would recreate a container without one of the Compose files it was started with."""
-        files = {os.path.realpath(path) for path in self.project.list_files().loaded}
+        loaded_files = {os.path.realpath(path) for path in self.project.list_files().loaded}
         for service in self.restarted_services:
-            for path in (
-                path for container in self.project_state.containers[service] for path in container.config_files
-            ):
-                if os.path.exists(path) and os.path.realpath(path) not in files:
+            startup_files: list[str] = []
+            for container in self.project_state.containers[service]:
+                startup_files.extend(container.config_files)
+            for path in startup_files:
+                if os.path.exists(path) and os.path.realpath(path) not in loaded_files:
                     raise JobRejectedError(
                         f"Service {service} was started with {path}, which the runner does not load. "
                         "List the project's Compose files in “files” in the runner's configuration."
@@ -152,32 +173,44 @@ class Rollback:
         """Return the variables whose value would change. Reject the job if one would lose its value."""
         changed = set()
         for service in self.restarted_services:
-            for container in self.project_state.containers[service][:1]:
-                for name, value in (self.config.services[service].get("environment") or {}).items():
-                    running_value = container.environment.get(name, "")
-                    if running_value and value == "":
-                        raise JobRejectedError(
-                            f"{name} is set in the running container of {service}, but would be empty after the "
-                            f"rollback. Set it in {self.project.env_path} or in the runner's configuration."
-                        )
-                    expected_values = (running_value, running_value.replace("$", "$$"), *self.edits.variables.values())
-                    if (value or "") not in expected_values:
-                        changed.add(name)
+            containers = self.project_state.containers[service]
+            if not containers:
+                continue
+            running_environment = containers[0].environment
+            planned_environment = self.config.services[service].get("environment") or {}
+            for name, value in planned_environment.items():
+                running_value = running_environment.get(name, "")
+                if running_value and value == "":
+                    raise JobRejectedError(
+                        f"{name} is set in the running container of {service}, but would be empty after the "
+                        f"rollback. Set it in {self.project.env_path} or in the runner's configuration."
+                    )
+                planned_value = value or ""
+                escaped_running_value = running_value.replace("$", "$$")  # as Compose prints it
+                is_unchanged = planned_value in (running_value, escaped_running_value)
+                is_set_by_rollback = planned_value in self.edits.variables.values()
+                if not is_unchanged and not is_set_by_rollback:
+                    changed.add(name)
         return sorted(changed)
 
     def _list_warnings(self) -> Iterator[str]:
         version = self.release.version
-        if added := sorted(set(self.project_state.containers) - set(self.images)):
-            yield f"Not part of {version}, and left on the current image: {', '.join(added)}."
-        if removed := sorted(set(self.release.images) - set(self.images)):
-            yield f"Part of {version}, but no longer in the project and not restored: {', '.join(removed)}."
+        added_services = sorted(set(self.project_state.containers) - set(self.images))
+        if added_services:
+            yield f"Not part of {version}, and left on the current image: {', '.join(added_services)}."
+        removed_services = sorted(set(self.release.images) - set(self.images))
+        if removed_services:
+            yield f"Part of {version}, but no longer in the project and not restored: {', '.join(removed_services)}."
         if self.changed_variables:
             yield f"These variables will differ from the running containers: {', '.join(self.changed_variables)}."
         if self.release.has_served is None:
             yield f"The runner has never seen {version} healthy on this server."
         for service in self.restarted_services:
-            definition, containers = self.config.services[service], self.project_state.containers[service]
-            if not definition.get("healthcheck") and not any(container.has_health_check for container in containers):
+            definition = self.config.services[service]
+            containers = self.project_state.containers[service]
+            runs_health_check = any(container.has_health_check for container in containers)
+            if not definition.get("healthcheck") and not runs_health_check:
                 yield f"Service {service} has no health check, so the runner only verifies that it keeps running."
-            if any(mount["type"] == "volume" and not mount.get("read_only") for mount in definition.get("volumes", ())):
+            volumes = [mount for mount in definition.get("volumes", ()) if mount["type"] == "volume"]
+            if any(not volume.get("read_only") for volume in volumes):
                 yield f"Service {service} writes to a volume. {version} must be able to read its current data."

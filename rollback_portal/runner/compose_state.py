@@ -25,23 +25,26 @@ class ProjectState:
 
     @property
     def image_ids(self) -> dict[str, str]:
-        """The image of each service, or nothing if the containers do not form one release."""
-        if self._list_mixed_services() or not all(self.containers.values()):
+        """Each service's image ID. Empty if a service has no container, or its containers run different images."""
+        all_have_containers = all(self.containers.values())
+        if self._list_mixed_services() or not all_have_containers:
             return {}
         return {service: containers[0].image_id for service, containers in self.containers.items()}
 
     @property
     def problem(self) -> str:
         """Why the project is not healthy, or an empty string."""
-        problems = [
-            f"Service {service} {problem}."
-            for service, containers in self.containers.items()
-            for problem in ([container.problem for container in containers] or ["has no container"])
-            if problem
-        ]
+        problems = []
+        for service, containers in self.containers.items():
+            if not containers:
+                problems.append(f"Service {service} has no container.")
+            for container in containers:
+                if container.problem:
+                    problems.append(f"Service {service} {container.problem}.")
         if mixed := self._list_mixed_services():
             problems.append(f"The containers of {', '.join(mixed)} run different images.")
-        return " ".join(dict.fromkeys(problems))
+        unique_problems = dict.fromkeys(problems)
+        return " ".join(unique_problems)
 
     def get_image_ids(self, service: str) -> set[str]:
         """Return the images of a service's containers."""
@@ -60,9 +63,10 @@ class ProjectState:
         return " ".join(f"Service {name} uses {self.describe_service(name, labels)}." for name in self.containers)
 
     def _list_mixed_services(self) -> list[str]:
-        """Return the services that run several images, alone or together with services of the same image name."""
-        names = {service: ImageName.parse(self.config.get_image(service)) for service in self.containers}
-        image_ids: dict[ImageName, set[str]] = {}
-        for service, name in names.items():
-            image_ids.setdefault(name, set()).update(self.get_image_ids(service))
-        return [service for service, name in names.items() if len(image_ids[name]) > 1]
+        """Return the services whose configured image name is running as more than one image, in any service."""
+        name_by_service = {service: ImageName.parse(self.config.get_image(service)) for service in self.containers}
+        running_ids_by_name: dict[ImageName, set[str]] = {}
+        for service, name in name_by_service.items():
+            running_ids = running_ids_by_name.setdefault(name, set())
+            running_ids.update(self.get_image_ids(service))
+        return [service for service, name in name_by_service.items() if len(running_ids_by_name[name]) > 1]

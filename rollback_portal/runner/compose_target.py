@@ -50,39 +50,46 @@ class ComposeTarget:
     def prepare(self, job: Job) -> PreparedJob:
         """Accept `status` without arguments, and `preflight` and `rollback` with a release."""
         if job.operation == "status" and not job.arguments:
-            return PreparedJob(self._report_status, True, READ_TIMEOUT_SECONDS)
+            return PreparedJob(self._report_status, read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS)
         reference = job.arguments.get("release")
-        if job.operation not in ("preflight", "rollback") or len(job.arguments) != 1 or not isinstance(reference, str):
+        is_release_job = job.operation in ("preflight", "rollback") and len(job.arguments) == 1
+        if not is_release_job or not isinstance(reference, str):
             raise JobRejectedError(f"“{self.title}” does not support this operation or its arguments.")
         if job.operation == "preflight":
-            return PreparedJob(partial(self._run_preflight, reference), True, READ_TIMEOUT_SECONDS)
-        return PreparedJob(partial(self._roll_back, reference), False, self.timeout_seconds)
+            return PreparedJob(
+                partial(self._run_preflight, reference), read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS
+            )
+        return PreparedJob(partial(self._roll_back, reference), read_only=False, timeout_seconds=self.timeout_seconds)
 
     def list_access_problems(self, context: JobContext) -> list[AccessProblem]:
         """Test Docker, the project's configuration and the files that a rollback would edit."""
         return compose_access.list_problems(Project(self.settings, context))
 
     def _report_status(self, context: JobContext) -> JobResult:
+        """Update the history, and report the running release, the known releases and any hold that pins images."""
         project = Project(self.settings, context)
         was_switching = self.is_switching.is_set()  # a switch may end during the reads
         state = ProjectState.read(project)
         hold = Hold.read(project)
         local_images = project.list_local_images()
         is_switching = was_switching or self.is_switching.is_set()
+
         with self.history_lock:
             history = History(project)
-            if is_switching:
+            if is_switching:  # do not record the intermediate state of a rollback
                 current = history.find(state.image_ids)
             else:
                 current = self._record(history, state, local_images)
             current_reference = current.reference if current else ""
-            hold_report = _report_hold(project, hold, history, local_images) if hold.services else None
-            if hold_report and current and not is_switching:
-                held = history.find(_resolve_image_ids(project, state.config, local_images))
-                hold_report["pending_release"] = held.reference if held and held.reference != current.reference else ""
+            hold_report = None
+            if hold.services:
+                hold_report = _report_hold(project, hold, history, local_images)
+                if current and not is_switching:
+                    hold_report["pending_release"] = _find_pending_reference(history, state, current, local_images)
             history.save(current_reference)
+
         releases = history.list_releases()
-        labels = {image.id: image.label for release in releases for image in release.images.values()}
+        labels = {image_id: image.label for image_id, image in history.get_images_by_id().items()}
         data = {
             "current": current_reference,
             "detail": context.mask(state.describe(labels)),
@@ -96,30 +103,32 @@ class ComposeTarget:
         """Add the running release to the history and return it, or None if the containers do not form one."""
         if not state.image_ids or self.is_switching.is_set():
             return history.find(state.image_ids)
-        is_first_contact = not history.releases
+        was_history_empty = not history.releases
         release = history.find(state.image_ids)
         if release is None:
-            containers = {service: containers[0] for service, containers in state.containers.items()}
-            images = history.describe_images({entry.image_id: entry.image_name for entry in containers.values()})
-            created_at = max(container.created_at for container in containers.values())
-            release = history.add(
-                {name: images[entry.image_id] for name, entry in containers.items()}, created_at, None
-            )
+            container_by_service = {service: containers[0] for service, containers in state.containers.items()}
+            images = history.describe_container_images(container_by_service)
+            created_at = max(container.created_at for container in container_by_service.values())
+            release = history.add(images, created_at, has_served=None)
         if state.problem:
             history.mark_unhealthy(release)
         else:
             history.mark_served(release)
-        if is_first_contact:
+        if was_history_empty:
             history.add_older_local_images(release, local_images)
         history.protect_images(release, self.keep_releases, local_images)
         return release
 
     def _run_preflight(self, reference: str, context: JobContext) -> JobResult:
+        """Plan the rollback without running it, and report the plan's notes or why it would be refused."""
+        notes = []
+        refusals = []
         try:
-            notes, refusals = self._plan(reference, context).list_notes(), []
+            notes = self._plan(reference, context).list_notes()
         except JobRejectedError as error:
-            notes, refusals = [], [context.mask(str(error))]
-        data = {"notes": [[level, context.mask(text)] for level, text in notes], "refusals": refusals}
+            refusals.append(context.mask(str(error)))
+        masked_notes = [[level, context.mask(text)] for level, text in notes]
+        data = {"notes": masked_notes, "refusals": refusals}
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
     def _roll_back(self, reference: str, context: JobContext) -> JobResult:
@@ -128,13 +137,16 @@ class ComposeTarget:
         try:
             with self.history_lock:
                 history = History(rollback.project)
+                # The resulting images count as the target release, even if services were added or removed since.
                 history.add_alias(rollback.expected_image_ids, rollback.release.reference)
                 history.save()
-            return rollback.execute(max(1, round(self.health_timeout_seconds)))
+            wait_seconds = max(1, round(self.health_timeout_seconds))
+            return rollback.execute(wait_seconds)
         finally:
             self.is_switching.clear()
 
     def _plan(self, reference: str, context: JobContext) -> Rollback:
+        """Record the running release, then return a checked rollback to `reference`. Raises JobRejectedError."""
         project = Project(self.settings, context)
         state = ProjectState.read(project)
         with self.history_lock:
@@ -146,7 +158,8 @@ class ComposeTarget:
         if release is None:
             raise JobRejectedError(f"The history of “{self.title}” does not have this release. Select another target.")
         rollback = Rollback(project, state, history, release)
-        if rollback.expected_image_ids == state.image_ids and current_reference != release.reference:
+        changes_no_image = rollback.expected_image_ids == state.image_ids
+        if changes_no_image and current_reference != release.reference:
             raise JobRejectedError(
                 f"{release.version} differs from the current release only in which services exist, and a rollback "
                 "does not change the Compose file."
@@ -154,17 +167,29 @@ class ComposeTarget:
         return rollback
 
 
+def _find_pending_reference(
+    history: History, state: ProjectState, current: Release, local_images: Mapping[str, str]
+) -> str:
+    """Return the reference of the release that `docker compose up` would start instead of `current`, or ""."""
+    configured_image_ids = _resolve_image_ids(history.project, state.config, local_images)
+    configured_release = history.find(configured_image_ids)
+    if configured_release and configured_release.reference != current.reference:
+        return configured_release.reference
+    return ""
+
+
 def _report_hold(project: Project, hold: Hold, history: History, local_images: Mapping[str, str]) -> dict[str, str]:
-    """Describe the hold. The release that it blocks is added to the history as a target for rolling forward."""
-    config = project.preview_config(hold.team_text, {})
+    """Describe the hold that pins images, and add the release that it blocks to the history, for rolling forward."""
+    config = project.preview_config(hold.team_text, variables={})  # as if there were no hold
     image_ids = _resolve_image_ids(project, config, local_images)
     blocked = history.find(image_ids)
-    if blocked is None and all(image_ids.values()):
-        images = history.describe_images(
-            {image_id: config.get_image(service) for service, image_id in image_ids.items()}
-        )
+    are_all_images_local = all(image_ids.values())
+    if blocked is None and are_all_images_local:
+        names_by_id = {image_id: config.get_image(service) for service, image_id in image_ids.items()}
+        images_by_id = history.describe_images(names_by_id)
+        images = {service: images_by_id[image_id] for service, image_id in image_ids.items()}
         created_at = datetime.now(UTC).isoformat()
-        blocked = history.add({service: images[image_id] for service, image_id in image_ids.items()}, created_at, False)
+        blocked = history.add(images, created_at, has_served=False)
     return {
         "since": hold.written_at,
         "reason": f"A hold in {hold.path} blocks new images for {', '.join(hold.services)}. {hold.describe_lifting()}",
@@ -180,17 +205,20 @@ def _resolve_image_ids(project: Project, config: ProjectConfig, local_images: Ma
 
 def _serialise_release(release: Release, local_images: Mapping[str, str]) -> dict[str, object]:
     main_image = get_main_image(release.images)
-    absent_images = [image for image in (main_image, *release.images.values()) if image.id not in local_images]
+    _, _, main_digest = main_image.digest.partition("@")
+    images = [main_image, *release.images.values()]  # the main image first
+    absent_images = [image for image in images if image.id not in local_images]
+    pullable_digests = [image.digest for image in absent_images if image.digest]
     return {
         "reference": release.reference,
         "version": release.version,
         "aliases": [release.version],  # a pipeline knows the version, but not the reference
         "created_at": release.created_at,
         "commit": main_image.commit,
-        "image_digest": main_image.digest.partition("@")[2] or main_image.id,
-        "available": all(image.digest for image in absent_images),
+        "image_digest": main_digest or main_image.id,
+        "available": all(image.digest for image in absent_images),  # every absent image can be pulled
         "needs_download": bool(absent_images),
-        "images_to_pull": list(dict.fromkeys(image.digest for image in absent_images if image.digest)),
+        "images_to_pull": list(dict.fromkeys(pullable_digests)),  # without duplicates
         "served": release.has_served,
         "never_healthy": release.never_healthy,
     }
@@ -203,9 +231,8 @@ def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:
     if type(keep_releases) is not int or not 0 <= keep_releases <= MAX_RELEASES:
         raise values.build_error("keep_releases", f"a whole number from 0 to {MAX_RELEASES}")
     timeout_seconds = values.get_seconds("timeout_seconds", DEFAULT_TIMEOUT_SECONDS)
-    health_seconds = values.get_seconds(
-        "health_timeout_seconds", min(DEFAULT_HEALTH_TIMEOUT_SECONDS, timeout_seconds / 2)
-    )
+    default_health_seconds = min(DEFAULT_HEALTH_TIMEOUT_SECONDS, timeout_seconds / 2)
+    health_seconds = values.get_seconds("health_timeout_seconds", default_health_seconds)
     if health_seconds >= timeout_seconds:
         raise values.build_error("health_timeout_seconds", "less than “timeout_seconds”")
     environment = values.get_environment()

@@ -48,7 +48,7 @@ class Configuration:
         def check_access(context: JobContext) -> JobResult:
             return access.build_result(access.list_target_problems(target, context))
 
-        return PreparedJob(check_access, True, access.CHECK_TIMEOUT_SECONDS)
+        return PreparedJob(check_access, read_only=True, timeout_seconds=access.CHECK_TIMEOUT_SECONDS)
 
     def list_secrets(self) -> list[str]:
         """Return the secrets of all targets."""
@@ -58,7 +58,9 @@ class Configuration:
         """Return what the portal may know about the targets, by kind and name."""
         inventory: dict[str, dict[str, object]] = {}
         for (kind, name), target in self.targets.items():
-            inventory.setdefault(kind.value, {})[name] = {**target.describe(), access.INVENTORY_FLAG: True}
+            descriptions = inventory.setdefault(kind.value, {})
+            # The flag tells the portal that this runner supports the access check.
+            descriptions[name] = {**target.describe(), access.INVENTORY_FLAG: True}
         return inventory
 
 
@@ -85,7 +87,8 @@ def load_configuration(path: Path) -> Configuration:
 def _read_document(path: Path) -> dict[str, object]:
     try:
         with path.open("rb") as file:
-            if os.fstat(file.fileno()).st_mode & (stat.S_IWGRP | stat.S_IWOTH):
+            mode = os.fstat(file.fileno()).st_mode
+            if mode & (stat.S_IWGRP | stat.S_IWOTH):
                 raise ConfigurationError(f"{path} is writable by its group or by others. Run: chmod go-w {path}")
             return tomllib.loads(file.read().decode("utf-8-sig"))
     except OSError as error:

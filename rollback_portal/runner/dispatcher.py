@@ -27,7 +27,10 @@ class JobDispatcher:
     """Tracks the open jobs: those received whose results are not yet acknowledged."""
 
     def __init__(self, executor: JobExecutor, client: PortalClient, journal: Journal, signing_key: bytes) -> None:
-        self._executor, self._client, self._journal, self._signing_key = executor, client, journal, signing_key
+        self._executor = executor
+        self._client = client
+        self._journal = journal
+        self._signing_key = signing_key
         self._changed = threading.Condition()
         self._open_ids: set[str] = set()
         self._running_ids: set[str] = set()
@@ -67,8 +70,9 @@ class JobDispatcher:
         if envelope.id in self._expiry_by_seen_id or envelope.id in self._journal:
             logger.warning("Job %s: ignored, because it was delivered before.", envelope.id)
             return False
-        if len(self.list_open_ids()) >= (MAX_OPEN_READS if envelope.job.read_only else MAX_OPEN_JOBS):
-            return False
+        max_open_jobs = MAX_OPEN_READS if envelope.job.read_only else MAX_OPEN_JOBS
+        if len(self.list_open_ids()) >= max_open_jobs:
+            return False  # the job stays queued in the portal
         self._remember(envelope)
         with self._changed:
             self._running_ids.add(envelope.id)
@@ -76,6 +80,7 @@ class JobDispatcher:
         return True
 
     def _verify(self, message: Any) -> JobEnvelope | None:
+        """Return the message's envelope if it is correctly signed and well formed. Otherwise log and return None."""
         try:
             envelope = protocol.verify(message, self._signing_key)
             if _JOB_ID_RE.fullmatch(envelope.id) and isinstance(envelope.expires_at, int | float):
@@ -85,16 +90,19 @@ class JobDispatcher:
             return None
         except (ValueError, TypeError, KeyError, AttributeError) as error:
             logger.debug("Could not parse a job: %s", type(error).__name__)
+        # Either parsing failed, or the ID or the expiry time is malformed.
         logger.error("Ignored a job that this version cannot read. Upgrade the runner to the portal's version.")
         return None
 
     def _remember(self, envelope: JobEnvelope) -> None:
-        """Add the job to the seen IDs, and forget those that the expiry check now rejects."""
+        """Record the job's ID to detect a redelivery, and forget the jobs that would now be rejected as expired."""
         cutoff = time.time() - 2 * MAX_CLOCK_SKEW_SECONDS
         self._expiry_by_seen_id = {key: expiry for key, expiry in self._expiry_by_seen_id.items() if expiry > cutoff}
         self._expiry_by_seen_id[envelope.id] = max(envelope.expires_at, time.time())
 
     def _open(self, job_id: str, handle: Callable[[], None]) -> None:
+        """Run `handle` in a new thread, and count the job as open until it returns."""
+
         def handle_and_close() -> None:
             try:
                 handle()
@@ -109,9 +117,12 @@ class JobDispatcher:
         threading.Thread(target=handle_and_close, name=f"job-{job_id}", daemon=True).start()
 
     def _handle(self, envelope: JobEnvelope) -> None:
+        """Run a job and deliver its result. A job that changes something is also recorded in the journal."""
         job = envelope.job
-        label = f"{job.operation!r} on {f'{job.kind}.{job.target}'!r}"
-        logger.log(logging.DEBUG if job.read_only else logging.INFO, "Job %s: received %s.", envelope.id, label)
+        target = f"{job.kind}.{job.target}"
+        label = f"{job.operation!r} on {target!r}"
+        log_level = logging.DEBUG if job.read_only else logging.INFO
+        logger.log(log_level, "Job %s: received %s.", envelope.id, label)
         result = self._executor.run(envelope)
         if not job.read_only:
             self._write_journal(envelope.id, JournalState.FINISHED, result)
@@ -139,7 +150,13 @@ class JobDispatcher:
 
 def _log_result(envelope: JobEnvelope, label: str, result: JobResult) -> None:
     is_success = result.status is JobStatus.FINISHED and not result.exit_code
-    success_level = logging.DEBUG if envelope.job.read_only else logging.INFO
-    ending = result.status if result.exit_code is None else f"{result.status} with exit code {result.exit_code}"
-    summary = " ".join(f"{label} ended as {ending}. {result.message}".split())
-    logger.log(success_level if is_success else logging.WARNING, "Job %s: %s", envelope.id, summary)
+    if not is_success:
+        level = logging.WARNING
+    elif envelope.job.read_only:
+        level = logging.DEBUG
+    else:
+        level = logging.INFO
+    outcome = result.status if result.exit_code is None else f"{result.status} with exit code {result.exit_code}"
+    summary = f"{label} ended as {outcome}. {result.message}"
+    single_line = " ".join(summary.split())
+    logger.log(level, "Job %s: %s", envelope.id, single_line)
