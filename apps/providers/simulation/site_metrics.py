@@ -5,6 +5,7 @@ alias at a time. History is derived from the same state, so a window that starts
 errors. The site's control actions (`rise`, `fall`, `silence`, `speak`) override the model.
 """
 
+import math
 import zlib
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -17,7 +18,8 @@ from .vercel_records import Alias
 from .world import State, World
 
 MINUTE, HOUR = 60, 3600
-BASE_REQUESTS_PER_MINUTE = 240  # plus up to 40, varying by the hour
+BASE_REQUESTS_PER_MINUTE = 240
+MAX_EXTRA_REQUESTS_PER_MINUTE = 40  # varies by the hour
 HEALTHY_ERROR_PERCENT = 0.4
 BROKEN_ERROR_PERCENT = 12.0  # when a broken release serves every alias
 HEALTHY_P95_MS, BROKEN_P95_MS = 180.0, 470.0
@@ -37,7 +39,7 @@ class MinuteStats:
     @property
     def unique_users(self) -> int:
         """The number of distinct users."""
-        return -(-self.requests // REQUESTS_PER_USER)  # ceiling division
+        return math.ceil(self.requests / REQUESTS_PER_USER)
 
     @property
     def failed_sessions(self) -> int:
@@ -53,25 +55,30 @@ def iter_minutes(
     Times are in epoch seconds. `include_partial` adds the elapsed part of the current minute.
     """
     now = world.now()
-    first_minute = int(-(-since // MINUTE) * MINUTE)  # round up to a whole minute
-    for start in range(first_minute, int(min(until, now)) + 1, MINUTE):
+    first_minute = math.ceil(since / MINUTE) * MINUTE
+    last_second = int(min(until, now))
+    for start in range(first_minute, last_second + 1, MINUTE):
+        if start >= until:
+            return
         elapsed_fraction = min(1.0, (now - start) / MINUTE)
-        if (
-            start < until
-            and (include_partial or elapsed_fraction == 1.0)
-            and not _find_active_override(world, "silences", slug, start)
-        ):
+        if elapsed_fraction < 1.0 and not include_partial:
+            continue
+        if not _find_active_override(world, "silences", slug, start):
             yield _compute_minute(world, slug, start, elapsed_fraction)
 
 
 def _compute_minute(world: World, slug: str, start: int, elapsed_fraction: float) -> MinuteStats:
+    """Interpolate between healthy and broken metrics by the share of broken aliases, unless a spike is forced."""
     broken_fraction = get_broken_fraction(world, _get_organisation(slug), start)
-    override = _find_active_override(world, "rises", slug, start)
+    forced_spike = _find_active_override(world, "rises", slug, start)
     error_percent = HEALTHY_ERROR_PERCENT + (BROKEN_ERROR_PERCENT - HEALTHY_ERROR_PERCENT) * broken_fraction
     p95 = HEALTHY_P95_MS + (BROKEN_P95_MS - HEALTHY_P95_MS) * broken_fraction
-    if override:
-        error_percent, p95 = override["percent"], override["p95_ms"] or p95
-    requests = int((BASE_REQUESTS_PER_MINUTE + _deterministic_noise(slug, start, "requests") * 40) * elapsed_fraction)
+    if forced_spike:
+        error_percent = forced_spike["percent"]
+        p95 = forced_spike["p95_ms"] or p95
+
+    extra_requests = _deterministic_noise(slug, start, "requests") * MAX_EXTRA_REQUESTS_PER_MINUTE
+    requests = int((BASE_REQUESTS_PER_MINUTE + extra_requests) * elapsed_fraction)
     failures = round(requests * error_percent / 100)
     p95_jitter = 0.97 + 0.06 * _deterministic_noise(slug, start, "p95")  # ±3%
     return MinuteStats(start, requests, failures, round(p95 * p95_jitter, 1))
@@ -79,16 +86,23 @@ def _compute_minute(world: World, slug: str, start: int, elapsed_fraction: float
 
 def build_error_rate_alert(world: World, slug: str) -> dict[str, Any]:
     """Return the site's alert in Alertmanager's format. It fires while the latest error rate is too high."""
-    now = world.now() // MINUTE * MINUTE
+    now = world.now() // MINUTE * MINUTE  # the start of the current minute
     failing_minutes = [
         minute.start
         for minute in iter_minutes(world, slug, now - HOUR, now)
         if minute.failures > minute.requests * ALERT_ERROR_RATE
     ]
-    firing = bool(failing_minutes) and failing_minutes[-1] >= now - MINUTE
-    started_at = _find_streak_start(failing_minutes) if failing_minutes else now - HOUR
-    ended_at = failing_minutes[-1] + MINUTE if failing_minutes else now - HOUR
+    firing = False
+    started_at = now - HOUR
+    ended_at = now - HOUR
+    if failing_minutes:
+        started_at = _find_streak_start(failing_minutes)
+        ended_at = failing_minutes[-1] + MINUTE
+        firing = ended_at >= now
+
     labels = {"alertname": "HighErrorRate", "service": _get_organisation(slug).project_name, "severity": "critical"}
+    slug_hash = zlib.crc32(slug.encode())
+    service_hash = zlib.crc32(labels["service"].encode())
     return {
         "status": "firing" if firing else "resolved",
         "labels": labels,
@@ -96,7 +110,7 @@ def build_error_rate_alert(world: World, slug: str) -> dict[str, Any]:
         "startsAt": format_iso_seconds(started_at),
         "endsAt": "0001-01-01T00:00:00Z" if firing else format_iso_seconds(ended_at),
         "generatorURL": "http://prometheus.example:9090/graph",
-        "fingerprint": f"{zlib.crc32(slug.encode()):08x}{zlib.crc32(labels['service'].encode()):08x}",
+        "fingerprint": f"{slug_hash:08x}{service_hash:08x}",
     }
 
 
@@ -115,13 +129,22 @@ def get_broken_fraction(world: World, organisation: Organisation, timestamp: flo
     traffic.finish_builds(state, world.now_ms())
     traffic.apply_due_moves(project, world.now_ms())
     aliases = list(project["aliases"].values())
-    return sum(_serves_broken_release(state, alias, timestamp * 1000) for alias in aliases) / max(len(aliases), 1)
+    if not aliases:
+        return 0.0
+    broken_aliases = [alias for alias in aliases if _serves_broken_release(state, alias, timestamp * 1000)]
+    return len(broken_aliases) / len(aliases)
 
 
 def _serves_broken_release(state: State, alias: Alias, at_ms: float) -> bool:
-    has_propagated = at_ms >= alias["moved_at"] + state["simulation"]["edge_delay_seconds"] * 1000
-    deployment = state["deployments"].get(alias["deployment"] if has_propagated else alias["before"])
-    return bool(deployment and deployment["broken"] and at_ms >= (deployment["promoted_at"] or 0))
+    """Return True if the alias served a broken release at `at_ms`. A move reaches visitors after the edge delay."""
+    edge_delay_ms = state["simulation"]["edge_delay_seconds"] * 1000
+    has_propagated = at_ms >= alias["moved_at"] + edge_delay_ms
+    deployment_id = alias["deployment"] if has_propagated else alias["before"]
+    deployment = state["deployments"].get(deployment_id)
+    if not deployment or not deployment["broken"]:
+        return False
+    promoted_ms: int = deployment["promoted_at"] or 0
+    return at_ms >= promoted_ms
 
 
 def _get_organisation(slug: str) -> Organisation:
@@ -131,14 +154,11 @@ def _get_organisation(slug: str) -> Organisation:
 def _find_active_override(world: World, kind: str, slug: str, timestamp: float) -> dict[str, Any] | None:
     """Return the latest override of this kind that is active at `timestamp`, or None."""
     overrides: list[dict[str, Any]] = world.state("site").get(kind, {}).get(slug, [])
-    return next(
-        (
-            override
-            for override in reversed(overrides)
-            if override["from"] <= timestamp and timestamp < (override["until"] or timestamp + 1)
-        ),
-        None,
-    )
+    for override in reversed(overrides):
+        ends_at = override["until"] or math.inf
+        if override["from"] <= timestamp < ends_at:
+            return override
+    return None
 
 
 def _deterministic_noise(slug: str, start: int, metric: str) -> float:
@@ -149,19 +169,19 @@ def _deterministic_noise(slug: str, start: int, metric: str) -> float:
 def start_override(world: World, kind: str, params: dict[str, Any], **fields: object) -> dict[str, object]:
     """Start an open-ended override at the minute that began `since_minutes` ago (default: now)."""
     slug = _get_organisation(str(params["organisation"])).slug
-    since = world.now() - 60 * float(params.get("since_minutes", 0))
-    override = {"from": since - since % MINUTE, "until": None, **fields}
-    world.state("site").setdefault(kind, {}).setdefault(slug, []).append(override)
+    since = world.now() - MINUTE * float(params.get("since_minutes", 0))
+    minute_start = since - since % MINUTE
+    override = {"from": minute_start, "until": None, **fields}
+    overrides_by_slug = world.state("site").setdefault(kind, {})
+    overrides_by_slug.setdefault(slug, []).append(override)
     return override
 
 
 def end_overrides(world: World, kind: str, params: dict[str, object]) -> dict[str, object]:
     """End all active overrides of this kind at the start of the current minute."""
-    active_overrides = [
-        override
-        for override in world.state("site").get(kind, {}).get(params["organisation"], [])
-        if override["until"] is None
-    ]
+    overrides_by_slug = world.state("site").get(kind, {})
+    overrides = overrides_by_slug.get(params["organisation"], [])
+    active_overrides = [override for override in overrides if override["until"] is None]
     for override in active_overrides:
         override["until"] = world.now() - world.now() % MINUTE
     return {"ended": len(active_overrides)}

@@ -27,27 +27,35 @@ def apply_due_moves(project: Project, now_ms: int) -> None:
     if not job:
         return
     for move in job["moves"]:
-        if move["status"] == "pending" and move["at"] is not None and move["at"] <= now_ms:
-            if move["fails"]:
-                move["status"] = "failed"
-                continue
-            assign_alias(project, move["alias"], job["toDeploymentId"], move["at"])
+        if move["status"] != "pending":
+            continue
+        due_ms = move["at"]  # None if the move never happens
+        if due_ms is None or due_ms > now_ms:
+            continue
+        if move["fails"]:
+            move["status"] = "failed"
+        else:
+            assign_alias(project, move["alias"], job["toDeploymentId"], due_ms)
             move["status"] = "completed"
 
 
 def finish_builds(state: State, now_ms: int) -> None:
     """Mark finished builds as READY. Production builds go live unless the project is pinned."""
     for deployment in state["deployments"].values():
+        if deployment["state"] not in ("QUEUED", "BUILDING"):
+            continue
         ready_at = deployment.get("ready_at")
-        if deployment["state"] in ("QUEUED", "BUILDING") and ready_at is not None and ready_at <= now_ms:
-            deployment.update({"state": "READY", "ready": ready_at})
-            if deployment["target"] == "production":
-                go_live(state["projects"][deployment["project"]], deployment, ready_at)
+        if ready_at is None or ready_at > now_ms:
+            continue
+        deployment.update({"state": "READY", "ready": ready_at})
+        if deployment["target"] == "production":
+            go_live(state["projects"][deployment["project"]], deployment, ready_at)
 
 
 def go_live(project: Project, deployment: Deployment, at_ms: int) -> None:
-    """Point the production aliases at a new deployment. On a pinned project it stays STAGED."""
-    if project["pinned"] or not project["autoAssignCustomDomains"] or deployment.get("stays_staged"):
+    """Point the production aliases at a new deployment, unless the project or the build keeps it STAGED."""
+    auto_promotes = project["autoAssignCustomDomains"] and not project["pinned"]
+    if not auto_promotes or deployment.get("stays_staged"):
         deployment["substate"] = "STAGED"
         return
     deployment.update({"substate": "PROMOTED", "promoted_at": at_ms})
@@ -70,11 +78,11 @@ def start_job(
     moves: list[AliasMove] = []
     for number, alias in enumerate(aliases, start=1):
         is_last = number == len(aliases)
-        due_ms = now_ms + int(seconds * 1000 * number / len(aliases))
-        fails = alias in failing_aliases
-        moves.append(
-            {"alias": alias, "at": None if is_last and not completes else due_ms, "fails": fails, "status": "pending"}
-        )
+        due_ms: int | None = now_ms + int(seconds * 1000 * number / len(aliases))  # evenly spaced
+        if is_last and not completes:
+            due_ms = None  # never due
+        moves.append({"alias": alias, "at": due_ms, "fails": alias in failing_aliases, "status": "pending"})
+
     job: AliasJob = {
         "type": kind,
         "fromDeploymentId": get_current_deployment_id(project),
@@ -126,9 +134,8 @@ def assign_alias(project: Project, alias: str, deployment_id: str, at_ms: int) -
 
 def get_current_deployment_id(project: Project) -> str | None:
     """Return the id of the deployment behind the project's first production alias."""
-    for record in project["aliases"].values():
-        return record["deployment"]
-    return None
+    aliases = list(project["aliases"].values())
+    return aliases[0]["deployment"] if aliases else None
 
 
 def get_converged_deployment_id(project: Project) -> str | None:
@@ -143,8 +150,12 @@ def find_redirect(project: Project, path: str) -> Redirect | None:
     if live_version is None:
         return None
     for rule in live_version["rules"]:
+        if not rule["enabled"]:
+            continue
         route = rule["route"]
-        if rule["enabled"] and 300 <= (route.get("status") or 0) < 400 and re.search(route["src"], path):
+        status = route.get("status") or 0
+        is_redirect = 300 <= status < 400
+        if is_redirect and re.search(route["src"], path):
             return Redirect(int(route["status"]), str(route["dest"]))
     return None
 
@@ -160,8 +171,11 @@ def get_served_deployment(world: World, project_id: str, alias_index: int) -> De
     finish_builds(state, now_ms)
     apply_due_moves(project, now_ms)
     aliases = list(project["aliases"].values())
-    alias = aliases[min(alias_index, len(aliases) - 1)]
-    has_propagated = alias["moved_at"] + state["simulation"]["edge_delay_seconds"] * 1000 <= now_ms
-    # An alias that never moved can seem unpropagated if the clock went back.
-    deployment_id = alias["deployment"] if has_propagated or not alias["before"] else alias["before"]
+    alias = aliases[min(alias_index, len(aliases) - 1)]  # a project with fewer aliases uses its last one
+
+    edge_delay_ms = state["simulation"]["edge_delay_seconds"] * 1000
+    is_propagating = now_ms < alias["moved_at"] + edge_delay_ms
+    previous_id = alias["before"]
+    # An alias that never moved has no previous deployment, but can seem to be propagating if the clock went back.
+    deployment_id = previous_id if is_propagating and previous_id else alias["deployment"]
     return state["deployments"][deployment_id]

@@ -19,6 +19,9 @@ from .messages import Request, Response
 HANDSHAKE_GUID = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 OPCODE_TEXT, OPCODE_CLOSE, OPCODE_PING, OPCODE_PONG = 1, 8, 9, 10
 MAX_HANDSHAKE_BYTES = 16_384
+FINAL_FRAME_BIT = 0x80
+LENGTH_MARKER_16_BIT = 126
+LENGTH_MARKER_64_BIT = 127
 
 
 class WebSocketConnection(asyncio.Protocol):
@@ -50,10 +53,13 @@ class WebSocketConnection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         """Complete the handshake, then process frames."""
         self._buffer += data
-        if not self._is_open and not self._handshake():
-            return
+        if not self._is_open:
+            is_accepted = self._handshake()
+            if not is_accepted:
+                return
         while (frame := self._read_frame()) is not None:
-            self._handle_frame(*frame)
+            opcode, payload = frame
+            self._handle_frame(opcode, payload)
 
     def shutdown(self) -> None:
         """Close with 1001 (going away) when the server shuts down."""
@@ -84,38 +90,46 @@ class WebSocketConnection(asyncio.Protocol):
     def _handshake(self) -> bool:
         """Process the HTTP upgrade request. Return True once the connection is open."""
         request_head, separator, remainder = self._buffer.partition(b"\r\n\r\n")
-        if not separator:
+        if not separator:  # the headers are not complete yet
             if len(request_head) > MAX_HANDSHAKE_BYTES:
                 self._transport.close()
             return False
         self._buffer = remainder
+
         request = self._parse_request(request_head.decode("latin-1"))
         simulator = self.app.world.simulators.get(self.slug)
-        welcome = (
-            simulator.accept_websocket(self.app.world, request) if simulator and simulator.accept_websocket else None
-        )
+        welcome = None
+        if simulator and simulator.accept_websocket:
+            welcome = simulator.accept_websocket(self.app.world, request)
         if welcome is None:
             self._transport.write(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
             self._transport.close()
             return False
+
         key = request.headers.get("sec-websocket-key", "").encode()
-        accept = base64.b64encode(hashlib.sha1(key + HANDSHAKE_GUID, usedforsecurity=False).digest()).decode()
+        digest = hashlib.sha1(key + HANDSHAKE_GUID, usedforsecurity=False).digest()
+        accept = base64.b64encode(digest).decode()
         response_head = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
         self._transport.write(f"{response_head}Sec-WebSocket-Accept: {accept}\r\n\r\n".encode())
-        self._is_open, self.name = True, welcome["name"]
+        self._is_open = True
+        self.name = welcome["name"]
         self.app.world.websockets.append(self)
         if welcome["hello"]:
             self.send(json.dumps(welcome["hello"]))
         return True
 
     def _parse_request(self, head: str) -> Request:
+        """Parse the upgrade request, and set `slug` from the dedicated port or else the first path segment."""
         request_line, *header_lines = head.split("\r\n")
-        target = request_line.split(" ")[1]
-        headers = {
-            name.strip().lower(): value.strip() for name, _, value in (line.partition(":") for line in header_lines)
-        }
+        _method, target, *_ = request_line.split(" ")
+        headers = {}
+        for line in header_lines:
+            name, _, value = line.partition(":")
+            headers[name.strip().lower()] = value.strip()
+
         path, _, query = target.partition("?")
-        self.slug = self.app.ports.get(self._transport.get_extra_info("sockname")[1], "")
+        _host, port, *_ = self._transport.get_extra_info("sockname")
+        self.slug = self.app.ports.get(port, "")
         if not self.slug:
             self.slug, _, remainder = path.lstrip("/").partition("/")
             path = f"/{remainder}"
@@ -130,18 +144,21 @@ class WebSocketConnection(asyncio.Protocol):
         is_masked = self._buffer[1] & 0x80
         length = self._buffer[1] & 0x7F
         mask_start = 2
-        if length > 125:
-            mask_start += 2 if length == 126 else 8
+        if length in (LENGTH_MARKER_16_BIT, LENGTH_MARKER_64_BIT):
+            extended_length_size = 2 if length == LENGTH_MARKER_16_BIT else 8
+            mask_start += extended_length_size
             length = int.from_bytes(self._buffer[2:mask_start], "big")
-        payload_start = mask_start + 4 if is_masked else mask_start
+        mask_size = 4 if is_masked else 0
+        payload_start = mask_start + mask_size
         end = payload_start + length
         if len(self._buffer) < end:
             return None
+
         mask = self._buffer[mask_start:payload_start]
         payload = self._buffer[payload_start:end]
         self._buffer = self._buffer[end:]
         if is_masked:
-            payload = bytes(byte ^ mask[index % 4] for index, byte in enumerate(payload))
+            payload = bytes(byte ^ mask[index % mask_size] for index, byte in enumerate(payload))
         return opcode, payload
 
     def _handle_frame(self, opcode: int, payload: bytes) -> None:
@@ -149,20 +166,22 @@ class WebSocketConnection(asyncio.Protocol):
             self._write_frame(OPCODE_PONG, payload)
         elif opcode == OPCODE_CLOSE:
             self.close()
-        elif opcode == OPCODE_TEXT and (on_message := self.app.world.simulators[self.slug].on_websocket_message):
-            on_message(self.app.world, self, json.loads(payload))
         elif opcode == OPCODE_TEXT:
-            self.app.world.websocket_messages.append(
-                {"slug": self.slug, "name": self.name, "said": json.loads(payload)}
-            )
+            world = self.app.world
+            message = json.loads(payload)
+            on_message = world.simulators[self.slug].on_websocket_message
+            if on_message:
+                on_message(world, self, message)
+            else:
+                world.websocket_messages.append({"slug": self.slug, "name": self.name, "said": message})
 
     def _write_frame(self, opcode: int, payload: bytes) -> None:
         """Write one final, unmasked frame, using the shortest length encoding."""
         length = len(payload)
-        if length < 126:
+        if length < LENGTH_MARKER_16_BIT:
             length_bytes = bytes([length])
+        elif length < 2**16:
+            length_bytes = struct.pack("!BH", LENGTH_MARKER_16_BIT, length)
         else:
-            length_bytes = (
-                b"\x7e" + struct.pack("!H", length) if length < 65_536 else b"\x7f" + struct.pack("!Q", length)
-            )
-        self._transport.write(bytes([0x80 | opcode]) + length_bytes + payload)
+            length_bytes = struct.pack("!BQ", LENGTH_MARKER_64_BIT, length)
+        self._transport.write(bytes([FINAL_FRAME_BIT | opcode]) + length_bytes + payload)

@@ -44,8 +44,10 @@ async def hang(receive: Receive, seconds: float) -> None:
     """Send nothing until the client disconnects or `seconds` have passed."""
     try:
         async with asyncio.timeout(seconds):
-            while (await receive())["type"] != "http.disconnect":
-                pass
+            while True:
+                message = await receive()
+                if message["type"] == "http.disconnect":
+                    return
     except TimeoutError:
         return
 
@@ -55,6 +57,7 @@ def reset_connection(send: Send) -> None:
     transport = _get_transport(send)
     sock = transport.get_extra_info("socket")
     if sock is not None:
+        # With lingering enabled and a timeout of zero, closing the socket sends RST instead of FIN.
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     transport.abort()
 
@@ -63,13 +66,8 @@ async def send_corrupted(send: Send, response: Response, fault: Fault) -> None:
     """Send the response, corrupted as the fault specifies."""
     if fault.kind == "truncate":
         await _send_headers(send, response.status, response.headers, len(response.body))
-        await send(
-            {
-                "type": "http.response.body",
-                "body": response.body[: len(response.body) // 2],
-                "more_body": True,
-            }
-        )
+        first_half = response.body[: len(response.body) // 2]
+        await send({"type": "http.response.body", "body": first_half, "more_body": True})
         _get_transport(send).close()
     elif fault.kind == "drip":
         await _send_slowly(send, response, fault.seconds)
@@ -80,11 +78,10 @@ async def send_corrupted(send: Send, response: Response, fault: Fault) -> None:
 
 
 def _corrupt_response(response: Response, fault: Fault) -> Response:
-    html_headers = {"content-type": "text/html; charset=utf-8"}
+    """Return the invalid response for the fault's kind. The last case, `wrong_id`, changes the IDs in the body."""
     if fault.kind == "html":
-        return Response(
-            200, b"<!doctype html><title>Welcome</title><h1>Please sign in to the network</h1>", html_headers
-        )
+        page = b"<!doctype html><title>Welcome</title><h1>Please sign in to the network</h1>"
+        return Response(200, page, {"content-type": "text/html; charset=utf-8"})
     if fault.kind == "not_json":
         return Response(response.status, b'{"ok": tru', response.headers)
     if fault.kind == "error_body":
@@ -99,7 +96,7 @@ def _corrupt_response(response: Response, fault: Fault) -> Response:
 
 def _build_gzip_bomb() -> bytes:
     """Compress 100 MB of zeros to about 100 kB, in chunks so that only the reader needs the memory."""
-    compressor = zlib.compressobj(wbits=31)
+    compressor = zlib.compressobj(wbits=31)  # 31 selects the gzip format
     chunks = [compressor.compress(b"0" * MEBIBYTE) for _ in range(OVERSIZED_BODY_BYTES // MEBIBYTE)]
     return b"".join([*chunks, compressor.flush()])
 

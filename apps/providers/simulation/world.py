@@ -72,7 +72,8 @@ class LazyStates(dict[str, State]):
         self._world = world
 
     def __missing__(self, slug: str) -> State:
-        initial_state = self[slug] = self._world.simulators[slug].build_initial_state(self._world.started_at)
+        initial_state = self._world.simulators[slug].build_initial_state(self._world.started_at)
+        self[slug] = initial_state
         self._world.storage.save_states({slug: initial_state})
         return initial_state
 
@@ -89,8 +90,11 @@ class World:
         self._load()
 
     def _load(self) -> None:
-        started_at = self.storage.meta("started_at") or self.storage.meta("started_at", repr(time.time()))
-        self.started_at = float(started_at or 0)
+        started_at = self.storage.meta("started_at")
+        if not started_at:  # this is the first start, so store its time
+            started_at = repr(time.time())
+            self.storage.meta("started_at", value=started_at)
+        self.started_at = float(started_at)
         self._clock_offset = float(self.storage.meta("ahead_seconds") or 0)
         self._states = LazyStates(self)
 

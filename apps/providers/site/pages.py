@@ -38,14 +38,16 @@ def render_share(current_visit: Visit, link: str, opens: bool) -> str:
 
 
 def _render_share_links(world: World, current_visit: Visit) -> str:
-    share_visit = resolve_visit(world, current_visit.organisation.slug, 1)
-    if len(current_visit.organisation.domains) < 3 or share_visit is None:
+    """Render sample share links and whether each opens, for a site with portal, share and API domains."""
+    share_visit = resolve_visit(world, current_visit.organisation.slug, alias_index=1)
+    has_share_domain = len(current_visit.organisation.domains) >= 3
+    if not has_share_domain or share_visit is None:
         return ""
     links = [f"{number:05d}" for number in range(SAMPLE_LINK_COUNT)]
     working_links = [link for link in links if can_open_link(world, share_visit, link)]
-    list_html = "".join(
-        f'<li><a href="share/{link}">Share link {link}</a> {"opens" if link in working_links else "<b>fails</b>"}</li>'
-        for link in links
-    )
+    list_html = ""
+    for link in links:
+        status_html = "opens" if link in working_links else "<b>fails</b>"
+        list_html += f'<li><a href="share/{link}">Share link {link}</a> {status_html}</li>'
     summary = f"{len(working_links)} of {SAMPLE_LINK_COUNT} share links open"
     return f'<h2 data-open-links="{len(working_links)}">{summary}</h2><ul>{list_html}</ul>'

@@ -32,6 +32,7 @@ ROUTES = Routes()
 SiteHandler = Callable[..., Response]  # (world, request, visit, **path_params)
 SMOKE_PATHS = ("/projects/demo", "/milestones/demo", "/assets/demo/playback", "/share/demo", "/notifications/test")
 ERROR_SAMPLE_SIZE = 100  # links checked by `/share/errors`; gives an exact rate
+SHARE_LINK_COUNT = 1284
 
 
 def build_initial_state(epoch: float) -> State:
@@ -41,6 +42,7 @@ def build_initial_state(epoch: float) -> State:
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     smoke_paths = SMOKE_PATHS if organisation is MOTION_MAVERICKS else ("/",)
+    domain_paths = ("/", "/share/demo", "/api/health")  # stand for the portal, share and API domains
     return {
         "settings": {},
         "credentials": {},
@@ -49,7 +51,7 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
             "serving": {"path": "/api/health", "header": "x-deployment-id", "json": "deployment"},
             "health": "/api/health",
             "smoke": list(smoke_paths),
-            "addresses": dict(zip(organisation.domains, ("/", "/share/demo", "/api/health"), strict=False)),
+            "addresses": dict(zip(organisation.domains, domain_paths, strict=False)),
         },
     }
 
@@ -76,8 +78,10 @@ def site_route(*paths: str, alias_index: int) -> Callable[[SiteHandler], SiteHan
             response.headers.update({"x-deployment-id": current_visit.deployment, "x-version": current_visit.version})
             return response
 
+        site_paths = ["/{organisation}" + path for path in paths]
         for method in ("GET", "POST", "PUT"):
-            ROUTES.add(method, *(f"/{{organisation}}{path}" for path in paths), mutates=False)(serve)
+            add_route = ROUTES.add(method, *site_paths, mutates=False)
+            add_route(serve)
         return handler
 
     return register
@@ -86,11 +90,14 @@ def site_route(*paths: str, alias_index: int) -> Callable[[SiteHandler], SiteHan
 def get_redirect_response(world: World, request: Request, current_visit: Visit) -> Response | None:
     """Return the redirect from a matching routing rule of the hosting project, or None."""
     site_path = request.path.removeprefix(f"/{current_visit.organisation.slug}") or "/"
-    redirect = traffic.find_redirect(world.state("vercel")["projects"][current_visit.organisation.project], site_path)
+    project = world.state("vercel")["projects"][current_visit.organisation.project]
+    redirect = traffic.find_redirect(project, site_path)
     if redirect is None:
         return None
-    site_prefix = request.original_path.removesuffix(site_path).rstrip("/")
-    location = site_prefix + redirect.destination if redirect.destination.startswith("/") else redirect.destination
+    location = redirect.destination
+    if location.startswith("/"):  # relative to the site, which is served under a path prefix
+        site_prefix = request.original_path.removesuffix(site_path).rstrip("/")
+        location = site_prefix + location
     return html_response("", redirect.status, location=location)
 
 
@@ -137,7 +144,8 @@ def send_test_notification(world: World, request: Request, site_visit: Visit) ->
 @site_route("/share/errors", alias_index=1)
 def get_share_error_rate(world: World, request: Request, site_visit: Visit) -> Response:
     """Return the error rate over a fixed sample of share links."""
-    failure_count = sum(not can_open_link(world, site_visit, f"{number:05d}") for number in range(ERROR_SAMPLE_SIZE))
+    links = [f"{number:05d}" for number in range(ERROR_SAMPLE_SIZE)]
+    failure_count = len([link for link in links if not can_open_link(world, site_visit, link)])
     return json_response(
         200,
         {
@@ -154,7 +162,8 @@ def probe_next_share_link(world: World, request: Request, site_visit: Visit) -> 
     """Open the next link in rotation, so that a periodic probe samples the overall error rate."""
     state = world.state("site")
     state["probes"] += 1
-    return _build_share_response(world, request, site_visit, f"{state['probes'] % 1284:05d}")
+    link_number = state["probes"] % SHARE_LINK_COUNT
+    return _build_share_response(world, request, site_visit, f"{link_number:05d}")
 
 
 @site_route("/share/{link}", alias_index=1)
@@ -179,7 +188,8 @@ def _build_share_response(world: World, request: Request, current_visit: Visit, 
 
 def add_site(world: World, params: dict[str, object]) -> dict[str, object]:
     """Control action: add a site for an organisation that was added to the hosting simulator."""
-    world.state("site").setdefault("joined", {})[params["organisation"]] = params
+    added_organisations = world.state("site").setdefault("joined", {})
+    added_organisations[params["organisation"]] = params
     serving = {"path": "/health", "header": "x-deployment-id"}
     return {"objects": {"path": f"/{params['organisation']}", "serving": serving}}
 

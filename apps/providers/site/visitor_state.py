@@ -53,10 +53,12 @@ def can_open_link(world: World, current_visit: Visit, link: str) -> bool:
     """Return True if a share link works. The result is deterministic for a given link and state."""
     bucket = _get_link_bucket(link)
     if current_visit.broken:
-        return bucket >= (
-            FAILING_PERCENT_FLAGS_ON if _has_release_flags_on(world, current_visit) else FAILING_PERCENT_FLAGS_OFF
-        )
-    cached_page = world.state("upstash")["databases"][current_visit.organisation.slug].get(f"share:{link}")
+        has_flags_on = _has_release_flags_on(world, current_visit)
+        failing_percent = FAILING_PERCENT_FLAGS_ON if has_flags_on else FAILING_PERCENT_FLAGS_OFF
+        return bucket >= failing_percent
+    # A good release cannot verify pages that the broken release signed with its new key and cached.
+    cache = world.state("upstash")["databases"][current_visit.organisation.slug]
+    cached_page = cache.get(f"share:{link}")
     return bool(cached_page != "signed-with-key-2")
 
 
@@ -64,8 +66,10 @@ def _get_link_bucket(link: str) -> int:
     """Map a link to a bucket from 0 to 99, spreading consecutive numbers evenly."""
     if link == "demo":
         return DEMO_LINK_BUCKET
-    digits = link.rpartition("-")[2]
-    return (int(digits) * 37 if digits.isdecimal() else zlib.crc32(link.encode())) % 100
+    _, _, suffix = link.rpartition("-")
+    if suffix.isdecimal():
+        return int(suffix) * 37 % 100  # 37 is coprime with 100, so 100 consecutive links fill every bucket
+    return zlib.crc32(link.encode()) % 100
 
 
 def _has_release_flags_on(world: World, current_visit: Visit) -> bool:

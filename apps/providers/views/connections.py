@@ -50,18 +50,12 @@ def list_connections(request: Request) -> HttpResponse:
     """List the organisation's connections with the findings of their latest check."""
     permissions.may_see(request.person).raise_if_denied()
     remarks = collect_remarks(request.organisation.pk)
-    context = {
-        "connections": [
-            (
-                connection,
-                get_provider(connection),
-                remarks.get(connection.pk),
-                credentials.get_withheld_reason(connection),
-            )
-            for connection in visible_connections(request).order_by("name")
-        ],
-        "may_connect": permissions.may_connect(request.person),
-    }
+    rows = []
+    for connection in visible_connections(request).order_by("name"):
+        provider = get_provider(connection)
+        withheld_reason = credentials.get_withheld_reason(connection)
+        rows.append((connection, provider, remarks.get(connection.pk), withheld_reason))
+    context = {"connections": rows, "may_connect": permissions.may_connect(request.person)}
     return render(request, "providers/list.html", context)
 
 
@@ -82,10 +76,12 @@ def create_connection(request: Request, slug: str) -> HttpResponse:
     initial = {"runner": request.GET["runner"]} if "runner" in request.GET else {}
     runners = list_selectable_runners(request.organisation.pk)
     form = ConnectionForm(provider, request.POST or None, runners=runners, initial=initial)
-    connection = form.connect(request.organisation, request.person) if form.is_valid() else None
-    if connection:
-        lifecycle.check(connection, by=request.person)
-        return redirect("providers:connection", connection.pk)
+    if form.is_valid():
+        connection = form.connect(request.organisation, request.person)
+        if connection:
+            lifecycle.check(connection, by=request.person)
+            return redirect("providers:connection", connection.pk)
+
     status = 422 if form.is_bound else 200
     context = {
         "form": form,
@@ -102,11 +98,8 @@ def show_connection(request: Request, connection_id: str) -> HttpResponse:
     """Show a connection, the findings of its latest check and where it is used."""
     permissions.may_see(request.person).raise_if_denied()
     connection = get_object_or_404(visible_connections(request), pk=connection_id)
-    return render(
-        request,
-        "providers/connection.html",
-        build_detail_context(request, connection, ReplaceCredentialsForm(connection)),
-    )
+    context = build_detail_context(request, connection, ReplaceCredentialsForm(connection))
+    return render(request, "providers/connection.html", context)
 
 
 @require_POST
@@ -124,10 +117,12 @@ def replace_credentials(request: Request, connection_id: str) -> HttpResponse:
     connection = get_object_or_404(visible_connections(request), pk=connection_id)
     require_recent_sign_in(request, next_url=reverse("providers:connection", args=[connection.pk]), save_form=False)
     form = ReplaceCredentialsForm(connection, request.POST)
-    if form.is_valid() and form.replace(request.person):
-        lifecycle.check(connection, by=request.person)
-        messages.success(request, "Credentials updated.")
-        return redirect("providers:connection", connection.pk)
+    if form.is_valid():
+        is_replaced = form.replace(request.person)
+        if is_replaced:
+            lifecycle.check(connection, by=request.person)
+            messages.success(request, "Credentials updated.")
+            return redirect("providers:connection", connection.pk)
     return render(request, "providers/connection.html", build_detail_context(request, connection, form), status=422)
 
 
@@ -150,8 +145,9 @@ def edit_connection(request: Request, connection_id: str) -> HttpResponse:
     if request.method == "POST":
         require_recent_sign_in(request, next_url=request.path)
     form = EditConnectionForm(connection, request.POST or None)
-    if form.is_valid() and (updated_connection := form.change(connection, request.person)):
-        if updated_connection.checked_at is None:
+    updated_connection = form.change(connection, request.person) if form.is_valid() else None
+    if updated_connection:
+        if updated_connection.checked_at is None:  # a change of target clears the last check
             lifecycle.check(updated_connection, by=request.person)
         return redirect("providers:connection", connection.pk)
     status = 422 if form.is_bound else 200
@@ -202,10 +198,11 @@ def build_detail_context(
 def _list_labelled_settings(connection: Connection) -> list[tuple[str, object]]:
     """Return the connection's settings as (form label, value) pairs."""
     labels = {field.name: field.label for field in get_provider(connection).settings}
-    return [
-        (labels.get(name, name), json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else value)
-        for name, value in connection.settings.items()
-    ]
+    labelled_settings: list[tuple[str, object]] = []
+    for name, value in connection.settings.items():
+        display_value = json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else value
+        labelled_settings.append((labels.get(name, name), display_value))
+    return labelled_settings
 
 
 def visible_connections(request: Request) -> QuerySet[Connection]:

@@ -62,12 +62,13 @@ class FieldMappingForm(EditConnectionForm):
 
 @require_http_methods(["GET", "POST"])
 def edit_field_mapping(request: Request, connection_id: str) -> HttpResponse:
-    """Preview the mapping, at first on the last delivery, or save it if the Save button was selected."""
+    """Save the field mapping if Save was selected, otherwise preview it on the sample or the last delivery."""
     permissions.may_connect(request.person).raise_if_denied()
     connection = get_object_or_404(visible_connections(request), pk=connection_id)
     field_mapping.require_field_mapping(connection)
     form = FieldMappingForm(connection, request.POST or None)
     last_delivery = field_mapping.find_last_delivery(connection)
+
     preview = None
     if form.is_save_requested:
         require_recent_sign_in(request, next_url=request.path)
@@ -80,11 +81,14 @@ def edit_field_mapping(request: Request, connection_id: str) -> HttpResponse:
         if not form.is_bound:  # bind the saved mapping, so that an unreadable delivery is reported on the form
             form = FieldMappingForm(connection, form.initial)
         preview = form.preview(request.person) if form.is_valid() else None
+
+    has_own_sample = bool(form["sample"].value())
     context = {
         "connection": connection,
         "form": form,
         "preview": preview,
         "previewed_alerts": preview.result.alerts[:MAX_PREVIEWED_ALERTS] if preview else [],
-        "last_delivery": None if form["sample"].value() else last_delivery,
+        "last_delivery": None if has_own_sample else last_delivery,
     }
-    return render(request, "providers/field_mapping.html", context, status=422 if request.POST and form.errors else 200)
+    status = 422 if request.POST and form.errors else 200
+    return render(request, "providers/field_mapping.html", context, status=status)
