@@ -92,7 +92,7 @@ def fetch_members(access: ConnectionConfig) -> list[Member]:
             f"The selector {selector} matches no workload in namespace {access.settings['namespace']}. It must match "
             "the labels of the workloads themselves, not those of their pods."
         )
-    if members[0].is_cron_job:
+    if members[0].is_cron_job:  # CronJobs sort last
         raise ProviderError(f"The selector {selector} matches only CronJobs, which have no revision history.")
     return members
 
@@ -101,10 +101,11 @@ def list_members(access: ConnectionConfig) -> list[Member]:
     """Return the group's members, the primary first. A selector may match none. Raises ProviderError."""
     spec = group_spec.get_spec(access)
     workloads = _select(access, spec) if spec.selector else [fetch_member(access, ref) for ref in spec.refs]
-    return [
-        Member(replace(access, settings={**access.settings, "workload": str(workload.ref)}), workload)
-        for workload in sorted(workloads, key=lambda workload: workload.ref.kind is CRON_JOB)
-    ]
+    members = []
+    for workload in sorted(workloads, key=lambda workload: workload.ref.kind is CRON_JOB):  # CronJobs last
+        member_access = replace(access, settings={**access.settings, "workload": str(workload.ref)})
+        members.append(Member(member_access, workload))
+    return members
 
 
 def find_controllers(access: ConnectionConfig) -> lookup.Controllers:
@@ -137,11 +138,11 @@ def sort_primary_first(workloads: Sequence[Workload]) -> list[Workload]:
     return sorted(
         workloads,
         key=lambda workload: (
-            workload.ref.kind is CRON_JOB,
-            workload.ref.name.rpartition("-")[2] not in PRIMARY_NAMES,
-            -usage[repositories[workload.ref]],
-            workload.ref.kind not in (DEPLOYMENT, ROLLOUT),
-            str(dig(workload.body, "metadata", "creationTimestamp")),
+            workload.ref.kind is CRON_JOB,  # CronJobs last
+            workload.ref.name.split("-")[-1] not in PRIMARY_NAMES,  # names such as "shop-web" first
+            -usage[repositories[workload.ref]],  # then the most used image repository
+            workload.ref.kind not in (DEPLOYMENT, ROLLOUT),  # then Deployments and Rollouts
+            str(dig(workload.body, "metadata", "creationTimestamp")),  # then the oldest
             str(workload.ref),
         ),
     )
@@ -150,7 +151,7 @@ def sort_primary_first(workloads: Sequence[Workload]) -> list[Workload]:
 def build_workload(kind: WorkloadKind, body: dict[str, Any]) -> Workload:
     """Return the workload for an item of a list response."""
     ref = WorkloadRef(kind, str(dig(body, "metadata", "namespace")), str(dig(body, "metadata", "name")))
-    return (CronJob if kind is CRON_JOB else Workload)(ref, body)
+    return CronJob(ref, body) if kind is CRON_JOB else Workload(ref, body)
 
 
 def _select(access: ConnectionConfig, spec: GroupSpec) -> list[Workload]:
@@ -159,20 +160,23 @@ def _select(access: ConnectionConfig, spec: GroupSpec) -> list[Workload]:
     for kind in (*WORKLOAD_KINDS, CRON_JOB):
         path = f"{kind.api_path}/namespaces/{spec.namespace}/{kind.plural}"
         response = client.send_read(access, path, {"labelSelector": spec.selector})
-        if response.ok:
-            matches += [build_workload(kind, body) for body in dig(response.json(), "items") or []]
-        elif not (kind is ROLLOUT and response.status == 404):  # Argo Rollouts is not installed
+        if kind is ROLLOUT and response.status == 404:  # Argo Rollouts is not installed
+            continue
+        if not response.ok:
             description = f"{kind.plural} in namespace {spec.namespace}"
             raise client.API.build_read_error(client.resolve_config(access), response, description)
+        bodies = dig(response.json(), "items") or []
+        matches += [build_workload(kind, body) for body in bodies]
     if len(matches) > MAX_MEMBERS:
         raise ProviderError(
             f"The selector {spec.selector} matches {len(matches)} workloads. A connection can cover at most "
             f"{MAX_MEMBERS}."
         )
+
+    # A Rollout with a `workloadRef` takes its pod template from another workload, which is not a member itself.
+    remaining = [match for match in matches if not dig(match.body, "metadata", "deletionTimestamp")]
     workloads = [
-        fetch_by_ref(access, match.ref) if dig(match.body, "spec", "workloadRef") else match
-        for match in matches
-        if not dig(match.body, "metadata", "deletionTimestamp")
+        fetch_by_ref(access, match.ref) if dig(match.body, "spec", "workloadRef") else match for match in remaining
     ]
     template_sources = {workload.template_source.ref for workload in workloads if workload.template_source}
     return sort_primary_first([workload for workload in workloads if workload.ref not in template_sources])

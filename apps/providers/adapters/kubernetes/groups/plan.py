@@ -61,16 +61,18 @@ class GroupPlanner:
 
     def add_cron_job(self, member: Member) -> None:
         """Plan a CronJob, after all other members. Raises ProviderError."""
-        is_rollback, template = self.call.action == ROLLBACK.name, member.workload.template
+        is_rollback = self.call.action == ROLLBACK.name
+        template = member.workload.template
         image_plan = cron_jobs.plan_images(member, self.targets, is_rollback=is_rollback)
         self.refusals += image_plan.refusals
+
         current_images = cron_jobs.get_images(template)
         new_images = {name: self.pinned_images.get(image, image) for name, image in image_plan.images.items()}
         changed = [name for name, image in new_images.items() if image != current_images[name]]
         if changed:
-            after = revisions.compute_fingerprint(cron_jobs.set_images(template, new_images))
+            new_fingerprint = revisions.compute_fingerprint(cron_jobs.set_images(template, new_images))
             undo = {"images": {name: current_images[name] for name in changed}}
-            self._append(member, after, {"images": new_images}, undo, changes=True)
+            self._append(member, new_fingerprint, {"images": new_images}, undo, changes=True)
             self.notes += [("ok", f"{member}: {current_images[name]} → {new_images[name]}.") for name in changed]
             limits = (
                 f"{member} has no revision history, so only its images are restored. Its schedule, command, "
@@ -79,30 +81,37 @@ class GroupPlanner:
             self.notes.append(("warning", limits))
         elif not image_plan.refusals:
             self._add_unchanged(member)
+
         if running_jobs := cron_jobs.describe_running_jobs(member):
             image_plan.warnings.append(running_jobs)
         self.notes += [("warning", warning) for warning in image_plan.warnings]
 
     def _add_revision(self, member: Member, target: Revision) -> None:
-        member_call = self._build_member_call(member, target)
-        resolved = rollback.resolve_parameters(member.access, member_call)
-        member_call = ActionCall(member_call.action, {**member_call.parameters, **resolved.parameters})
+        """Plan a member's move to its target revision, or record it as unchanged if it is already there."""
+        base_call = self._build_member_call(member, target)
+        resolved = rollback.resolve_parameters(member.access, base_call)
+        member_call = ActionCall(base_call.action, {**base_call.parameters, **resolved.parameters})
         observation = rollback.observe(member.access, member_call)
         image = member.get_image(target)
         if pin := digests.get_pin(member_call):
             self.pinned_images[image] = f"{image}@{pin}"
+
         is_in_spec = member.fingerprint == target.fingerprint and digests.is_pin_applied(member_call, member.workload)
         if is_in_spec and not observation.in_progress:
             self._add_unchanged(member, member_call.parameters)
             return
+
         undo = rollback.build_inverse(member_call, observation)
-        self._append(member, target.fingerprint, member_call.parameters, undo.parameters if undo else {}, changes=True)
-        source = f"{member.get_image()} (revision {member.current.reference})" if member.current else member.get_image()
+        undo_parameters = undo.parameters if undo else {}
+        self._append(member, target.fingerprint, member_call.parameters, undo_parameters, changes=True)
+
+        source = member.get_image()
+        if member.current:
+            source += f" (revision {member.current.reference})"
         self.notes.append(("ok", f"{member}: {source} → {image} (revision {target.reference})."))
-        self.notes += [
-            (level, text if str(member) in text else f"{member}: {text}")
-            for level, text in resolved.notes[1:]  # the first one names the target revision
-        ]
+        for level, text in resolved.notes[1:]:  # the first note only names the target revision again
+            labelled_text = text if str(member) in text else f"{member}: {text}"
+            self.notes.append((level, labelled_text))
         self.refusals += resolved.refusals
 
     def _build_member_call(self, member: Member, target: Revision) -> ActionCall:
@@ -114,7 +123,7 @@ class GroupPlanner:
         return ActionCall(self.call.action, parameters)
 
     def _add_unchanged(self, member: Member, parameters: Mapping[str, object] | None = None) -> None:
-        self._append(member, member.fingerprint, parameters or {}, {}, changes=False)
+        self._append(member, after=member.fingerprint, parameters=parameters or {}, undo={}, changes=False)
         image = member.get_image()
         self.notes.append(("ok", f"{member} stays as it is, on {image}."))
         if images.has_moving_tag(image) and not images.get_pinned_digest(member.workload.template):
@@ -146,9 +155,13 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     try:
         members = group_members.fetch_members(access)
         primary = members[0]
-        planner = GroupPlanner(call, primary, rollback.resolve_target(primary.workload, call, primary.history))
+        release = rollback.resolve_target(primary.workload, call, primary.history)
+        planner = GroupPlanner(call, primary, release)
         for member in members:
-            (planner.add_cron_job if member.is_cron_job else planner.add_workload)(member)
+            if member.is_cron_job:
+                planner.add_cron_job(member)
+            else:
+                planner.add_workload(member)
     except ProviderError as error:
         return ResolvedParameters(refusals=(str(error),))
     notes = tuple(dict.fromkeys(planner.notes))
@@ -158,11 +171,10 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
 def get_member_plans(call: ActionCall) -> Sequence[MemberPlan]:
     """Return the approved members. Raises ProviderError if the call was not planned for a group."""
     plans = call.parameters.get(MEMBERS.name)
-    keys = MemberPlan.__required_keys__
-    if (
-        not isinstance(plans, list)
-        or not plans
-        or not all(isinstance(plan, dict) and keys <= {*plan} for plan in plans)
-    ):
-        raise ProviderError("The plan does not list the connection's workloads. Propose a new rollback.")
-    return plans
+    if isinstance(plans, list) and plans and all(_is_member_plan(plan) for plan in plans):
+        return plans
+    raise ProviderError("The plan does not list the connection's workloads. Propose a new rollback.")
+
+
+def _is_member_plan(value: object) -> bool:
+    return isinstance(value, dict) and all(key in value for key in MemberPlan.__required_keys__)

@@ -24,54 +24,62 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     except ProviderError as error:
         return [Finding.from_error(error, "workload")]
     is_selector = bool(group_spec.get_spec(access).selector)
-    findings = [Finding("ok", f"Authenticated. Releases are named after the revisions of {members[0]}.", "workload")]
+    primary = members[0]
+    findings = [Finding("ok", f"Authenticated. Releases are named after the revisions of {primary}.", "workload")]
     try:
         for member in members:
-            findings += _check_member(member, is_selector=is_selector, is_primary=member is members[0])
+            findings += _check_member(member, is_selector=is_selector, is_primary=member is primary)
         return findings + _check_releases(access, members)
     except ProviderError as error:
         return [*findings, Finding.from_error(error, "revisions")]
 
 
 def _check_member(member: Member, *, is_selector: bool, is_primary: bool) -> list[Finding]:
-    """Return the member's identity and problems. Only the primary must have an earlier revision."""
-    names = {"id": member.workload.uid} | ({"workload": str(member)} if is_selector else {})
+    """Return a finding that identifies the member, followed by its warnings and errors."""
+    names = {"id": member.workload.uid}
+    if is_selector:  # a selector's members are known only from this check
+        names["workload"] = str(member)
+
     findings = _check_cron_job(member) if member.is_cron_job else preflight.run_checks(member.access)
+    if not is_primary:  # only the primary must have an earlier revision
+        findings = [finding for finding in findings if finding.code != "deployments"]
     problems = [
         replace(finding, message=group_results.label(str(member), finding.message))
         for finding in findings
-        if finding.level != "ok" and (is_primary or finding.code != "deployments")
+        if finding.level != "ok"
     ]
     return [Finding("ok", f"Found {member}, on {member.get_image()}.", "member", names), *problems]
 
 
 def _check_cron_job(member: Member) -> list[Finding]:
+    """Return an error for each missing permission: patching the CronJob and listing its Jobs."""
     ref = member.workload.ref
-    return [
-        Finding(
-            "error",
-            f"The service account cannot {verb} {plural}. Apply the current role.yaml.",
-            "rights",
-            may_write=False,
-        )
-        for verb, plural, name in (("patch", CRON_JOB.plural, ref.name), ("list", "jobs", ""))
-        if not client.is_allowed(member.access, ref.namespace, verb, CRON_JOB.api_group, plural, name)
-    ]
+    required_permissions = (("patch", CRON_JOB.plural, ref.name), ("list", "jobs", ""))
+    findings = []
+    for verb, plural, name in required_permissions:
+        if not client.is_allowed(member.access, ref.namespace, verb, CRON_JOB.api_group, plural, name):
+            message = f"The service account cannot {verb} {plural}. Apply the current role.yaml."
+            findings.append(Finding("error", message, "rights", may_write=False))
+    return findings
 
 
 def _check_releases(access: ConnectionConfig, members: Sequence[Member]) -> list[Finding]:
     """Report the live release, and plan a rollback to the previous one. Raises ProviderError."""
-    live, primary = group_releases.live(access), members[0]
+    live = group_releases.live(access)
     if live.moving_to:
         findings = [Finding("warning", live.stuck_reason or f"A rollout is in progress ({live.source}).", "live")]
     else:
         findings = [Finding("ok", f"Revision {live.reference} is live, according to {live.source}.", "live")]
+
+    primary = members[0]
     previous = next((release for release in reversed(primary.history) if release is not primary.current), None)
     if previous is None:
         return findings
-    refusals = group_plan.resolve_parameters(
-        access, ActionCall(ROLLBACK.name, {"deployment": previous.reference})
-    ).refusals
+    call = ActionCall(ROLLBACK.name, {"deployment": previous.reference})
+    refusals = group_plan.resolve_parameters(access, call).refusals
     subject = f"A rollback to {primary.get_image(previous)}"
-    problems = [Finding("warning", f"{subject} would be rejected. {refusal}", "deployments") for refusal in refusals]
-    return findings + (problems or [Finding("ok", f"{subject} can be planned.", "deployments")])
+    for refusal in refusals:
+        findings.append(Finding("warning", f"{subject} would be rejected. {refusal}", "deployments"))
+    if not refusals:
+        findings.append(Finding("ok", f"{subject} can be planned.", "deployments"))
+    return findings

@@ -42,25 +42,37 @@ def live(access: ConnectionConfig) -> LiveRelease:
     hosted_releases = tuple(_add_member_images(hosted, primary, others) for hosted in report.deployments)
     report = replace(report, deployments=hosted_releases)
     desired = _find_by_reference(primary, report.moving_to or report.reference)
-    if desired is None:
+    if desired is None or not others:
         return report
+
     digest = next((hosted.image_digest for hosted in report.deployments if hosted.reference == desired.reference), "")
-    deviations = [deviation for member in others if (deviation := _find_deviation(primary, desired, digest, member))]
-    if not deviations:
-        return (
-            replace(report, source=f"{report.source}, with no version mismatch in {', '.join(map(str, others))}")
-            if others
-            else report
-        )
+    deviations = []
+    for member in others:
+        if deviation := _find_deviation(primary, desired, digest, member):
+            deviations.append(deviation)
+    if deviations:
+        return _report_mixed_versions(report, primary, desired, deviations)
+    names = ", ".join(str(member) for member in others)
+    return replace(report, source=f"{report.source}, with no version mismatch in {names}")
+
+
+def _report_mixed_versions(
+    report: LiveRelease, primary: Member, desired: Revision, deviations: Sequence[Deviation]
+) -> LiveRelease:
+    """Return the primary's report as an unfinished rollout, because other members do not run `desired`."""
     details = "; ".join(deviation.description for deviation in deviations)
     source = f"mixed versions: {primary} is set to {primary.get_image(desired)}; {details}"
-    stuck_reason = "" if all(deviation.is_progressing for deviation in deviations) else f"The workloads have {source}."
-    if report.moving_to:
+    if report.moving_to:  # the primary is rolling out itself
         return replace(report, source=source)
-    if lagging := next((deviation.release for deviation in deviations if deviation.release), None):
+
+    is_progressing = all(deviation.is_progressing for deviation in deviations)
+    stuck_reason = "" if is_progressing else f"The workloads have {source}."
+    lagging = next((deviation.release for deviation in deviations if deviation.release), None)
+    if lagging:  # a member still runs another release, so that one counts as live
         return replace(
             report, reference=lagging.reference, moving_to=desired.reference, source=source, stuck_reason=stuck_reason
         )
+
     incomplete = _build_incomplete_release(primary, desired, deviations)
     return replace(
         report,
@@ -74,9 +86,11 @@ def live(access: ConnectionConfig) -> LiveRelease:
 def pinned(access: ConnectionConfig) -> ProductionPin | None:
     """Return why new releases are blocked for any member, or None. Raises ProviderError."""
     members = group_members.fetch_members(access)
-    workloads, current = [member.workload for member in members], members[0].current
-    reference = current.reference if current else ""
-    if pin := lookup.find_controllers(access, workloads, include_parents=False).build_pin(reference):
+    workloads = [member.workload for member in members]
+    primary = members[0]
+    reference = primary.current.reference if primary.current else ""
+    controllers = lookup.find_controllers(access, workloads, include_parents=False)
+    if pin := controllers.build_pin(reference):
         return pin
     paused = ", ".join(str(workload.ref) for workload in workloads if workload.paused)
     return ProductionPin(reference, None, f"The rollout of {paused} is paused.") if paused else None
@@ -89,7 +103,9 @@ def _add_member_images(hosted: HostedDeployment, primary: Member, others: Sequen
         return hosted
     images_by_name = {image.name: image for image in hosted.images}
     for member in others:
-        revision = None if member.is_cron_job else group_matching.match_revision(primary, release, member).revision
+        if member.is_cron_job:
+            continue
+        revision = group_matching.match_revision(primary, release, member).revision
         if revision is None:
             continue
         for image in images.list_pulled_images([revision.template], main_image="", current_image=""):
@@ -104,32 +120,47 @@ def _find_deviation(primary: Member, release: Revision, digest: str, member: Mem
     if not member.workload.replicas:
         return None
     is_follower = group_matching.follows_primary(primary, member)
-    if not member.is_cron_job:
-        report = releases.live_revision(member.access, member.workload, member.history)
-        serving = _find_by_reference(member, report.reference)
-        if serving and serving is not member.current:
-            has_other_version = is_follower and not group_matching.is_same_release(primary, release, member, serving)
-            description = f"{member} is moving from {member.get_image(serving)} to {member.get_image()}"
-            return Deviation(
-                member,
-                f"{description} ({report.stuck_reason.rstrip('.')})" if report.stuck_reason else description,
-                group_matching.find_release(primary, member, serving) if has_other_version else None,
-                is_progressing=not report.stuck_reason,
-            )
+    if rollout_deviation := _find_rollout_deviation(primary, release, member, is_follower=is_follower):
+        return rollout_deviation
+
     if group_matching.is_same_release(primary, release, member):
-        return _find_digest_deviation(member, digest) if member.get_image() == primary.get_image(release) else None
+        has_same_image = member.get_image() == primary.get_image(release)
+        return _find_digest_deviation(member, digest) if has_same_image else None
     if not is_follower or _is_left_behind_on_purpose(primary, release, member):
         return None
     return Deviation(member, f"{member} is set to {member.get_image()}", group_matching.find_release(primary, member))
+
+
+def _find_rollout_deviation(
+    primary: Member, release: Revision, member: Member, *, is_follower: bool
+) -> Deviation | None:
+    """Detect a member that still serves another revision than its spec. A follower is released with the primary."""
+    if member.is_cron_job:
+        return None
+    report = releases.live_revision(member.access, member.workload, member.history)
+    serving = _find_by_reference(member, report.reference)
+    if not serving or serving is member.current:
+        return None
+
+    description = f"{member} is moving from {member.get_image(serving)} to {member.get_image()}"
+    if report.stuck_reason:
+        description += f" ({report.stuck_reason.rstrip('.')})"
+    other_release = None
+    if is_follower and not group_matching.is_same_release(primary, release, member, serving):
+        other_release = group_matching.find_release(primary, member, serving)
+    return Deviation(member, description, other_release, is_progressing=not report.stuck_reason)
 
 
 def _find_digest_deviation(member: Member, digest: str) -> Deviation | None:
     """Detect a member that has the primary's image reference, but pulled it when the tag pointed elsewhere."""
     if not digest or member.is_cron_job:
         return None
-    pods = [pod for pod in digests.list_pods_if_readable(member.access, member.workload) if revisions.is_ready(pod)]
-    running = {pod_digest for pod in pods for pod_digest in images.list_pod_digests(pod, member.get_image())}
-    if unexpected := sorted(running - {digest, ""}):
+    running: set[str] = set()
+    for pod in digests.list_pods_if_readable(member.access, member.workload):
+        if revisions.is_ready(pod):
+            running.update(images.list_pod_digests(pod, member.get_image()))
+    unexpected = sorted(pod_digest for pod_digest in running if pod_digest and pod_digest != digest)
+    if unexpected:
         return Deviation(member, f"{member} runs {unexpected[0]} instead of {digest}", is_progressing=digest in running)
     return None
 
@@ -140,28 +171,33 @@ def _is_left_behind_on_purpose(primary: Member, release: Revision, member: Membe
     A workload that shares the primary's repository is built with it, so it never qualifies.
     """
     own_release = group_matching.find_release(primary, member)
-    if own_release is None:
+    if own_release is None:  # without a matching release, only a CronJob that is not newer qualifies
         return member.is_cron_job and not cron_jobs.is_higher_version(member.get_image(), primary.get_image(release))
-    history = primary.history
-    if group_matching.shares_repository(primary, member) or history.index(own_release) > history.index(release):
+    is_newer = primary.history.index(own_release) > primary.history.index(release)
+    if is_newer or group_matching.shares_repository(primary, member):
         return False
-    member_revisions = (None, *member.history)
-    deployed = {
-        primary.get_version(other)
-        for revision in member_revisions
-        if (other := group_matching.find_release(primary, member, revision))
-    }
-    versions = list(dict.fromkeys(primary.get_version(other) for other in history))
-    first = min(map(versions.index, deployed))
-    return any(version not in deployed for version in versions[first:-1])
+    return _has_skipped_release(primary, member)
+
+
+def _has_skipped_release(primary: Member, member: Member) -> bool:
+    """Return True if a version of the primary never reached the member, between the member's first and the latest."""
+    deployed_versions = set()
+    for revision in (None, *member.history):  # None stands for the current spec
+        if release := group_matching.find_release(primary, member, revision):
+            deployed_versions.add(primary.get_version(release))
+
+    versions = list(dict.fromkeys(primary.get_version(revision) for revision in primary.history))  # oldest first
+    first_index = min(versions.index(version) for version in deployed_versions)
+    return any(version not in deployed_versions for version in versions[first_index:-1])
 
 
 def _build_incomplete_release(primary: Member, release: Revision, deviations: Sequence[Deviation]) -> HostedDeployment:
-    """Represent a change that did not reach the primary, so that it can be suspected and rolled back."""
+    """Build a synthetic release for a change that reached only non-primary members, so that it can be rolled back."""
     members = [deviation.member for deviation in deviations]
-    content = [release.get_immutable_id(primary.workload)]
-    content += [f"{member.workload.uid}:{member.fingerprint}" for member in members]
-    suffix = hashlib.sha256(" ".join(content).encode()).hexdigest()[:16]
+    identifiers = [release.get_immutable_id(primary.workload)]
+    identifiers += [f"{member.workload.uid}:{member.fingerprint}" for member in members]
+    suffix = hashlib.sha256(" ".join(identifiers).encode()).hexdigest()[:16]
+    member_names = ", ".join(member.workload.ref.name for member in members)
     version = members[0].get_version() or group_matching.describe_release(primary, release)
     return HostedDeployment(
         reference=f"{release.reference}+{suffix[:8]}",
@@ -170,7 +206,7 @@ def _build_incomplete_release(primary: Member, release: Revision, deviations: Se
         served_production=None,
         message="; ".join(deviation.description for deviation in deviations),
         is_candidate=False,
-        version=f"{version} ({', '.join(member.workload.ref.name for member in members)} only)",
+        version=f"{version} ({member_names} only)",
         immutable_id=f"incomplete:{suffix}",
     )
 

@@ -35,14 +35,15 @@ def merge_observations(observations: Sequence[Observation], identity: Mapping[st
 
 def merge_verifications(verifications: Mapping[str, Verification]) -> Verification:
     """Return the worst status of the members, by name. Every message and reading names its member."""
-    status = min(
-        (verification.status for verification in verifications.values()),
-        key=WORST_FIRST.index,
-        default=VerificationStatus.SATISFIED,
-    )
-    messages = [label(name, result.message) for name, result in verifications.items() if result.status is status]
-    readings = [(mark, label(name, text)) for name, result in verifications.items() for mark, text in result.readings]
-    return Verification(status, " ".join(messages) or "No changes were needed.", tuple(readings))
+    statuses = [result.status for result in verifications.values()]
+    worst_status = min(statuses, key=WORST_FIRST.index, default=VerificationStatus.SATISFIED)
+    messages = []
+    readings: list[tuple[str, str]] = []
+    for name, result in verifications.items():
+        if result.status is worst_status:
+            messages.append(label(name, result.message))
+        readings += [(mark, label(name, text)) for mark, text in result.readings]
+    return Verification(worst_status, " ".join(messages) or "No changes were needed.", tuple(readings))
 
 
 def apply_each(operations: Mapping[str, Callable[[], Outcome]], completed: Sequence[str] = ()) -> Outcome:
@@ -52,16 +53,22 @@ def apply_each(operations: Mapping[str, Callable[[], Outcome]], completed: Seque
     """
     changed = list(completed)
     accepted: list[Outcome] = []
-    for position, (name, operation) in enumerate(operations.items()):
+    remaining = list(operations)
+    for name, operation in operations.items():
+        remaining.remove(name)
+        # Once a member has changed, an exception must become an outcome that reports the partial change.
         outcome = _capture_errors(operation) if changed else operation()
-        if get_cause(outcome) is not None:
-            return _build_failure(outcome, changed, name, [*operations][position + 1 :])
+        has_failed = get_cause(outcome) is not None
+        if has_failed:
+            return _build_failure(outcome, changed, name, remaining)
         changed.append(name)
         accepted.append(outcome)
+
     if not accepted:
         return Outcome(OutcomeKind.SUCCEEDED, "No workload needed a change.")
     unfinished = next((outcome for outcome in accepted if outcome.kind is OutcomeKind.RETRY_LATER), None)
-    return replace(unfinished or accepted[0], message=" ".join(outcome.message for outcome in accepted))
+    message = " ".join(outcome.message for outcome in accepted)
+    return replace(unfinished or accepted[0], message=message)
 
 
 def _capture_errors(operation: Callable[[], Outcome]) -> Outcome:
@@ -79,16 +86,18 @@ def _capture_errors(operation: Callable[[], Outcome]) -> Outcome:
 
 
 def _build_failure(outcome: Outcome, changed: Sequence[str], failed: str, remaining: Sequence[str]) -> Outcome:
+    """Extend the outcome of the `failed` member with a summary of which members have changed."""
     is_unknown = outcome.kind is OutcomeKind.AMBIGUOUS
-    sections = {
-        "Changed": changed,
-        "Partly changed": [failed] if outcome.partial and not is_unknown else [],
-        "Unknown": [failed] if is_unknown else [],
-        "Not changed": remaining if is_unknown or outcome.partial else [failed, *remaining],
-    }
+    if is_unknown:
+        sections = {"Changed": changed, "Unknown": [failed], "Not changed": remaining}
+    elif outcome.partial:
+        sections = {"Changed": changed, "Partly changed": [failed], "Not changed": remaining}
+    else:
+        sections = {"Changed": changed, "Not changed": [failed, *remaining]}
     status = " ".join(f"{title}: {', '.join(names)}." for title, names in sections.items() if names)
     if not changed:
         return replace(outcome, message=f"{outcome.message} {status}")
+
     # Reconciliation can only tell whether all of a call took effect. A retry observes each member instead.
     kind = OutcomeKind.RETRY_LATER if is_unknown else outcome.kind
     message = f"{status} {outcome.message} A retry changes only the remaining workloads."

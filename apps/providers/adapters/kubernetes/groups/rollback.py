@@ -35,7 +35,8 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
 
     The identity covers only deviations from the plan. A partial change is therefore not drift, and a retry finishes it.
     """
-    plans, members = group_plan.get_member_plans(call), group_members.list_members(access)
+    plans = group_plan.get_member_plans(call)
+    members = group_members.list_members(access)
     if drift := _describe_drift(plans, members):
         return Observation(ObservedState.OTHER, drift, {"drift": drift}, as_of=datetime.now(UTC))
     observations = [_observe_member(member, plan, call) for member, plan in _pair(plans, members)]
@@ -44,10 +45,13 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Change each member that is not yet set to its target, unless the group has changed since it was approved."""
-    plans, members = group_plan.get_member_plans(call), group_members.list_members(access)
+    plans = group_plan.get_member_plans(call)
+    members = group_members.list_members(access)
     if drift := _describe_drift(plans, members):
         return rejected_outcome(f"{drift} Nothing was sent. Propose a new rollback.")
-    operations, completed = {}, []
+
+    operations = {}
+    completed = []
     for member, plan in _pair(plans, members):
         if not plan["changes"]:
             continue
@@ -63,7 +67,8 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
 
 def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
     """Verify every member's pods and digests, including members that stay as they are. Raises ProviderError."""
-    plans, members = group_plan.get_member_plans(call), group_members.list_members(access)
+    plans = group_plan.get_member_plans(call)
+    members = group_members.list_members(access)
     if drift := _describe_drift(plans, members):
         return Verification(VerificationStatus.VIOLATED, drift, (("failed", drift),))
     return group_results.merge_verifications(
@@ -87,9 +92,11 @@ def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
         }
         for plan in plans
     ]
-    primary_parameters = {**call.parameters, **plans[0]["undo"]}
+
+    primary_undo = plans[0]["undo"]  # the primary is listed first
+    primary_parameters = {**call.parameters, **primary_undo}
     parameters = {"deployment": primary_parameters["deployment"], MEMBERS.name: inverse_plans}
-    if digest := plans[0]["undo"].get(IMAGE_DIGEST.name):
+    if digest := primary_undo.get(IMAGE_DIGEST.name):
         parameters[IMAGE_DIGEST.name] = digest
     return ActionCall(rollback.INVERSE_ACTIONS[call.action], parameters)
 
@@ -102,14 +109,15 @@ def _pair(plans: Sequence[MemberPlan], members: Sequence[Member]) -> list[tuple[
 def _describe_drift(plans: Sequence[MemberPlan], members: Sequence[Member]) -> str:
     """Return how the membership or the templates differ from the plan, or ""."""
     plans_by_name = {plan["workload"]: plan for plan in plans}
-    changes = [f"{name} is no longer a member" for name in sorted(plans_by_name.keys() - map(str, members))]
+    member_names = {str(member) for member in members}
+    changes = [f"{name} is no longer a member" for name in sorted(plans_by_name) if name not in member_names]
     for member in members:
         plan = plans_by_name.get(str(member))
         if plan is None:
             changes.append(f"{member} is a new member")
         elif plan["uid"] != member.workload.uid:
             changes.append(f"{member} was recreated")
-        elif member.fingerprint not in ("", plan["before"], plan["after"]):
+        elif member.fingerprint and member.fingerprint not in (plan["before"], plan["after"]):
             changes.append(f"{member} has another pod template, with {member.get_image()}")
     return f"The connection's workloads have changed since the plan was made: {'; '.join(changes)}." if changes else ""
 
@@ -124,6 +132,7 @@ def _observe_member(member: Member, plan: MemberPlan, call: ActionCall) -> Obser
 
 
 def _verify_member(member: Member, plan: MemberPlan, call: ActionCall, attempt: AttemptContext) -> Verification:
+    """Verify a member against its planned target. Without a target, only check its pods, if it has any."""
     member_call = replace(call, parameters=plan["parameters"])
     if plan["parameters"]:
         if member.is_cron_job:

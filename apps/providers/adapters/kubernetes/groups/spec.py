@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from itertools import zip_longest
 
 from apps.providers.adapters.kubernetes import client
 from apps.providers.adapters.kubernetes.workloads.resources import (
@@ -82,10 +83,12 @@ def list_accounts(provider_slug: str, url: str, spec: GroupSpec) -> tuple[Accoun
     namespace_kind = f"{provider_slug} {url} {spec.namespace}"
     if spec.selector:
         return (Account.from_names(namespace_kind, url),)
-    return (
-        *(Account.from_names(provider_slug, url, account=f"{url} {spec.namespace} {ref}") for ref in spec.refs),
-        *(Account.from_names(namespace_kind, url, workload=str(ref)) for ref in spec.refs),
-    )
+    workload_accounts = [
+        Account.from_names(provider_slug, url, account=f"{url} {spec.namespace} {ref}") for ref in spec.refs
+    ]
+    # These share the kind of a selector's account, so that lists and selectors match each other.
+    namespace_accounts = [Account.from_names(namespace_kind, url, workload=str(ref)) for ref in spec.refs]
+    return (*workload_accounts, *namespace_accounts)
 
 
 def _is_group_notation(text: str) -> bool:
@@ -119,8 +122,12 @@ def _parse_selector(text: str) -> str:
     selector = text.strip()
     if prefix := SELECTOR_PREFIX_RE.match(selector):
         selector = selector[prefix.end() :]
-    selector = re.sub(r" ?(!=|[=,()]) ?", r"\1", " ".join(selector.strip("'\"").replace("==", "=").split()))
-    terms = [term.replace("(", " (") for term in re.split(r",(?![^(]*\))", selector)]
+    selector = selector.strip("'\"").replace("==", "=")
+    selector = " ".join(selector.split())
+    selector = re.sub(r" ?(!=|[=,()]) ?", r"\1", selector)  # drop spaces around operators and punctuation
+    raw_terms = re.split(r",(?![^(]*\))", selector)  # split on commas outside parentheses
+    terms = [term.replace("(", " (") for term in raw_terms]  # restore the space in "in (a,b)"
+
     for term in terms:
         if not POSITIVE_TERM_RE.fullmatch(term) and not NEGATIVE_TERM_RE.fullmatch(term):
             raise ProviderError(
@@ -136,13 +143,17 @@ def _split_list(text: str) -> list[tuple[str, str]]:
     """Return (kind, name) pairs. As with kubectl, “statefulset db cache” applies the kind to both names."""
     entries = []
     for segment in re.split(r"[,;\n]", text):
-        default_kind, words = DEPLOYMENT.name, segment.split()
-        for position, word in enumerate(words, 1):
-            kind, slash, name = word.partition("/")
-            if not slash and position < len(words) and "/" not in words[position] and _is_kind(word):
+        default_kind = DEPLOYMENT.name
+        words = segment.split()
+        for word, next_word in zip_longest(words, words[1:], fillvalue=""):
+            precedes_bare_name = bool(next_word) and "/" not in next_word
+            if "/" in word:
+                kind, _, name = word.partition("/")
+                entries.append((kind, name))
+            elif precedes_bare_name and _is_kind(word):
                 default_kind = word
             else:
-                entries.append((kind, name) if slash else (default_kind, word))
+                entries.append((default_kind, word))
     return entries
 
 

@@ -48,27 +48,29 @@ def plan(cluster: ObjectReader, current: Sequence[Resource], target: Sequence[Re
         if live_object is None:
             continue
         if manifests.has_keep_policy(live_object):
-            findings.append(
-                (
-                    "ok",
-                    f"{identifier} will be kept because it has the {manifests.RESOURCE_POLICY_ANNOTATION}=keep "
-                    "annotation.",
-                )
+            message = (
+                f"{identifier} will be kept because it has the {manifests.RESOURCE_POLICY_ANNOTATION}=keep annotation."
             )
+            findings.append(("ok", message))
             continue
         deletes.append(identifier)
         caveat = " Its operator may also delete associated data." if _is_custom_resource(item) else ""
         findings.append(("warning", f"This step deletes {identifier}, which is not in the target revision.{caveat}"))
         if data := _data_in(live_object):
             losses.append(f"{identifier} will be deleted, along with {data}.")
+
     # An undo has no data loss confirmation, so it must not delete anything that may hold data.
+    added_objects = removed_objects(cluster, current=target, target=current)
     undo_deletes = [
-        cluster.identifier(item)
-        for item in removed_objects(cluster, target, current)
-        if not _data_in(item) and not _is_custom_resource(item)
+        cluster.identifier(item) for item in added_objects if not _data_in(item) and not _is_custom_resource(item)
     ]
-    lists = {DELETES.name: deletes, UNDO_DELETES.name: undo_deletes}
-    return ResolvedParameters({name: sorted(items) for name, items in lists.items() if items}, findings, losses)
+
+    parameters = {}
+    if deletes:
+        parameters[DELETES.name] = sorted(deletes)
+    if undo_deletes:
+        parameters[UNDO_DELETES.name] = sorted(undo_deletes)
+    return ResolvedParameters(parameters, findings, losses)
 
 
 def unapproved(cluster: ObjectReader, removed: Sequence[Resource], approved: Sequence[str]) -> list[str]:
@@ -95,5 +97,5 @@ def _data_in(item: Resource) -> str:
 
 
 def _is_custom_resource(item: Resource) -> bool:
-    group = str(item.get("apiVersion")).rpartition("/")[0]
+    group, _, _version = str(item.get("apiVersion")).rpartition("/")
     return "." in group and not group.endswith(".k8s.io")

@@ -37,45 +37,57 @@ class DryRunResult:
 
 def run(cluster: ObjectReader, applies: Sequence[Resource], deletes: Sequence[Resource]) -> DryRunResult:
     """Dry-run applying and deleting the objects, and check access to Helm's records. Raises ProviderError."""
-    result, access = DryRunResult(), cluster.access
-    if verbs := [
+    result = DryRunResult()
+    access = cluster.access
+    denied_verbs = [
         verb
         for verb in ("create", "patch")
         if not client.is_allowed(access, cluster.release.namespace, verb, "", "secrets")
-    ]:
+    ]
+    if denied_verbs:
         result.forbidden.append(
-            f"The service account cannot {' or '.join(verbs)} Helm's release Secrets. Apply role-for-helm.yaml."
+            f"The service account cannot {' or '.join(denied_verbs)} Helm's release Secrets. Apply role-for-helm.yaml."
         )
+
     manager = cluster.find_field_manager([*applies, *deletes])
     for resource in applies:
-        response = client.send_read(
-            access,
-            cluster.path_of(resource),
-            {**DRY_RUN, "fieldManager": manager, "force": "true"},
-            method="PATCH",
-            body=cluster.add_helm_metadata(resource),
-            headers=manifests.APPLY_HEADERS,
-        )
-        _record(result, cluster, resource, "apply", response, manager)
-        if response.ok and (co_owners := _list_co_owners(response.json(), manager)):
-            result.warnings.append(
-                f"Fields of {cluster.identifier(resource)} are also owned by {sanitise_text(', '.join(co_owners))}. A "
-                "Helm 4 upgrade that changes them needs --force-conflicts."
-            )
+        _dry_run_apply(result, cluster, resource, manager)
     for resource in deletes:
         # Without a body: the API server ignores the query, including dryRun, of a DELETE that has one.
         response = client.send_read(access, cluster.path_of(resource), DRY_RUN, method="DELETE")
         if response.status != 404:
             _record(result, cluster, resource, "delete", response, manager)
-    if result.forbidden and not verbs:
+
+    if result.forbidden and not denied_verbs:  # the message about Secrets has its own advice
         result.forbidden[-1] += f" {PERMISSION_ADVICE}"
     return result
+
+
+def _dry_run_apply(result: DryRunResult, cluster: ObjectReader, resource: Resource, manager: str) -> None:
+    """Dry-run a server-side apply, and warn if other field managers share the object's fields."""
+    response = client.send_read(
+        cluster.access,
+        cluster.path_of(resource),
+        {**DRY_RUN, "fieldManager": manager, "force": "true"},
+        method="PATCH",
+        body=cluster.add_helm_metadata(resource),
+        headers=manifests.APPLY_HEADERS,
+    )
+    _record(result, cluster, resource, "apply", response, manager)
+    if not response.ok:
+        return
+    if co_owners := _list_co_owners(response.json(), manager):
+        names = sanitise_text(", ".join(co_owners))
+        result.warnings.append(
+            f"Fields of {cluster.identifier(resource)} are also owned by {names}. A "
+            "Helm 4 upgrade that changes them needs --force-conflicts."
+        )
 
 
 def _record(
     result: DryRunResult, cluster: ObjectReader, resource: Resource, verb: str, response: Response, manager: str
 ) -> None:
-    """Classify a response. A 404 or 400 is inconclusive: a dependency is missing, or a webhook rejects dry runs."""
+    """Add a dry-run response to `result` as passed, forbidden, invalid or inconclusive."""
     result.request_count += 1
     if response.ok:
         result.passed_count += 1
@@ -85,18 +97,29 @@ def _record(
     detail = f"The dry run returned {response.status}: “{error_text}”."
     if response.status in (401, 403):
         result.forbidden.append(f"The service account is not allowed to {operation}. {detail}")
-    elif response.status == 422 and not manifests.migrate_managed_fields(cluster.read(resource), manager):
+    elif response.status == 422 and not _has_helm_3_fields(cluster, resource, manager):
         result.invalid.append(f"Cannot {operation}. {detail}")
-    else:  # for Helm 3 objects, the dry run keeps fields that the real request removes, which can cause a 422
+    else:
+        # A 404 or 400 can mean that a dependency is missing, or that a webhook rejects dry runs. For Helm 3 objects,
+        # the dry run keeps fields that the real request removes, which can cause a 422.
         result.warnings.append(f"Could not verify that a rollback can {operation}. {detail}")
+
+
+def _has_helm_3_fields(cluster: ObjectReader, resource: Resource, manager: str) -> bool:
+    return bool(manifests.migrate_managed_fields(cluster.read(resource), manager))
 
 
 def _list_co_owners(resource: Resource, manager: str) -> list[str]:
     """Return the other field managers that share a value with Helm. A forced apply takes only the values it changes."""
     fields_by_manager: dict[str, set[field_ownership.FieldPath]] = {}
     for entry in field_ownership.list_entries(resource):
-        fields_by_manager.setdefault(str(dig(entry, "manager")), set()).update(field_ownership.get_fields(entry))
+        owner = str(dig(entry, "manager"))
+        fields_by_manager.setdefault(owner, set()).update(field_ownership.get_fields(entry))
     helm_fields = fields_by_manager.pop(manager, set())
-    parents = {path[:length] for path in helm_fields for length in range(len(path))}
-    values = {path for path in helm_fields - parents if path[0] != "f:metadata"}
-    return sorted(name for name, fields in fields_by_manager.items() if fields & values)
+
+    # Only leaf fields outside the metadata count. Each proper prefix of a path is a parent, not a leaf.
+    parents: set[field_ownership.FieldPath] = set()
+    for path in helm_fields:
+        parents.update(path[:length] for length in range(len(path)))
+    leaves = {path for path in helm_fields - parents if path[0] != "f:metadata"}
+    return sorted(name for name, fields in fields_by_manager.items() if fields.intersection(leaves))

@@ -56,11 +56,13 @@ def parse_objects(manifest: str) -> list[Resource]:
         documents = [document for document in yaml.load_all(f"{YAML_1_1_HEADER}{manifest}") if document]
     except (YAMLError, ValueError) as error:
         raise ProviderError(f"Could not parse the Helm manifest ({type(error).__name__}).") from None
-    return [
-        resource
-        for document in documents
-        for resource in (document["items"] if get_kind(document) == "List" else [document])
-    ]
+    resources: list[Resource] = []
+    for document in documents:
+        if get_kind(document) == "List":
+            resources.extend(document["items"])
+        else:
+            resources.append(document)
+    return resources
 
 
 def get_kind(resource: Mapping[str, object]) -> str:
@@ -77,16 +79,17 @@ def is_workload(resource: Mapping[str, object]) -> bool:
 
 
 def get_workload_refs(resources: Iterable[Resource], release: WorkloadRef) -> list[WorkloadRef]:
-    return [
-        WorkloadRef(kind, str(dig(resource, "metadata", "namespace") or release.namespace), get_name(resource))
-        for resource in resources
-        if (kind := _get_workload_kind(resource))
-    ]
+    refs = []
+    for resource in resources:
+        if kind := _get_workload_kind(resource):
+            namespace = str(dig(resource, "metadata", "namespace") or release.namespace)
+            refs.append(WorkloadRef(kind, namespace, get_name(resource)))
+    return refs
 
 
 def _get_workload_kind(resource: Mapping[str, object]) -> WorkloadKind | None:
-    group = str(dig(resource, "apiVersion")).partition("/")[0]
-    return next((kind for kind in WORKLOAD_KINDS if (kind.title, kind.api_group) == (get_kind(resource), group)), None)
+    group, _, _version = str(dig(resource, "apiVersion")).partition("/")
+    return next((kind for kind in WORKLOAD_KINDS if kind.title == get_kind(resource) and kind.api_group == group), None)
 
 
 def has_keep_policy(resource: Resource) -> bool:
@@ -106,7 +109,7 @@ class ObjectReader:
         return client.read_optional(self.access, self.path_of(resource))
 
     def key(self, resource: Resource) -> ObjectKey:
-        group = str(resource.get("apiVersion")).rpartition("/")[0]
+        group, _, _version = str(resource.get("apiVersion")).rpartition("/")
         namespace = str(dig(resource, "metadata", "namespace") or self.release.namespace)
         return ObjectKey(group, get_kind(resource), namespace, get_name(resource))
 
@@ -144,7 +147,9 @@ class ObjectReader:
         release_name_field = ("f:metadata", "f:annotations", f"f:{RELEASE_NAME_ANNOTATION}")
         for resource in resources:
             response = client.send_read(self.access, self.path_of(resource))
-            for entry in field_ownership.list_entries(response.json()) if response.ok else ():
+            if not response.ok:
+                continue
+            for entry in field_ownership.list_entries(response.json()):
                 manager = str(entry.get("manager"))
                 # kubectl sets the annotation when an existing object is adopted into a release.
                 if release_name_field in field_ownership.get_fields(entry) and not manager.startswith("kubectl"):
@@ -155,15 +160,16 @@ class ObjectReader:
         """Return the API discovery entry for an object's kind. Raises ProviderError if there is none."""
         version = str(resource.get("apiVersion"))
         if version not in self.kinds:
-            resources = dig(client.get_json(self.access, _api_path(resource)), "resources") or []
-            self.kinds[version] = {
-                str(dig(resource, "kind")): resource for resource in resources if "/" not in str(dig(resource, "name"))
-            }
-        if get_kind(resource) not in self.kinds[version]:
-            raise ProviderError(
-                f"The revision contains a {get_kind(resource)} ({version}), which the cluster no longer supports."
-            )
-        return self.kinds[version][get_kind(resource)]
+            discovery = client.get_json(self.access, _api_path(resource))
+            entries = dig(discovery, "resources") or []
+            # A name with a slash is a subresource, such as deployments/status.
+            top_level = [entry for entry in entries if "/" not in str(dig(entry, "name"))]
+            self.kinds[version] = {str(dig(entry, "kind")): entry for entry in top_level}
+
+        kind = get_kind(resource)
+        if kind not in self.kinds[version]:
+            raise ProviderError(f"The revision contains a {kind} ({version}), which the cluster no longer supports.")
+        return self.kinds[version][kind]
 
 
 def _api_path(resource: Resource) -> str:
@@ -180,14 +186,14 @@ class ReleaseObjects(ObjectReader):
 
     def apply(self, resource: Resource, manager: str) -> Outcome | None:
         """Apply an object with server-side apply. Return the failure, or None on success. Raises ProviderError."""
-        if failure := outcomes.retry_on_conflict(lambda: self._take_ownership(resource, manager)):
+        failure = outcomes.retry_on_conflict(lambda: self._take_ownership(resource, manager))
+        if failure:
             return failure
-        path, desired = self.path_of(resource), self.add_helm_metadata(resource)
+        path = self.path_of(resource)
+        desired = self.add_helm_metadata(resource)
         query = {"fieldManager": manager, "force": "true"}
-        api = client.API
-        response = api.mutate(
-            client.resolve_config(self.access), self.attempt, "PATCH", path, query, body=desired, headers=APPLY_HEADERS
-        )
+        config = client.resolve_config(self.access)
+        response = client.API.mutate(config, self.attempt, "PATCH", path, query, body=desired, headers=APPLY_HEADERS)
         return None if response.ok else self._build_failure(response, "apply", resource)
 
     def delete(self, resource: Resource) -> Outcome | None:
@@ -199,10 +205,8 @@ class ReleaseObjects(ObjectReader):
         if live_object is None or has_keep_policy(live_object):
             return None
         body = {"propagationPolicy": "Background", "preconditions": {"uid": dig(live_object, "metadata", "uid")}}
-        api = client.API
-        response = api.mutate(
-            client.resolve_config(self.access), self.attempt, "DELETE", self.path_of(resource), body=body
-        )
+        config = client.resolve_config(self.access)
+        response = client.API.mutate(config, self.attempt, "DELETE", self.path_of(resource), body=body)
         return None if response.ok or response.status == 404 else self._build_failure(response, "delete", resource)
 
     def _take_ownership(self, resource: Resource, manager: str) -> Outcome | None:
@@ -238,7 +242,8 @@ def migrate_managed_fields(live_object: Resource | None, manager: str) -> list[R
     merged_entry = {**helm_entries[0], "operation": "Apply", "fieldsV1": {}}
     for entry in helm_entries:
         merged_entry["fieldsV1"] = _deep_merge(merged_entry["fieldsV1"], entry.get("fieldsV1") or {})
-    return [merged_entry, *(entry for entry in managed_fields if entry not in helm_entries)]
+    other_entries = [entry for entry in managed_fields if entry not in helm_entries]
+    return [merged_entry, *other_entries]
 
 
 def _deep_merge(base: Resource, overrides: Resource) -> Resource:

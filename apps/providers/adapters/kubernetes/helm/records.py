@@ -84,7 +84,9 @@ def create_record(
     labels: Mapping[str, str],
 ) -> Outcome:
     """Create the Secret for a new revision. Raises NotSentError or ResponseLostError."""
-    status, number = str(dig(record, "info", "status")), int(record["version"])
+    status = str(dig(record, "info", "status"))
+    number = int(record["version"])
+    _, _, secret_name = _get_secret_path(ref, number).rpartition("/")
     system_labels = {
         "name": ref.name,
         "owner": "helm",
@@ -97,7 +99,7 @@ def create_record(
         "kind": "Secret",
         "type": "helm.sh/release.v1",
         "data": {"release": _encode_record(record)},
-        "metadata": {"name": _get_secret_path(ref, number).rpartition("/")[2], "labels": {**labels, **system_labels}},
+        "metadata": {"name": secret_name, "labels": {**labels, **system_labels}},
     }
     path = ref.get_collection_path("secrets", "/api/v1")
     response = client.API.mutate(client.resolve_config(access), attempt, "POST", path, body=body)
@@ -109,7 +111,9 @@ def set_status(
 ) -> Outcome:
     """Update a revision's status in its record and labels. Raises ProviderError, NotSentError or ResponseLostError."""
     record = get_record(access, ref, number)
-    record["info"] = {**record["info"], "status": status, **({"description": description} if description else {})}
+    record["info"]["status"] = status
+    if description:
+        record["info"]["description"] = description
     operations: list[PatchOperation] = [
         {"op": "replace", "path": "/data/release", "value": _encode_record(record)},
         {"op": "add", "path": "/metadata/labels/status", "value": status},
@@ -132,31 +136,40 @@ _revision_cache: dict[str, HelmRevision] = {}
 
 def _get_cached_revision(access: ConnectionConfig, ref: WorkloadRef, metadata: object) -> HelmRevision:
     """Return a revision's summary, cached by Secret UID because only its status ever changes."""
-    labels, uid = dig(metadata, "labels") or {}, str(dig(metadata, "uid"))
+    labels = dig(metadata, "labels") or {}
+    uid = str(dig(metadata, "uid"))
     if uid not in _revision_cache:
         if len(_revision_cache) >= MAX_CACHED_REVISIONS:
             _revision_cache.clear()
-        _revision_cache[uid] = _summarise_record(get_record(access, ref, int(labels["version"])), ref)
+        record = get_record(access, ref, int(labels["version"]))
+        _revision_cache[uid] = _summarise_record(record, ref)
     return replace(_revision_cache[uid], status=str(labels.get("status", "")))
 
 
 def _summarise_record(record: Mapping[str, Any], ref: WorkloadRef) -> HelmRevision:
+    """Summarise a Helm release record. The version comes from its main workload, or else from the chart."""
     manifest = str(record.get("manifest") or "")
     resources = manifests.parse_objects(manifest)
     workloads = [resource for resource in resources if manifests.is_workload(resource)]
     chart_metadata = dig(record, "chart", "metadata") or {}
+    chart_version = str(chart_metadata.get("appVersion") or chart_metadata.get("version"))
+
     main_workload = max(workloads, key=lambda resource: _rank_workload(resource, ref, chart_metadata), default={})
-    template, name = dig(main_workload, "spec", "template"), manifests.get_name(main_workload)
-    main_image = images.get_main_image(template, name) if template else ""
+    main_image = workload_version = workload_reference = ""
+    if template := dig(main_workload, "spec", "template"):
+        name = manifests.get_name(main_workload)
+        main_image = images.get_main_image(template, name)
+        workload_version = images.get_version(template, name)
+        workload_reference = f"{manifests.get_kind(main_workload).lower()}/{name}"
+
     return HelmRevision(
         number=int(record["version"]),
         status=str(dig(record, "info", "status")),
         fingerprint=hashlib.sha256(manifest.encode()).hexdigest()[:16],
         deployed_at=parse_timestamp(str(dig(record, "info", "last_deployed"))),
-        version=(images.get_version(template, name) if template else "")
-        or str(chart_metadata.get("appVersion") or chart_metadata.get("version")),
+        version=workload_version or chart_version,
         image=main_image,
-        workload=f"{manifests.get_kind(main_workload).lower()}/{name}" if template else "",
+        workload=workload_reference,
         chart=f"{chart_metadata.get('name')}-{chart_metadata.get('version')}",
         installed_at=parse_timestamp(str(dig(record, "info", "first_deployed"))),
         pulled_images=images.list_pulled_images(map(_get_pod_template, resources), main_image, current_image=""),
@@ -173,16 +186,20 @@ def _get_pod_template(resource: manifests.Resource) -> object:
 
 def _rank_workload(resource: manifests.Resource, ref: WorkloadRef, chart: Mapping[str, object]) -> tuple[bool, ...]:
     """Rank a workload as the release's main one. Criteria that are the same in every revision come first."""
-    name, chart_name = manifests.get_name(resource), str(chart.get("name"))
+    name = manifests.get_name(resource)
+    chart_name = str(chart.get("name"))
     image = images.get_main_image(dig(resource, "spec", "template"), name)
     chart_label = str(dig(resource, "metadata", "labels", "helm.sh/chart") or "")
-    return (
-        name in (ref.name, chart_name, f"{ref.name}-{chart_name}"),
-        not chart_label or bool(re.match(rf"{re.escape(chart_name)}-v?\d", chart_label)),  # not from a subchart
-        not {ref.name, chart_name}.isdisjoint(re.split("[/:@]", image)),
-        images.get_tag(image).removeprefix("v") == str(chart.get("appVersion")).removeprefix("v"),
-        ref.name in name,
-    )
+    image_segments = re.split("[/:@]", image)
+    app_version = str(chart.get("appVersion")).removeprefix("v")
+
+    has_exact_name = name in (ref.name, chart_name, f"{ref.name}-{chart_name}")
+    own_label_pattern = rf"{re.escape(chart_name)}-v?\d"  # "<chart>-<version>"; a subchart has its own name
+    is_from_main_chart = not chart_label or bool(re.match(own_label_pattern, chart_label))
+    has_matching_image = ref.name in image_segments or chart_name in image_segments
+    runs_app_version = images.get_tag(image).removeprefix("v") == app_version
+    contains_release_name = ref.name in name
+    return has_exact_name, is_from_main_chart, has_matching_image, runs_app_version, contains_release_name
 
 
 def _decode_record(secret: object) -> dict[str, Any]:
@@ -190,7 +207,8 @@ def _decode_record(secret: object) -> dict[str, Any]:
     try:
         raw = base64.b64decode(base64.b64decode(dig(secret, "data", "release") or ""))
         if raw.startswith(b"\x1f\x8b"):  # gzip magic number
-            raw = zlib.decompressobj(zlib.MAX_WBITS | 32).decompress(raw, MAX_RECORD_BYTES)
+            decompressor = zlib.decompressobj(zlib.MAX_WBITS | 32)  # 32 enables gzip header detection
+            raw = decompressor.decompress(raw, MAX_RECORD_BYTES)
         record = json.loads(raw)
         if isinstance(record, dict):
             return record
@@ -233,6 +251,9 @@ def build_rollback_record(target: Mapping[str, object], latest: Mapping[str, obj
 
 def list_hooks(record: Mapping[str, Any], events: Sequence[str]) -> list[str]:
     """Return the names of the hooks that Helm would run on these events."""
-    return [
-        str(dig(hook, "name")) for hook in record.get("hooks") or [] if set(dig(hook, "events") or []) & set(events)
-    ]
+    names = []
+    for hook in record.get("hooks") or []:
+        hook_events = dig(hook, "events") or []
+        if any(event in events for event in hook_events):
+            names.append(str(dig(hook, "name")))
+    return names
