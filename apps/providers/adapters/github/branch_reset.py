@@ -55,13 +55,16 @@ def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
         return rejected_outcome(f"Branch {branch} not found. Nothing was changed.")
     if head_sha == commit:
         return outcomes.already_applied(f"{branch} is already at {commit[:7]}.", {"branch": branch, "sha": commit})
+
     backup_branch = get_backup_branch_name(branch, head_sha)
-    if read_prerequisite(partial(refs.get_head_sha, access, backup_branch)) != head_sha:
+    backup_sha = read_prerequisite(partial(refs.get_head_sha, access, backup_branch))
+    if backup_sha != head_sha:
         message = (
             f"{branch} has no backup at its current commit ({head_sha[:7]}): branch {backup_branch} is "
             "missing. Nothing was changed."
         )
         return rejected_outcome(f"{message} Run “keep_branch” immediately before this step.", needs_operator=True)
+
     body = {"sha": commit, "force": True}
     path = f"{get_repository_path(access)}/git/refs/heads/{quote(branch)}"
     response = API.mutate(access, attempt, "PATCH", path, body=body)

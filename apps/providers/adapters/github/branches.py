@@ -42,7 +42,8 @@ def _create_restore_branch(access: ConnectionConfig, attempt: AttemptContext, re
     if not response.ok:
         return outcomes.classify_failure(access, response, f"create a commit with the contents of {commit[:7]}")
     new_commit = response.json()
-    if not isinstance(sha := dig(new_commit, "sha"), str) or dig(new_commit, "tree", "sha") != tree:
+    sha = dig(new_commit, "sha")
+    if not isinstance(sha, str) or dig(new_commit, "tree", "sha") != tree:
         return outcomes.unconfirmed(response, "the commit")
     return continue_after_change(
         f"Commit {sha[:7]} was created but is not on any branch.",

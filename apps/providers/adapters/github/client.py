@@ -40,7 +40,7 @@ _INVALID_REF_RE = re.compile(r"\.\.|//|@\{|/\.|\.lock(/|\Z)|[/.]\Z")
 def get_repository_path(access: ConnectionConfig) -> str:
     """Return the API path of the connection's repository. Raises ProviderError for an invalid name."""
     full_name = access.settings.get("repository", "").strip()
-    if not (match := _REPOSITORY_RE.match(full_name)) or match[2] in (".", ".."):
+    if not _REPOSITORY_RE.match(full_name) or full_name.endswith(("/.", "/..")):
         raise AccessDeniedError(f"Invalid GitHub repository “{sanitise_text(full_name)}”: expected owner/name.")
     return f"/repos/{full_name}"
 
@@ -69,11 +69,14 @@ def get_rate_limit_delay(response: Response) -> float | None:
     headers = response.headers
     if response.status not in (403, 429):
         return None
-    if re.fullmatch(r"\d{1,9}", retry_after := headers.get("retry-after", "")):
+    retry_after = headers.get("retry-after", "")
+    if re.fullmatch(r"\d{1,9}", retry_after):
         return float(retry_after)
     if headers.get("x-ratelimit-remaining") == "0":
-        reset = headers.get("x-ratelimit-reset", "")
-        return max(float(reset) - time.time(), 1.0) if re.fullmatch(r"\d{9,12}", reset) else SECONDARY_WAIT_SECONDS
+        reset_epoch = headers.get("x-ratelimit-reset", "")
+        if not re.fullmatch(r"\d{9,12}", reset_epoch):
+            return SECONDARY_WAIT_SECONDS
+        return max(float(reset_epoch) - time.time(), 1.0)
     is_secondary_limit = response.status == 429 or b"rate limit" in response.body[:2000].lower()
     return SECONDARY_WAIT_SECONDS if is_secondary_limit else None
 
@@ -82,28 +85,34 @@ def extract_error_text(access: ConnectionConfig, response: Response) -> str:
     """Return GitHub's error message and listed reasons, redacted and truncated."""
     body = response.json_or_none()
     error = dig(body, "error")
-    parts = [error if isinstance(error, str) else dig(error, "message"), dig(body, "message")]
-    for reason in dig(body, "errors") or []:
-        fields = [dig(reason, name) for name in ("resource", "field", "code")]
-        reason_text = dig(reason, "message") or " ".join(str(field) for field in fields if field)
-        parts.append(reason if isinstance(reason, str) else reason_text)
-    text = "; ".join(dict.fromkeys(part for part in parts if isinstance(part, str) and part))
+    error_message = error if isinstance(error, str) else dig(error, "message")
+    reasons = dig(body, "errors") or []
+    candidates = [error_message, dig(body, "message"), *map(_describe_reason, reasons)]
+    messages = [message for message in candidates if isinstance(message, str) and message]
+    text = "; ".join(dict.fromkeys(messages))
     return sanitise_text(redact(text, extract_secrets(access.credentials)))
+
+
+def _describe_reason(reason: object) -> object:
+    """Return the text of an entry in GitHub's `errors` list: a string, a message, or a resource, field and code."""
+    if isinstance(reason, str):
+        return reason
+    fields = [dig(reason, name) for name in ("resource", "field", "code")]
+    return dig(reason, "message") or " ".join(str(field) for field in fields if field)
 
 
 def get_permission_hint(response: Response) -> str:
     """Return a sentence about the missing permission or SSO authorisation, or an empty string."""
-    if "required" in (sso_header := response.headers.get("x-github-sso", "")):
+    sso_header = response.headers.get("x-github-sso", "")
+    if "required" in sso_header:
         return f" The token must be authorised for the organisation's single sign-on ({sanitise_text(sso_header)})."
-    required = response.headers.get("x-accepted-github-permissions", "")
-    if response.status in (403, 404) and required:
-        return f" Required token permissions: {sanitise_text(required)}."
-    required = response.headers.get("x-accepted-oauth-scopes", "")
-    return (
-        f" The token needs one of these scopes: {sanitise_text(required)}."
-        if response.status == 404 and required
-        else ""
-    )
+    permissions = response.headers.get("x-accepted-github-permissions", "")
+    if response.status in (403, 404) and permissions:
+        return f" Required token permissions: {sanitise_text(permissions)}."
+    scopes = response.headers.get("x-accepted-oauth-scopes", "")
+    if response.status == 404 and scopes:
+        return f" The token needs one of these scopes: {sanitise_text(scopes)}."
+    return ""
 
 
 class RepositoryMovedError(AccessDeniedError):
@@ -135,7 +144,8 @@ def build_read_error(access: ConnectionConfig, response: Response, subject: str)
     is_permanent = 400 <= response.status < 500 and response.status not in (408, 409, 425, 429)
     message = f"{subject} could not be read: GitHub returned {response.status}.{detail}{get_permission_hint(response)}"
     cause = ErrorCause.from_status(response.status, error_text)
-    return (AccessDeniedError if is_permanent else ProviderError)(message, cause=cause)
+    error_class = AccessDeniedError if is_permanent else ProviderError
+    return error_class(message, cause=cause)
 
 
 def get_json(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> Any:
@@ -170,7 +180,8 @@ def paginate(access: ConnectionConfig, path: str, query: Query, key: str = "", s
         entries = dig(body, key) if key else body
         if not isinstance(entries, list):
             raise ProviderError(f"{subject or path} could not be read: GitHub did not return a list.")
-        return Page(entries, number + 1 if 'rel="next"' in response.headers.get("link", "") else None)
+        has_next_page = 'rel="next"' in response.headers.get("link", "")
+        return Page(entries, number + 1 if has_next_page else None)
 
     return iter_items(fetch_page, start=1, max_pages=MAX_PAGES)
 

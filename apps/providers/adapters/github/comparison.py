@@ -69,12 +69,16 @@ def _require_commits(access: ConnectionConfig, *shas: str) -> None:
 
 
 def _build_range(access: ConnectionConfig, comparison: dict[str, Any]) -> CommitRange:
-    payloads = comparison["commits"][::-1][:MAX_COMMITS]
+    """Return the newest commits of a comparison with their pull requests, or the error that prevented reading those."""
+    newest_first = list(reversed(comparison["commits"]))
+    payloads = newest_first[:MAX_COMMITS]
     commits = tuple(_parse_commit(payload) for payload in payloads)
+    pull_request_error = ""
     try:
-        pull_requests, pull_request_error = _fetch_pull_requests(access, payloads), ""
+        pull_requests = _fetch_pull_requests(access, payloads)
     except ProviderError as error:
-        pull_requests, pull_request_error = (), str(error)
+        pull_requests = ()
+        pull_request_error = str(error)
     url = str(comparison.get("html_url") or "")
     return CommitRange(comparison["ahead_by"], commits, pull_requests, pull_request_error, url)
 
@@ -102,12 +106,11 @@ def _fetch_pull_requests(access: ConnectionConfig, commit_payloads: Sequence[obj
     if dig(document, "errors") or not isinstance(commit_nodes, list):  # GraphQL errors have status 200
         detail = extract_error_text(access, response) or "unexpected response"
         raise ProviderError(f"Pull requests could not be read from GitHub: {detail.rstrip('.')}.")
-    pull_requests = (
-        _parse_pull_request(node)
-        for commit_node in commit_nodes
-        for node in dig(commit_node, "associatedPullRequests", "nodes") or ()
-        if dig(node, "state") == "MERGED"
-    )
+
+    pull_requests = []
+    for commit_node in commit_nodes:
+        nodes = dig(commit_node, "associatedPullRequests", "nodes") or ()
+        pull_requests += [_parse_pull_request(node) for node in nodes if dig(node, "state") == "MERGED"]
     return tuple(dict.fromkeys(pull_requests))
 
 

@@ -43,26 +43,24 @@ def get_latest_state(access: ConnectionConfig, deployment: object) -> str:
     statuses = list(paginate(access, path, {}, subject="The deployment statuses"))
     if not statuses:
         return "none"
-    return refs.require_text(
-        max(statuses, key=lambda status: dig(status, "id") or 0), "state", expected="a deployment status"
-    )
+    latest_status = max(statuses, key=lambda status: dig(status, "id") or 0)
+    return refs.require_text(latest_status, "state", expected="a deployment status")
 
 
 def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     deployment = get_latest_deployment(access, call.parameters["environment"], call.parameters.get("commit") or "")
     state = get_latest_state(access, deployment)
     observed_state = ObservedState.DESIRED if state == call.parameters["state"] else ObservedState.OTHER
-    message = (
-        f"Deployment of {str(dig(deployment, 'sha'))[:7]} to {call.parameters['environment']} has status “{state}”."
-    )
+    short_sha = str(dig(deployment, "sha"))[:7]
+    message = f"Deployment of {short_sha} to {call.parameters['environment']} has status “{state}”."
     return Observation(observed_state, message, {"deployment": dig(deployment, "id"), "state": state})
 
 
 def _set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    environment, state = call.parameters["environment"], call.parameters["state"]
-    deployment = read_prerequisite(
-        partial(get_latest_deployment, access, environment, call.parameters.get("commit") or "")
-    )
+    environment = call.parameters["environment"]
+    state = call.parameters["state"]
+    commit = call.parameters.get("commit") or ""
+    deployment = read_prerequisite(partial(get_latest_deployment, access, environment, commit))
     description = str(call.parameters.get("text") or attempt.reason)[:MAX_DESCRIPTION_LENGTH]
     body = {"state": state, "description": description, "auto_inactive": False}
     path = f"{get_repository_path(access)}/deployments/{dig(deployment, 'id')}/statuses"
@@ -71,7 +69,8 @@ def _set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
         return outcomes.classify_failure(access, response, f"set the {environment} deployment status to “{state}”")
     if dig(response.json(), "state") != state:
         return outcomes.unconfirmed(response, f"the status “{state}”")
-    message = f"Marked the deployment of {str(dig(deployment, 'sha'))[:7]} to {environment} as “{state}” on GitHub."
+    short_sha = str(dig(deployment, "sha"))[:7]
+    message = f"Marked the deployment of {short_sha} to {environment} as “{state}” on GitHub."
     return outcomes.confirmed(response, message, evidence={"deployment": dig(deployment, "id")})
 
 

@@ -37,7 +37,7 @@ STATE_BY_STATUS_NAME = {
     **dict.fromkeys(("closed", "completed", "resolved", "fixed"), DONE),
     **dict.fromkeys(("canceled", "cancelled", "declined", "won't do", "won't fix", "wontfix", "rejected"), NOT_PLANNED),
 }
-_ISSUE_URL_RE = re.compile(r"https?://.+?/([^/]+/[^/]+)/issues/([1-9][0-9]{0,9})\Z")
+_ISSUE_URL_RE = re.compile(r"https?://.+?/(?P<repository>[^/]+/[^/]+)/issues/(?P<number>[1-9][0-9]{0,9})\Z")
 
 
 def get_status_error(status: object) -> str:
@@ -61,19 +61,23 @@ def get_state(issue: object) -> IssueState:
     """Return the state of an issue payload. Closed without a reason counts as done, as for older issues."""
     if dig(issue, "state") != "closed":
         return OPEN
-    return next((state for state in STATES[1:] if state.reason == dig(issue, "state_reason")), DONE)
+    reason = dig(issue, "state_reason")
+    return next((state for state in STATES if state.is_closed and state.reason == reason), DONE)
 
 
 def parse_issue_url(access: ConnectionConfig, url: str) -> str:
     """Return a reference such as acme/portal#12 for an issue URL; empty for another repository."""
     match = _ISSUE_URL_RE.match(url)
     repository_name = access.settings.get("repository", "").strip().lower()
-    return f"{repository_name}#{match[2]}" if match and match[1].lower() == repository_name else ""
+    if not match or match["repository"].lower() != repository_name:
+        return ""
+    return f"{repository_name}#{match['number']}"
 
 
 def build_issue_status(repository: object, issue: object) -> IssueStatus:
     """Return the tracker status of an issue payload."""
-    state, closed_text = get_state(issue), dig(issue, "closed_at")
+    state = get_state(issue)
+    closed_text = dig(issue, "closed_at")
     closed_at = parse_timestamp(closed_text) if isinstance(closed_text, str) else None
     reference = f"{str(repository).lower()}#{dig(issue, 'number')}"
     return IssueStatus(reference, state.label, state.is_closed, state == DONE, closed_at)
@@ -81,8 +85,10 @@ def build_issue_status(repository: object, issue: object) -> IssueStatus:
 
 def parse_webhook(payload: Mapping[str, object]) -> tuple[IssueStatus, ...]:
     """Return the status of the issue in a webhook payload, if any. Pull requests are ignored."""
-    issue, repository = payload.get("issue"), dig(payload.get("repository"), "full_name")
-    if not isinstance(dig(issue, "number"), int) or not isinstance(repository, str) or dig(issue, "pull_request"):
+    issue = payload.get("issue")
+    repository = dig(payload.get("repository"), "full_name")
+    is_issue = isinstance(dig(issue, "number"), int) and not dig(issue, "pull_request")
+    if not is_issue or not isinstance(repository, str):
         return ()
     return (build_issue_status(repository, issue),)
 

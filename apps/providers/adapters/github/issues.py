@@ -53,20 +53,21 @@ TERMINOLOGY = trackers.TrackerHelpTexts(
 ACTIONS = trackers.build_tracker_actions(TERMINOLOGY, IdempotencyClass.FINDABLE, (TRACKER_ROLE,))
 ISSUE_STATUS = trackers.build_issue_status_check(TERMINOLOGY, (TRACKER_ROLE,))
 RETRY_WINDOW = timedelta(days=2)  # how far back to search for the portal's comments
-_ISSUE_REFERENCE_RE = re.compile(r"(?:https?://[^/]+/)?(?:([\w.-]+/[\w.-]+)(?:/issues/|#)|#)?([1-9][0-9]{0,9})\Z")
+_ISSUE_REFERENCE_RE = re.compile(
+    r"(?:https?://[^/]+/)?(?:(?P<repository>[\w.-]+/[\w.-]+)(?:/issues/|#)|#)?(?P<number>[1-9][0-9]{0,9})\Z"
+)
 
 
 def validate_parameters(parameters: Mapping[str, object]) -> Sequence[str]:
     """Return errors for an invalid issue reference, status or URL."""
-    errors = [get_reference_error(parameters["issue"])] if "issue" in parameters else []
-    errors += [issue_states.get_status_error(parameters["status"])] if parameters.get("status") else []
-    if (
-        "title" in parameters
-        and parameters.get("status")
-        and not any(errors)
-        and issue_states.parse_status(parameters["status"]).is_closed
-    ):
-        errors.append("New GitHub issues are always open. Omit “status” and close the issue with “set_status”.")
+    errors = []  # "" stands for a valid value
+    if "issue" in parameters:
+        errors.append(get_reference_error(parameters["issue"]))
+    if status := parameters.get("status"):
+        errors.append(issue_states.get_status_error(status))
+        is_valid_new_issue = "title" in parameters and not any(errors)
+        if is_valid_new_issue and issue_states.parse_status(status).is_closed:
+            errors.append("New GitHub issues are always open. Omit “status” and close the issue with “set_status”.")
     if "url" in parameters and not trackers.is_http_url(parameters["url"]):
         errors.append("“url” must be an HTTP or HTTPS URL.")
     return [error for error in errors if error]
@@ -84,13 +85,13 @@ def parse_issue_number(access: ConnectionConfig, reference: object) -> int:
     match = _ISSUE_REFERENCE_RE.match(str(reference).strip())
     if match is None:
         raise AccessDeniedError(get_reference_error(reference))
-    if referenced_repository := match[1]:
+    if referenced_repository := match["repository"]:
         repository = get_repository_path(access).removeprefix("/repos/")
         if referenced_repository.lower() != repository.lower():
             raise AccessDeniedError(
                 f"Issue {sanitise_text(reference)} is not in this connection's repository, {repository}."
             )
-    return int(match[2])
+    return int(match["number"])
 
 
 def get_issue(access: ConnectionConfig, name: object) -> object:
@@ -110,8 +111,11 @@ def get_issue(access: ConnectionConfig, name: object) -> object:
 
 
 def _observe_created(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    if attempt is None and dig(get_json(access, "", subject="The repository"), "has_issues") is False:
-        raise AccessDeniedError("Issues are disabled for this repository. Enable them in the repository settings.")
+    """Report whether this attempt's issue exists. Before any attempt, check that the repository allows issues."""
+    if attempt is None:
+        repository = get_json(access, "", subject="The repository")
+        if dig(repository, "has_issues") is False:
+            raise AccessDeniedError("Issues are disabled for this repository. Enable them in the repository settings.")
     issue = _find_issue_by_marker(access, attempt.marker) if attempt else None
     if issue is None:
         return Observation(ObservedState.OTHER, "The issue has not been created yet.", {"issue": "absent"})
@@ -126,27 +130,35 @@ def _find_issue_by_marker(access: ConnectionConfig, marker: str) -> object:
     return next((issue for issue in issues if marker in str(dig(issue, "body") or "")), None)
 
 
-def _create_issue(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Create the issue. Values that GitHub has no field for are appended to the body."""
+def _build_issue_payload(call: ActionCall, attempt: AttemptContext) -> dict[str, object]:
+    """Return the request body for a new issue. Values that GitHub has no field for are appended to its description."""
     parameters = call.parameters
     paragraphs = [str(parameters.get("description") or "")]
     if parameters.get("priority") not in (None, "", "none"):
         paragraphs.append(f"Priority: {parameters['priority']}")
     assignee = str(parameters.get("assignee") or "").strip().removeprefix("@")
-    if "@" in assignee:
+    is_email_address = "@" in assignee  # GitHub assigns by username only
+    if is_email_address:
         paragraphs.append(f"Assignee: {assignee}")
     description = escape_code_host_text("\n\n".join(filter(None, paragraphs)))
     title, description = fit_title(escape_code_host_text(parameters["title"]), description, MAX_TITLE_LENGTH)
+
     body: dict[str, object] = {"title": title, "body": _append_marker(description, attempt, verbatim=True)}
     if parameters.get("labels"):
         body["labels"] = list(parameters["labels"])
-    if assignee and "@" not in assignee:
+    if assignee and not is_email_address:
         body["assignees"] = [assignee]
+    return body
+
+
+def _create_issue(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    body = _build_issue_payload(call, attempt)
     response = API.mutate(access, attempt, "POST", f"{get_repository_path(access)}/issues", body=body)
     if not response.ok:
         return outcomes.classify_failure(access, response, "create an issue")
     issue = response.json()
-    if not isinstance(issue_number := dig(issue, "number"), int):
+    issue_number = dig(issue, "number")
+    if not isinstance(issue_number, int):
         return outcomes.unconfirmed(response, "an issue")
     html_url = str(dig(issue, "html_url") or "")
     return outcomes.confirmed(
@@ -157,14 +169,11 @@ def _create_issue(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     reference = f"#{parse_issue_number(access, call.parameters['issue'])}"
     if attempt is None:
-        get_issue(access, call.parameters["issue"])
-    if attempt is None or not any(
-        attempt.marker in comment_body for comment_body in _list_comment_bodies(access, call, RETRY_WINDOW)
-    ):
-        return Observation(
-            ObservedState.OTHER, f"The comment has not been posted on {reference} yet.", {"comment": "absent"}
-        )
-    return Observation(ObservedState.DESIRED, f"The comment was posted on {reference}.", {"comment": "made"})
+        get_issue(access, call.parameters["issue"])  # raises if the issue does not exist
+    elif any(attempt.marker in body for body in _list_comment_bodies(access, call, RETRY_WINDOW)):
+        return Observation(ObservedState.DESIRED, f"The comment was posted on {reference}.", {"comment": "made"})
+    message = f"The comment has not been posted on {reference} yet."
+    return Observation(ObservedState.OTHER, message, {"comment": "absent"})
 
 
 def _add_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -172,7 +181,9 @@ def _add_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
 
 
 def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    issue, url = get_issue(access, call.parameters["issue"]), call.parameters["url"]
+    """Report whether the issue's description or any of its comments contains the URL."""
+    issue = get_issue(access, call.parameters["issue"])
+    url = call.parameters["url"]
     reference = f"#{dig(issue, 'number')}"
     texts = [str(dig(issue, "body") or ""), *_list_comment_bodies(access, call)]
     if len(texts) > PER_PAGE * MAX_PAGES:  # comments are listed oldest first, so the latest were cut off
@@ -185,15 +196,10 @@ def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 
 
 def _add_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    # Escape the backslashes and brackets that would break the Markdown link.
     title = re.sub(r"([\\\[\]])", r"\\\1", str(call.parameters["title"]))
-    return _post_comment(
-        access,
-        call,
-        attempt,
-        f"[{escape_code_host_text(title)}](<{call.parameters['url']}>)",
-        noun="link",
-        verbatim=True,
-    )
+    link = f"[{escape_code_host_text(title)}](<{call.parameters['url']}>)"
+    return _post_comment(access, call, attempt, link, noun="link", verbatim=True)
 
 
 def _post_comment(
@@ -233,21 +239,23 @@ def _set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
     issue = read_prerequisite(partial(get_issue, access, call.parameters["issue"]))
     issue_number = dig(issue, "number")
     current_state = issue_states.get_state(issue)
-    desired_state = issue_states.parse_status(_get_status_parameter(call))
+    desired_state = issue_states.parse_status(str(call.parameters["status"]))
     if current_state.is_closed and desired_state.is_closed and current_state != desired_state:
         message = (
             f"Issue #{issue_number} is already closed as {current_state.label}, and GitHub does not update "
             "the reason on a closed issue."
         )
         return rejected_outcome(f"{message} Nothing was changed. Reopen the issue first.", needs_operator=True)
+
     body = {"state": "closed", "state_reason": desired_state.reason} if desired_state.is_closed else {"state": "open"}
     response = API.mutate(access, attempt, "PATCH", f"{get_repository_path(access)}/issues/{issue_number}", body=body)
     operation = f"set issue #{issue_number} to “{desired_state.label}”"
     if not response.ok:
         return outcomes.classify_failure(access, response, operation)
-    if dig(response.json(), "number") != issue_number or issue_states.get_state(response.json()) != desired_state:
+    updated_issue = response.json()
+    if dig(updated_issue, "number") != issue_number or issue_states.get_state(updated_issue) != desired_state:
         return outcomes.unconfirmed(response, f"the status “{desired_state.label}”")
-    html_url = str(dig(response.json(), "html_url") or "")
+    html_url = str(dig(updated_issue, "html_url") or "")
     return outcomes.confirmed(
         response, f"Marked GitHub issue #{issue_number} as {desired_state.label}.", html_url=html_url
     )
@@ -262,13 +270,14 @@ def check_status(access: ConnectionConfig, call: ActionCall) -> CheckResult:
 
 def get_issue_status(access: ConnectionConfig, name: str) -> IssueStatus:
     """Return the status of the referenced issue. The repository may have been renamed since."""
-    return issue_states.build_issue_status(name.rpartition("#")[0], get_issue(access, name.rpartition("#")[2]))
+    repository, _, number = name.rpartition("#")
+    return issue_states.build_issue_status(repository, get_issue(access, number))
 
 
 def get_page_path(call: ActionCall) -> str:
     """Return the path of the call's issue, relative to the repository's web URL."""
     match = _ISSUE_REFERENCE_RE.match(str(call.parameters.get("issue") or "").strip())
-    return f"/issues/{match[2]}" if match else "/issues"
+    return f"/issues/{match['number']}" if match else "/issues"
 
 
 def _list_comment_bodies(access: ConnectionConfig, call: ActionCall, within: timedelta | None = None) -> list[str]:
@@ -288,10 +297,6 @@ def _contains_url(url: str, text: str) -> bool:
 def _append_marker(text: str, attempt: AttemptContext, *, verbatim: bool = False) -> str:
     """Return the text with the attempt's marker appended as an HTML comment."""
     return f"{text if verbatim else escape_code_host_text(text)}\n\n<!-- {attempt.marker} -->"
-
-
-def _get_status_parameter(call: ActionCall) -> str:
-    return str(call.parameters["status"])
 
 
 HANDLERS = {

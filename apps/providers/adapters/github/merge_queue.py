@@ -76,10 +76,12 @@ def enqueue(access: ConnectionConfig, attempt: AttemptContext, pull: object) -> 
         return rejected_outcome(
             f"{message} Add the pull request to the queue on GitHub, then mark this step as done.", needs_operator=True
         )
-    if response.status not in (200, 202, 400, 409):
+    if response.status not in (200, 202, 400, 409):  # these responses carry a merge status
         return outcomes.classify_failure(access, response, operation)
+
     merge_result = _poll_merge_result(access, path, response)
-    status, reason = dig(merge_result, "status"), sanitise_text(dig(merge_result, "details", "message"))
+    status = dig(merge_result, "status")
+    reason = sanitise_text(dig(merge_result, "details", "message"))
     html_url = str(dig(pull, "html_url") or "")
     if status == "failed":
         message = f"Could not {operation}: “{reason}”. It was not merged. Resolve the problem on GitHub, then retry."
@@ -94,7 +96,7 @@ def enqueue(access: ConnectionConfig, attempt: AttemptContext, pull: object) -> 
 
 def get_queue_status(access: ConnectionConfig, number: int) -> QueueStatus:
     """Return a pull request's merge queue status. If it cannot be read, assume it was never queued."""
-    owner, name = get_repository_path(access).split("/")[2:]
+    owner, name = get_repository_path(access).removeprefix("/repos/").split("/")
     variables = {"owner": owner, "name": name, "number": number}
     graphql_config = get_graphql_config(access)
     try:
@@ -122,8 +124,9 @@ def _poll_merge_result(access: ConnectionConfig, path: str, response: Response) 
         try:
             poll_response = API.read(access, f"{path}/{quote_path_segment(merge_id, 'a merge ID')}")
         except ProviderError:
-            break  # observing the pull request covers the rest
-        merge_result = poll_response.json() if poll_response.ok else merge_result
+            break  # verification reads the result from the pull request later
+        if poll_response.ok:
+            merge_result = poll_response.json()
         if dig(merge_result, "status") == "pending":
             time.sleep(POLL_SECONDS)
     return merge_result

@@ -25,16 +25,20 @@ def call_following_rename(
 
     A redirected request changes nothing, so the retry is safe. Raises ProviderError.
     """
-    cache_key = (access.base_url, access.settings.get("repository", ""))
+    configured_name = access.settings.get("repository", "")
+    cache_key = (access.base_url, configured_name)
+    cached_name = _renamed_repositories.get(cache_key, "")
     try:
-        return operation(_with_repository(access, _renamed_repositories.get(cache_key, "")))
+        return operation(_with_repository(access, cached_name))
     except RepositoryMovedError as error:
         authenticated = authenticate(access)
         response = API.read(authenticated, f"/repositories/{error.repository_id}")
         if not response.ok:
-            raise build_read_error(authenticated, response, f"The repository formerly named {cache_key[1]}") from None
-        _renamed_repositories[cache_key] = require_text(response.json(), "full_name", expected="a repository")
-        return operation(_with_repository(access, _renamed_repositories[cache_key]))
+            subject = f"The repository formerly named {configured_name}"
+            raise build_read_error(authenticated, response, subject) from None
+        new_name = require_text(response.json(), "full_name", expected="a repository")
+        _renamed_repositories[cache_key] = new_name
+        return operation(_with_repository(access, new_name))
 
 
 def _with_repository(access: ConnectionConfig, name: str) -> ConnectionConfig:

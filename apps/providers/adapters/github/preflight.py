@@ -59,6 +59,7 @@ def check_connection(access: ConnectionConfig, configured_name: str) -> list[Fin
         raise
     except ProviderError as error:
         return [Finding.from_error(error, "repository", "Check the repository name and the token.")]
+
     message = f"Authenticated with {_describe_token_type(access)}. Found repository {full_name}."
     findings = [Finding("ok", message, "repository", {"repository": full_name})]  # it may have been renamed
     if sanitise_text(full_name).lower() != configured_name.strip().lower():
@@ -68,16 +69,14 @@ def check_connection(access: ConnectionConfig, configured_name: str) -> list[Fin
         )
         findings.append(Finding("warning", message, "repository"))
     permission_findings = _check_app_permissions(access, body) if _is_app(access) else _check_user_permissions(body)
-    findings += [
+    return [
+        *findings,
         *_check_token_expiry(response),
         *_check_rate_limit(response),
         *_check_scopes(response, body),
         *permission_findings,
         *_probe_permissions(access),
         *_check_issues(access),
-    ]
-    return [
-        *findings,
         *_check_production_branch(access),
         *_check_rulesets(access),
         *_check_environment_reviewers(access),
@@ -99,14 +98,16 @@ def _check_token_expiry(response: Response) -> list[Finding]:
 
 
 def _check_rate_limit(response: Response) -> list[Finding]:
-    remaining, limit = (response.headers.get(f"x-ratelimit-{name}", "") for name in ("remaining", "limit"))
+    remaining = response.headers.get("x-ratelimit-remaining", "")
+    limit = response.headers.get("x-ratelimit-limit", "")
     if not remaining.isdigit() or int(remaining) >= MIN_REMAINING_REQUESTS:
         return []
-    reset = response.headers.get("x-ratelimit-reset", "")
-    reset_note = (
-        f" The limit resets in {max(float(reset) - time.time(), 0) / 60:.0f} minutes." if reset.isdigit() else ""
-    )
-    return [Finding("warning", f"Only {remaining} of {limit} API requests remain this hour.{reset_note}", "rate-limit")]
+    message = f"Only {remaining} of {limit} API requests remain this hour."
+    reset_epoch = response.headers.get("x-ratelimit-reset", "")
+    if reset_epoch.isdigit():
+        minutes_to_reset = max(float(reset_epoch) - time.time(), 0) / 60
+        message += f" The limit resets in {minutes_to_reset:.0f} minutes."
+    return [Finding("warning", message, "rate-limit")]
 
 
 def _check_scopes(response: Response, body: object) -> list[Finding]:
@@ -124,24 +125,16 @@ def _check_scopes(response: Response, body: object) -> list[Finding]:
 def _check_user_permissions(body: object) -> list[Finding]:
     if dig(body, "archived"):
         return [Finding("error", "The repository is archived and read-only.", "rights", may_write=False)]
-    permissions = dig(body, "permissions") or {}
+    permissions = dig(body, "permissions")
+    if not permissions:
+        return []
     if dig(permissions, "push") is False:
-        return [
-            Finding(
-                "error",
-                "The token has read-only access to this repository. Grant its account write access.",
-                "rights",
-                may_write=False,
-            )
-        ]
+        message = "The token has read-only access to this repository. Grant its account write access."
+        return [Finding("error", message, "rights", may_write=False)]
     if dig(permissions, "admin") is False:
         message = "The token's account is not a repository administrator, so it cannot freeze branches or lift freezes."
         return [Finding("warning", message, "rights")]
-    return (
-        [Finding("ok", "The token's account has write and admin access to the repository.", "rights")]
-        if permissions
-        else []
-    )
+    return [Finding("ok", "The token's account has write and admin access to the repository.", "rights")]
 
 
 def _is_app(access: ConnectionConfig) -> bool:
@@ -152,7 +145,7 @@ def _is_app(access: ConnectionConfig) -> bool:
 def _check_app_permissions(access: ConnectionConfig, body: object) -> list[Finding]:
     """Check the permissions issued with the app's token. They are unknown for a token created elsewhere."""
     if dig(body, "archived"):
-        return _check_user_permissions(body)
+        return _check_user_permissions(body)  # reports that the repository is archived
     granted = app_auth.get_token_permissions(access)
     if not granted:
         return []
@@ -212,9 +205,11 @@ def _check_merge_rules(rules: Sequence[object], branch: str) -> list[Finding]:
     """Return warnings about rules that a pull request must satisfy before “merge_pull_request” works."""
     findings = []
     for rule in rules:
-        rule_type, parameters = dig(rule, "type"), dig(rule, "parameters")
+        rule_type = dig(rule, "type")
+        parameters = dig(rule, "parameters")
         approval_count = dig(parameters, "required_approving_review_count")
-        if rule_type == "pull_request" and isinstance(approval_count, int) and approval_count:
+        requires_approvals = isinstance(approval_count, int) and approval_count != 0
+        if rule_type == "pull_request" and requires_approvals:
             message = (
                 f"Pull requests to {branch} require {approval_count} approvals on GitHub before "
                 "“merge_pull_request” can merge them."
@@ -254,7 +249,7 @@ def _check_rulesets(access: ConnectionConfig) -> list[Finding]:
     except ProviderError as error:
         return [Finding("warning", str(error), "plan")]
     findings = [Finding("ok", "Rulesets are available, so branches can be frozen.", "plan")]
-    freeze_name_prefix = get_ruleset_name("\0").split("\0")[0]  # the part before the branch name
+    freeze_name_prefix, _, _ = get_ruleset_name("<branch>").partition("<branch>")
     if any(str(dig(ruleset, "name")).startswith(freeze_name_prefix) for ruleset in rulesets):
         findings.append(Finding("warning", "A branch is currently frozen by a portal ruleset.", "freeze"))
     if not access.settings.get("app_id", "").strip():
@@ -265,13 +260,12 @@ def _check_rulesets(access: ConnectionConfig) -> list[Finding]:
 
 def _check_environment_reviewers(access: ConnectionConfig) -> list[Finding]:
     """Warn about environments whose runs wait for a reviewer's approval in GitHub."""
+    gated_names = []
     try:
-        environments = paginate(access, "/environments", {}, "environments", "The environment list")
-        gated_names = [
-            sanitise_text(dig(environment, "name"))
-            for environment in environments
-            if any(dig(rule, "type") == "required_reviewers" for rule in dig(environment, "protection_rules") or [])
-        ]
+        for environment in paginate(access, "/environments", {}, "environments", "The environment list"):
+            rules = dig(environment, "protection_rules") or []
+            if any(dig(rule, "type") == "required_reviewers" for rule in rules):
+                gated_names.append(sanitise_text(dig(environment, "name")))
     except ProviderError:
         return []  # advisory only
     if not gated_names:

@@ -137,11 +137,15 @@ class GitHub(Provider):
             return errors
         if call.action in issues.HANDLERS:
             return issues.validate_parameters(call.parameters)
+
         parameters = {name: value for name, value in call.parameters.items() if value not in (None, "")}
         ref_names = [parameters[name] for name in REF_PARAMETERS if name in parameters]
-        errors += filter(None, map(get_ref_name_error, ref_names))
+        for ref_name in ref_names:
+            if ref_error := get_ref_name_error(ref_name):
+                errors.append(ref_error)
         if "commit" in parameters:
             sha_error = get_sha_error(parameters["commit"])
+            # Every action except deployment_status also accepts a tag name as its commit.
             may_be_tag = call.action != "deployment_status" and not get_ref_name_error(parameters["commit"])
             if sha_error and not may_be_tag:
                 errors.append(sha_error)
@@ -153,24 +157,21 @@ class GitHub(Provider):
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Authenticate and check every permission, rule and limit. Read-only."""
+        configured_name = access.settings.get("repository", "")
+
+        def check(current_access: ConnectionConfig) -> list[Finding]:
+            authenticated = app_auth.authenticate(current_access, force_refresh=True)
+            return preflight.check_connection(authenticated, configured_name)
+
         try:
-            configured_name = access.settings.get("repository", "")
-            return self._with_current_name(
-                access,
-                lambda current_access: preflight.check_connection(
-                    app_auth.authenticate(current_access, force_refresh=True), configured_name
-                ),
-            )
+            return self._with_current_name(access, check)
         except ProviderError as error:
             return [Finding.from_error(error, "sign-in")]
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
         """Read the current state of the action's target."""
-        return self._with_current_name(
-            access,
-            lambda current_access: _read_authenticated(current_access, HANDLERS[call.action].observe, call, attempt),
-        )
+        return self._read(access, HANDLERS[call.action].observe, call, attempt)
 
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -193,29 +194,22 @@ class GitHub(Provider):
     def run_check(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
         """Run the requested check."""
         if call.action == issues.ISSUE_STATUS.name:
-            return self._with_current_name(
-                access, lambda current_access: _read_authenticated(current_access, issues.check_status, call)
-            )
-        return self._with_current_name(
-            access,
-            lambda current_access: _read_authenticated(
-                current_access, verification.run_check, call.action, call.parameters
-            ),
-        )
+            return self._read(access, issues.check_status, call)
+        return self._read(access, verification.run_check, call.action, call.parameters)
 
     def preview_data_loss(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
         """Preview the commits that a forced reset loses and the rules that block it."""
         if call.action != "reset_branch":
             return None
-        return self._with_current_name(
-            access, lambda current_access: _read_authenticated(current_access, branch_reset.preview_reset, call)
-        )
+        return self._read(access, branch_reset.preview_reset, call)
 
     def compare_commits(self, access: ConnectionConfig, live: str, target: str) -> CommitComparison:
         """List the commits and pull requests between two commits. Raises ProviderError."""
-        return self._with_current_name(
-            access, lambda current_access: _read_authenticated(current_access, comparison.compare_commits, live, target)
-        )
+        return self._read(access, comparison.compare_commits, live, target)
+
+    def _read(self, access: ConnectionConfig, reader: Callable[..., T], *args: object) -> T:
+        """Call `reader` with a current token and repository name. Raises ProviderError."""
+        return self._with_current_name(access, lambda config: _read_authenticated(config, reader, *args))
 
     def _with_current_name(self, access: ConnectionConfig, operation: Callable[[ConnectionConfig], T]) -> T:
         """Run the operation on the repository, following a rename. Raises ProviderError."""
@@ -262,9 +256,7 @@ class GitHub(Provider):
 
     def fetch_issue_status(self, access: ConnectionConfig, name: str) -> IssueStatus:
         """Fetch an issue's current status."""
-        return self._with_current_name(
-            access, lambda current_access: _read_authenticated(current_access, issues.get_issue_status, name)
-        )
+        return self._read(access, issues.get_issue_status, name)
 
     def parse_issue_statuses(self, access: ConnectionConfig, payload: Mapping[str, object]) -> Sequence[IssueStatus]:
         """Return the status of the issue in a webhook payload."""
