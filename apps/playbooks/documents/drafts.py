@@ -6,7 +6,7 @@ from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import count, islice, pairwise
+from itertools import islice, pairwise
 
 from apps.playbooks.commands.shell import find_commands
 from apps.playbooks.documents.blocks import BlockKind
@@ -65,15 +65,35 @@ class DraftSelector:
     omissions: dict[str, None] = field(default_factory=dict)  # an ordered set
 
     def select(self, title: str) -> list[Draft]:
-        """Return the drafts in document order, including the discarded ones."""
+        """Return the drafts in document order, including discarded ones, and collect the questions about them."""
         index = ProcedureIndex(self.root)
         self.entries = classify_blocks(self.root, index, self.choices.corrections)
+        drafts = self._build_drafts(index, title)
+        self._note_excess("procedures", [draft.key for draft in drafts], MAX_DRAFTS)
+
+        drafts_by_key: dict[int, Draft] = {}
+        for draft in drafts[:MAX_DRAFTS]:
+            key = draft.key  # a line number, which several drafts may share
+            while key in drafts_by_key:
+                key += MAX_LINES  # beyond any real line number
+            drafts_by_key[key] = self._ask_about(replace(draft, key=key))
+        self._ask_about_coverage(drafts)
+        return list(drafts_by_key.values())
+
+    def _build_drafts(self, index: ProcedureIndex, title: str) -> list[Draft]:
+        """Return a draft for each procedure that has steps, or several if its rollback steps are alternatives."""
         step_entries = [entry for entry in self.entries if entry.category is BlockCategory.STEP]
-        counts = Counter(entry.section for entry in step_entries)
-        steps = {entry.line: self._build_step(entry, is_only_step=counts[entry.section] == 1) for entry in step_entries}
-        with_steps = {ancestor for section in counts for ancestor in section.path}
-        procedures = [procedure for procedure in index.procedures if procedure.section in with_steps]
+        step_counts = Counter(entry.section for entry in step_entries)
+        steps_by_line = {}
+        for step_entry in step_entries:
+            is_only_step = step_counts[step_entry.section] == 1
+            steps_by_line[step_entry.line] = self._build_step(step_entry, is_only_step=is_only_step)
+        guidance_entries = [entry for entry in self.entries if entry.line not in steps_by_line]
+
+        sections_with_steps = {ancestor for section in step_counts for ancestor in section.path}
+        procedures = [procedure for procedure in index.procedures if procedure.section in sections_with_steps]
         self._note_excess("procedures", [procedure.section.line for procedure in procedures], MAX_DRAFTS)
+
         drafts: list[Draft] = []
         for procedure, name in name_procedures(procedures[:MAX_DRAFTS], title).items():
             sections = {section for section in self.root.walk() if index.includes(procedure, section)}
@@ -81,39 +101,25 @@ class DraftSelector:
             own_entries.sort(key=lambda entry: entry.section.role is Role.VERIFICATION)  # verification runs last
             lines = [entry.line for entry in own_entries]
             self._note_excess("steps", lines, MAX_ENTRIES)
-            own_steps = tuple(steps[line] for line in lines[:MAX_ENTRIES])
-            guidance = tuple(entry for entry in self.entries if entry.section in sections and entry.line not in steps)
+            own_steps = tuple(steps_by_line[line] for line in lines[:MAX_ENTRIES])
+            guidance = tuple(entry for entry in guidance_entries if entry.section in sections)
             if own_steps:
                 draft = Draft(procedure.section.line, name, procedure, own_steps, guidance)
-                drafts += islice(self._separate_rollbacks(draft, own_steps), MAX_DRAFTS + 1)
-        self._note_excess("procedures", [draft.key for draft in drafts], MAX_DRAFTS)
-        drafts_by_key: dict[int, Draft] = {}
-        for draft in drafts[:MAX_DRAFTS]:
-            key = next(key for key in count(draft.key, MAX_LINES) if key not in drafts_by_key)
-            drafts_by_key[key] = self._ask_about(replace(draft, key=key))
-        self._ask_about_coverage(drafts)
-        return list(drafts_by_key.values())
+                variants = self._separate_rollbacks(draft, own_steps)
+                drafts.extend(islice(variants, MAX_DRAFTS + 1))  # one extra, so that the excess is reported
+        return drafts
 
     def list_questions(self, drafts: Sequence[Draft]) -> tuple[ImportQuestion, ...]:
         """Return the questions in document order, without those that can change only discarded drafts."""
         sections = list(self.root.walk())
 
-        def find_drafts(question: ImportQuestion) -> Iterator[Draft]:
-            if question.kind not in (QuestionKind.ALTERNATIVES, *MERGED_QUESTIONS):
-                yield from (draft for draft in drafts if question.id in draft.question_ids)
-                return
-            for line in question.lines:
-                section = sections[bisect_right(sections, line, key=lambda section: section.line) - 1]
-                scope = section if question.kind is QuestionKind.COMMAND else section.parent or section
-                yield from _find_nearest_drafts(scope, drafts)
-
         questions = []
         for question in sorted(self.questions.values(), key=lambda question: question.line):
-            keys = {draft.key for draft in find_drafts(question)} - self.choices.discarded
-            if keys:
-                questions.append(
-                    replace(question, draft_keys=tuple(draft.key for draft in drafts if draft.key in keys))
-                )
+            keys = {draft.key for draft in _find_affected_drafts(question, drafts, sections)}
+            active_keys = keys - self.choices.discarded
+            if active_keys:
+                ordered_keys = tuple(draft.key for draft in drafts if draft.key in active_keys)
+                questions.append(replace(question, draft_keys=ordered_keys))
         return tuple(questions)
 
     def _note_excess(self, noun: str, lines: Sequence[int], limit: int) -> None:
@@ -122,68 +128,96 @@ class DraftSelector:
 
     def _build_step(self, entry: Entry, *, is_only_step: bool) -> DraftStep:
         """Build a step. A section's only step takes its name from the heading, unless it has a title of its own."""
-        first, *rest = entry.blocks
-        block = first.block
-        has_title = (block.ordered or block.kind is BlockKind.ITEM) and not block.text.startswith("`")
-        if block.kind is BlockKind.HEADING:
-            has_title = entry.section.title_role is not Role.STEPS or not is_generic_title(entry.section.title)
-        if is_only_step and not has_title:
-            titles = (section.short_title for section in reversed(entry.section.path) if not section.is_document)
-            first = replace(first, name=next((title for title in titles if not is_generic_title(title)), first.name))
+        first_part, *other_parts = entry.blocks
+        if is_only_step and not _has_own_title(entry):
+            for section in reversed(entry.section.path):  # innermost first
+                if not section.is_document and not is_generic_title(section.short_title):
+                    first_part = replace(first_part, name=section.short_title)
+                    break
         choice = self.choices.corrections.get(entry.line, "")
-        return DraftStep((first, *rest), choice, self.choices.answers.get(QuestionKind.RISK.make_id(entry.line)))
+        risk_answer = self.choices.answers.get(QuestionKind.RISK.make_id(entry.line))
+        return DraftStep((first_part, *other_parts), choice, risk_answer)
 
     def _separate_rollbacks(self, draft: Draft, candidates: Sequence[DraftStep]) -> Iterator[Draft]:
-        """Yield the draft, or one for each of its rollback steps among `candidates` if they may be alternatives."""
-        groups = (find_same_effect(group) or _find_last_resort(group) for group in self._group_steps(candidates))
-        rollbacks = _find_listed_ways(draft, candidates) or next(filter(None, groups), [])
+        """Yield the draft, or one variant per rollback step if steps among `candidates` are alternatives.
+
+        The author is asked about each set of possible alternatives. Until then, a default answer applies.
+        """
+        rollbacks = self._find_possible_alternatives(draft, candidates)
         if not rollbacks:
             yield draft
             return
-        text = f"{list_titles([step.name for step in rollbacks])} each roll back. Are they alternatives?"
-        default = IN_ORDER if _are_consecutive(rollbacks) and not _find_listed_ways(draft, rollbacks) else SEPARATE
+
+        names = list_titles([step.name for step in rollbacks])
+        text = f"{names} each roll back. Are they alternatives?"
+        looks_sequential = _are_consecutive(rollbacks) and not _find_listed_options(draft, rollbacks)
+        default = IN_ORDER if looks_sequential else SEPARATE
         question = self.choices.build_question(
             QuestionKind.ROLLS_BACK_TWICE, rollbacks[0].line, text, default, id_line=rollbacks[-1].line
         )
         draft = self._attach_questions(draft, [question])
-        for variant in [draft] if (question.answer or default) == IN_ORDER else _iter_variants(draft, rollbacks):
-            yield from self._separate_rollbacks(variant, [step for step in candidates if step not in rollbacks])
+
+        answer = question.answer or default
+        variants = [draft] if answer == IN_ORDER else _iter_variants(draft, rollbacks)
+        remaining_candidates = [step for step in candidates if step not in rollbacks]
+        for variant in variants:
+            yield from self._separate_rollbacks(variant, remaining_candidates)
+
+    def _find_possible_alternatives(self, draft: Draft, steps: Sequence[DraftStep]) -> list[DraftStep]:
+        """Return the first set of steps that may be alternatives to each other, or an empty list."""
+        if options := _find_listed_options(draft, steps):
+            return options
+        for group in self._group_steps(steps):
+            alternatives = find_same_effect(group) or _find_last_resort(group)
+            if alternatives:
+                return alternatives
+        return []
 
     def _group_steps(self, steps: Sequence[DraftStep]) -> Iterator[list[DraftStep]]:
-        """Yield the steps that may replace each other. Those of sections that are to run in order never do."""
-        ordered_lines = {
-            line
-            for question in self.questions.values()
-            if question.kind is QuestionKind.ALTERNATIVES and question.answer == IN_ORDER
-            for line in question.lines
-        }
-        paths = {step: frozenset(ordered_lines.intersection(step.blocks[0].heading_path)) for step in steps}
-        for path in dict.fromkeys(paths.values()):
-            yield [step for step in steps if paths[step] <= path]
+        """Yield groups of steps that may be alternatives. Sections that the author runs in order are kept apart."""
+        sequential_lines: set[int] = set()  # the headings of those sections
+        for question in self.questions.values():
+            if question.kind is QuestionKind.ALTERNATIVES and question.answer == IN_ORDER:
+                sequential_lines.update(question.lines)
+
+        # A step's scope is the set of sequential sections that enclose it.
+        scopes = {step: frozenset(step.blocks[0].heading_path) & sequential_lines for step in steps}
+        distinct_scopes = dict.fromkeys(scopes.values())
+        for scope in distinct_scopes:
+            # Each group has the steps of one scope and of the scopes around it.
+            yield [step for step in steps if scopes[step].issubset(scope)]
 
     def _ask_about_coverage(self, drafts: Sequence[Draft]) -> None:
-        step_blocks = [classified for draft in drafts for step in draft.steps for classified in step.blocks]
-        if self.omissions:  # the report already names the steps that exceed a limit
+        """Add questions about the commands and sections that are in none of the drafts' steps."""
+        if self.omissions:  # steps that were dropped for exceeding a limit are already reported, so count them too
             step_entries = (entry for entry in self.entries if entry.category is BlockCategory.STEP)
             step_blocks = [classified for entry in step_entries for classified in entry.blocks]
+        else:
+            steps = [step for draft in drafts for step in draft.steps]
+            step_blocks = [classified for step in steps for classified in step.blocks]
         step_lines = {classified.block.first_line for classified in step_blocks}
         checker = CoverageChecker(self.choices, self.entries, step_lines, self.questions.values())
         self.questions |= {question.id: question for question in checker.list_questions(self.root)}
 
     def _ask_about(self, draft: Draft) -> Draft:
+        """Return the draft with linked steps, and questions about its restore, unclear risks or missing rollback."""
         questions = []
         steps = link_steps(draft.steps)
         section = draft.procedure.section
-        if restore_question := ask_which_step_restores(section, steps, self.choices, key=draft.key, name=draft.name):
+        restore_question = ask_which_step_restores(section, steps, self.choices, key=draft.key, name=draft.name)
+        if restore_question:
             questions.append(restore_question)
             steps = link_steps(flag_restore(draft.steps, restore_question))
         draft = replace(draft, steps=steps)
+
         for step in draft.steps:
             if step.assessment.unsure and step.has_manual_part:
                 text = f"What does “{step.name}” do to data? Its commands do not show it."
                 default = RESTORES if step.assessment.restores else DESTRUCTIVE
                 questions.append(self.choices.build_question(QuestionKind.RISK, step.line, text, default))
-        if not any(map(_is_rollback, draft.steps)) and not HOTFIX_RE.search(draft.name):
+
+        has_rollback = any(_is_rollback(step) for step in draft.steps)
+        if not has_rollback and not HOTFIX_RE.search(draft.name):
             text = f"No step of “{draft.name}” is recognised as a rollback. Is it a complete procedure?"
             questions.append(self.choices.build_question(QuestionKind.NO_ROLLBACK, draft.key, text, KEEP))
         return self._attach_questions(draft, questions)
@@ -193,10 +227,41 @@ class DraftSelector:
         return replace(draft, question_ids=(*draft.question_ids, *(question.id for question in questions)))
 
 
+def _has_own_title(entry: Entry) -> bool:
+    """Return True if a step starts with a specific heading, or with a list item that does not begin with code."""
+    block = entry.blocks[0].block
+    if block.kind is BlockKind.HEADING:
+        is_generic = entry.section.title_role is Role.STEPS and is_generic_title(entry.section.title)
+        return not is_generic
+    is_list_item = block.ordered or block.kind is BlockKind.ITEM
+    return is_list_item and not block.text.startswith("`")
+
+
+def _find_affected_drafts(
+    question: ImportQuestion, drafts: Sequence[Draft], sections: Sequence[Section]
+) -> list[Draft]:
+    """Return the drafts that the answer to a question can change. `sections` are in document order."""
+    is_about_structure = question.kind in (QuestionKind.ALTERNATIVES, *MERGED_QUESTIONS)
+    if not is_about_structure:
+        return [draft for draft in drafts if question.id in draft.question_ids]
+
+    affected_drafts = []
+    for line in question.lines:
+        containing_index = bisect_right(sections, line, key=lambda section: section.line) - 1
+        scope = sections[containing_index]
+        if question.kind is not QuestionKind.COMMAND and scope.parent:
+            scope = scope.parent  # a section's role also affects the drafts of its siblings
+        affected_drafts += _find_nearest_drafts(scope, drafts)
+    return affected_drafts
+
+
 def _find_nearest_drafts(section: Section, drafts: Sequence[Draft]) -> list[Draft]:
     """Return the drafts in the section, or else in the nearest enclosing section that has any."""
-    groups = ([draft for draft in drafts if scope in draft.procedure.section.path] for scope in reversed(section.path))
-    return next(filter(None, groups), [])
+    for scope in reversed(section.path):
+        drafts_in_scope = [draft for draft in drafts if scope in draft.procedure.section.path]
+        if drafts_in_scope:
+            return drafts_in_scope
+    return []
 
 
 def _iter_variants(draft: Draft, alternatives: Sequence[DraftStep]) -> Iterator[Draft]:
@@ -204,16 +269,21 @@ def _iter_variants(draft: Draft, alternatives: Sequence[DraftStep]) -> Iterator[
 
     A destructive step right after an alternative, such as the forced push after a reset, belongs to it.
     """
-    owners = {step: step for step in alternatives}
+    owners = {step: step for step in alternatives}  # the alternative that each step belongs to, unless it is shared
     for previous, step in pairwise(draft.steps):
-        if previous in owners and step.assessment.destructive and not step.effects:
+        is_destructive_follow_up = previous in owners and step.assessment.destructive
+        if is_destructive_follow_up and not step.effects:  # a step with effects is a rollback of its own
             owners.setdefault(step, owners[previous])
+
+    first_alternative = alternatives[0]
     for alternative in alternatives:
-        remaining = [step for step in draft.steps if owners.get(step, alternative) is alternative]
-        passed = (step for step in remaining if alternatives[0].line < step.line < alternative.line)
-        verifications = {step for step in passed if detect_role(step.name) is Role.VERIFICATION}
-        steps = tuple(sorted(remaining, key=verifications.__contains__))  # they must not run before the rollback
-        key = draft.key if alternative is alternatives[0] else alternative.line
+        remaining = [step for step in draft.steps if step not in owners or owners[step] is alternative]
+        # Verification of an earlier alternative must not run before this one, so it moves to the end.
+        in_between = [step for step in remaining if first_alternative.line < step.line < alternative.line]
+        verifications = [step for step in in_between if detect_role(step.name) is Role.VERIFICATION]
+        other_steps = [step for step in remaining if step not in verifications]
+        steps = (*other_steps, *verifications)
+        key = draft.key if alternative is first_alternative else alternative.line
         yield replace(
             draft,
             key=key,
@@ -222,36 +292,45 @@ def _iter_variants(draft: Draft, alternatives: Sequence[DraftStep]) -> Iterator[
         )
 
 
-def _find_listed_ways(draft: Draft, steps: Sequence[DraftStep]) -> list[DraftStep]:
+def _find_listed_options(draft: Draft, steps: Sequence[DraftStep]) -> list[DraftStep]:
     """Return the items of a numbered list under a heading or label such as “Options”, if there are several."""
     section = draft.procedure.section
-    own_items = [
-        step for step in steps if step.blocks[0].block.ordered and step.blocks[0].heading_path[-1] == section.line
-    ]
-    alternatives = [step for step in own_items if WAYS_RE.search(section.title) or WAYS_RE.search(step.blocks[0].label)]
+    alternatives = []
+    for step in steps:
+        first_part = step.blocks[0]
+        is_direct_item = first_part.block.ordered and first_part.heading_path[-1] == section.line
+        if not is_direct_item:
+            continue
+        if WAYS_RE.search(section.title) or WAYS_RE.search(first_part.label):
+            alternatives.append(step)
     return alternatives if len(alternatives) > 1 else []
 
 
 def _find_last_resort(steps: Sequence[DraftStep]) -> list[DraftStep]:
     """Return a rollback step and the later step that is called a last resort, or an empty list."""
     last_resort = next((step for step in steps if "last resort" in step.name.lower()), None)
-    rollbacks = [step for step in steps if last_resort and step.line < last_resort.line and _is_rollback(step)]
-    return [rollbacks[-1], last_resort] if last_resort and rollbacks else []
+    if last_resort is None:
+        return []
+    earlier_rollbacks = [step for step in steps if step.line < last_resort.line and _is_rollback(step)]
+    return [earlier_rollbacks[-1], last_resort] if earlier_rollbacks else []
 
 
 def _are_consecutive(steps: Sequence[DraftStep]) -> bool:
     """Return True if the author numbered the steps, and nothing suggests that one replaces another."""
     subjects = [subject for step in steps for subject in _list_subjects(step)]
-    are_numbered = all(step.blocks[0].block.ordered or step.blocks[0].block.kind is BlockKind.HEADING for step in steps)
-    is_conditional = any(LAST_RESORT_RE.search(step.name) for step in steps[1:])
-    return are_numbered and not is_conditional and len(set(subjects)) == len(subjects)
+    have_distinct_subjects = len(set(subjects)) == len(subjects)
+    first_blocks = [step.blocks[0].block for step in steps]
+    are_numbered = all(block.ordered or block.kind is BlockKind.HEADING for block in first_blocks)
+    has_last_resort = any(LAST_RESORT_RE.search(step.name) for step in steps[1:])
+    return are_numbered and have_distinct_subjects and not has_last_resort
 
 
 def _list_subjects(step: DraftStep) -> set[str]:
     """Return what a step rolls back: its offer's title, or else the first words of its rollback commands."""
-    commands = (command for command in find_commands(step.markdown) if find_effects(f"`{command}`"))
-    titles = {offer.title for offer in step.offers[:1] if offer.rolls_back}
-    return titles or {" ".join(command.split()[:COMMAND_NAME_WORDS]) for command in commands}
+    if step.offers and step.offers[0].rolls_back:
+        return {step.offers[0].title}
+    rollback_commands = [command for command in find_commands(step.markdown) if find_effects(f"`{command}`")]
+    return {" ".join(command.split()[:COMMAND_NAME_WORDS]) for command in rollback_commands}
 
 
 def _is_rollback(step: DraftStep) -> bool:

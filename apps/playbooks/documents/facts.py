@@ -7,6 +7,7 @@ import re
 from apps.playbooks.documents.measures import parse_max_minutes
 
 FACT_RE = re.compile(r"^[\W_]{0,20}([^:：*\n]{3,40}?)(?:\*\*|__)?[ \t]{0,3}[:：]\s*(?:\*\*|__)?\s*(\S.*)$")
+NO_DOWNTIME_RE = re.compile(r"\W*(?:none|no\b|zero|keine|aucun|ningun|nenhum|nessun|geen)", re.IGNORECASE)
 FIELD_LABEL_PATTERNS = (
     (
         "usual_minutes",
@@ -20,20 +21,22 @@ FIELD_LABEL_PATTERNS = (
 
 
 def parse_fact(line: str) -> dict[str, object]:
-    """Return the `recovery` field that the line sets, or an empty dict."""
+    """Parse a line such as “Duration: 5 minutes” into `{recovery field: value}`, or return an empty dict."""
     match = FACT_RE.match(line.strip())
     if not match:
         return {}
-    label = match[1].strip()
-    name = next((name for name, pattern in FIELD_LABEL_PATTERNS if re.fullmatch(pattern, label, re.IGNORECASE)), "")
-    if not name:
+    label, text = match.groups()
+    names = (name for name, pattern in FIELD_LABEL_PATTERNS if re.fullmatch(pattern, label.strip(), re.IGNORECASE))
+    field_name = next(names, None)
+    if field_name is None:
         return {}
-    if name == "downtime_minutes" and re.match(
-        r"\W*(?:none|no\b|zero|keine|aucun|ningun|nenhum|nessun|geen)", match[2], re.IGNORECASE
-    ):
-        return {name: 0}
-    value = parse_max_minutes(match[2]) if name.endswith("_minutes") else re.sub(r"[*_`]{1,2}", "", match[2]).strip()
-    return {} if value is None else {name: value}
+    if field_name == "downtime_minutes" and NO_DOWNTIME_RE.match(text):
+        return {field_name: 0}
+    if field_name.endswith("_minutes"):
+        minutes = parse_max_minutes(text)
+        return {} if minutes is None else {field_name: minutes}
+    plain_text = re.sub(r"[*_`]{1,2}", "", text).strip()
+    return {field_name: plain_text}
 
 
 def has_only_facts(text: str) -> bool:

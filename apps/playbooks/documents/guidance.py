@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import zip_longest
 from typing import Any, NamedTuple
 
 from apps.playbooks.definition.placeholders import escape_braces
@@ -24,14 +25,17 @@ from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
 Fields = dict[str, Any]
 MAX_BACKGROUND_LENGTH = MAX_TEXT_LENGTH - 200  # leaves room for the note about omitted text
 MAX_MESSAGE_INPUTS = 30
+MAX_LABEL_LENGTH = 50
+CONTACT_LABEL_ALLOWANCE = 30  # characters of labels and separators that a parsed contact omits
+MARKUP_ALLOWANCE_PER_LINE = 8
 CHECKLIST_PHASE_RE = re.compile(
-    r"(^before\b|before (?:the )?roll|\bpre-|preparation)|\bduring\b|\bquick\b", re.IGNORECASE
+    r"(?P<before>^before\b|before (?:the )?roll|\bpre-|preparation)|\bduring\b|\bquick\b", re.IGNORECASE
 )
 DATA_LOSS_RE = re.compile(r"\b(?:will be|is|are) (?:permanently )?lost\b", re.IGNORECASE)
 NO_LOSS_RE = re.compile(
     r"(?:[^:]{1,30}: )?(?:no|none|nothing|kein\w*|aucune?)\b|.{0,200}(?:\b(?:no data|not (?:be )?lost)\b|\?$)", re.I
 )
-UPDATE_INTERVAL_RE = re.compile(r"(update\w*[^.\n]{0,40}?\b(?:in|every) +)([0-9]{1,3})( minutes?)", re.IGNORECASE)
+UPDATE_INTERVAL_RE = re.compile(r"(update\w*[^.\n]{0,40}?\b(?:in|every) +)(?P<minutes>[0-9]{1,3})( minutes?)", re.I)
 QUOTED_MESSAGE_RE = re.compile(r"(?:([^:\n]{2,80}): *)?[\"“](.+)[\"”]\.?", re.DOTALL)
 FENCED_MESSAGE_RE = re.compile(r"(?:([^`\n]{2,100})\n\s{0,9})?`{3,9}(?:text|txt|markdown|md)?\n(.+)\n`{3,9}", re.DOTALL)
 SUBJECT_RE = re.compile(r"\ASubject: *([^\n]{1,100})\n+")
@@ -96,19 +100,21 @@ class GuidanceExtractor:
         """Return the playbook fields for `blocks`. Each entry is dispatched to the method `_<category value>`."""
         for entry in self._iter_entries(blocks):
             category = entry.blocks[0].category
-            is_listing = entry.block.kind is BlockKind.CODE
-            if is_listing and category not in (BlockCategory.MESSAGE, BlockCategory.PROHIBITION, BlockCategory.AFTER):
+            accepts_code = category in (BlockCategory.MESSAGE, BlockCategory.PROHIBITION, BlockCategory.AFTER)
+            if entry.block.kind is BlockKind.CODE and not accepts_code:
                 self._to_background(entry)
                 continue
-            getattr(self, f"_{category.value}")(entry)
+            handler = getattr(self, f"_{category.value}")
+            handler(entry)
+            # A script loses its layout in a plain text field, so the background keeps the original.
             if category is not BlockCategory.MESSAGE and any(_has_script(part.block) for part in entry.blocks):
                 self._copy_to_background(entry)
         self._add_approvals()
         self._add_background()
         return {name: value for name, value in self.fields.items() if value}
 
-    def _iter_entries(self, blocks: Sequence[ClassifiedBlock]) -> Iterator[_Entry]:
-        """Group guidance blocks into entries. A heading or lead-in labels the blocks that follow it."""
+    def _group_blocks(self, blocks: Sequence[ClassifiedBlock]) -> list[_Entry]:
+        """Return an entry for each guidance block with the code that follows it. Background blocks are set aside."""
         headings = {part.block.first_line: part.block for part in blocks if part.block.kind is BlockKind.HEADING}
         entries: list[_Entry] = []
         for classified in blocks:
@@ -118,12 +124,20 @@ class GuidanceExtractor:
                 if entries and _continues(entries[-1].blocks[0], classified):
                     entries[-1].blocks.append(classified)
                     continue
-                titles = (block_to_text(headings[line]) for line in classified.heading_path[:0:-1] if line in headings)
-                entries.append(_Entry([classified], classified.label, tuple(titles)))
-        used_headings = {line for part in blocks for line in part.heading_path if line != part.block.first_line}
+                _root_line, *heading_lines = classified.heading_path
+                titles = (block_to_text(headings[line]) for line in reversed(heading_lines) if line in headings)
+                entries.append(_Entry([classified], classified.label, context=tuple(titles)))
+        return entries
+
+    def _iter_entries(self, blocks: Sequence[ClassifiedBlock]) -> Iterator[_Entry]:
+        """Yield the guidance entries. A heading or a lead-in is not yielded, but labels the entries below it."""
+        entries = self._group_blocks(blocks)
+        headings_with_content: set[int] = set()
+        for part in blocks:
+            headings_with_content.update(line for line in part.heading_path if line != part.block.first_line)
         lead_in: _Entry | None = None
-        for entry, following in zip(entries, [*entries[1:], None], strict=False):
-            if entry.block.first_line in used_headings and len(entry.blocks) == 1:
+        for entry, following in zip_longest(entries, entries[1:]):
+            if entry.block.first_line in headings_with_content and len(entry.blocks) == 1:
                 self.skipped_lines.add(entry.block.first_line)
             elif following and _introduces(entry, following):
                 lead_in = entry
@@ -135,26 +149,35 @@ class GuidanceExtractor:
 
     def _lead_in(self, entry: _Entry) -> None:
         """Keep a list's lead-in in the background, unless it names the list or only says “Roll back if:”."""
-        category, text = entry.blocks[0].category, entry.text
+        category = entry.blocks[0].category
         if category is BlockCategory.APPROVAL:
             self._approval(entry)
-        elif category in (BlockCategory.WHEN, BlockCategory.RULE) and self._note_approvers(entry):
-            self._to_background(entry)
-        elif len(text) <= 50 and (category in (BlockCategory.MESSAGE, BlockCategory.AFTER) or ROLLBACK_RE.search(text)):
+            return
+        names_approvers = False
+        if category in (BlockCategory.WHEN, BlockCategory.RULE):
+            names_approvers = self._note_approvers(entry)
+        is_label = category in (BlockCategory.MESSAGE, BlockCategory.AFTER) or ROLLBACK_RE.search(entry.text)
+        is_short_label = is_label and len(entry.text) <= MAX_LABEL_LENGTH
+        if is_short_label and not names_approvers:
             self.line_notes[entry.block.first_line] = "Introduces the list below."
         else:
             self._to_background(entry)
 
     def _summary(self, entry: _Entry) -> None:
         """Store fact lines in `recovery` and append the remaining lines to the summary."""
-        recovery, prose_lines = self.fields.setdefault("recovery", {}), []
+        recovery = self.fields.setdefault("recovery", {})
+        prose_lines = []
         for line in entry.block.text.split("\n"):
-            if (fact := parse_fact(line)) and recovery.keys().isdisjoint(fact):
-                recovery |= fact
+            fact = parse_fact(line)
+            is_already_set = any(name in recovery for name in fact)
+            if fact and not is_already_set:
+                recovery.update(fact)
             else:
                 prose_lines.append(line)
-        summary = " ".join(filter(None, (self.fields.get("summary"), strip_markdown("\n".join(prose_lines)))))
-        if len(summary) > MAX_TEXT_LENGTH or len(entry.blocks) > 1:
+        prose = strip_markdown("\n".join(prose_lines))
+        summary = " ".join(part for part in (self.fields.get("summary"), prose) if part)
+        has_code = len(entry.blocks) > 1
+        if len(summary) > MAX_TEXT_LENGTH or has_code:
             self._to_background(entry)
         elif prose_lines:
             self.fields["summary"] = summary
@@ -167,7 +190,8 @@ class GuidanceExtractor:
         triggers = _find_triggers(entry.block)
         for trigger in triggers:
             self._add(entry, "triggers", trigger)
-        if len(triggers) == 1 and len(entry.blocks) == 1 and not _has_nested_list(entry.block):
+        is_single_statement = len(entry.blocks) == 1 and not _has_nested_list(entry.block)
+        if len(triggers) == 1 and is_single_statement:
             self.line_notes.setdefault(entry.block.first_line, "Imported as a trigger with a threshold.")
         else:
             self._add(entry, "when_to_use", entry.text)
@@ -185,18 +209,24 @@ class GuidanceExtractor:
         """Add a prerequisite or warning as a safeguard, and extract any losses and required approvers from it."""
         self._required_roles += people.find_required_roles(entry.block, "")
         for line in entry.block.text.split("\n"):
-            if DATA_LOSS_RE.search(line) and not NO_LOSS_RE.match(loss := strip_markdown(line)):
+            if not DATA_LOSS_RE.search(line):
+                continue
+            loss = strip_markdown(line)
+            if not NO_LOSS_RE.match(loss):
                 self._add(entry, "losses", escape_braces(loss))
         self._add(entry, "safeguards", entry.text)
 
     def _prohibition(self, entry: _Entry) -> None:
-        """Add a safeguard. A list item or command without a negation of its own gets the one of its label."""
+        """Add a safeguard. A forbidden action that would read as an instruction gets a prefix such as “Never:”."""
         text = entry.text
         is_remark = entry.block.kind is BlockKind.TEXT and not entry.block.text.startswith("❌")
-        is_prohibition = NEGATION_RE.match(text) or PROHIBITION_RE.search(text.partition(",")[0][:60])
-        if not (is_remark or is_prohibition or entry.block.text.startswith("✅")):
-            is_negated = NEGATION_RE.search(entry.label) or PROHIBITION_RE.search(entry.label)
-            text = f"{entry.label if is_negated else 'Not allowed'}: {text}"
+        is_recommendation = entry.block.text.startswith("✅")
+        first_clause, _, _ = text.partition(",")
+        is_negated = NEGATION_RE.match(text) or PROHIBITION_RE.search(first_clause[:60])
+        if not (is_remark or is_recommendation or is_negated):
+            is_label_negated = NEGATION_RE.search(entry.label) or PROHIBITION_RE.search(entry.label)
+            prefix = entry.label if is_label_negated else "Not allowed"
+            text = f"{prefix}: {text}"
         self._add(entry, "safeguards", text)
 
     def _loss(self, entry: _Entry) -> None:
@@ -207,31 +237,36 @@ class GuidanceExtractor:
 
     def _after(self, entry: _Entry) -> None:
         """Add an item to the checklist named by the entry's label, creating the checklist if needed."""
-        title, text = entry.label[:MAX_NAME_LENGTH] or "Follow-up", entry.text
+        title = entry.label[:MAX_NAME_LENGTH] or "Follow-up"
+        text = entry.text
         checklists = self.fields.setdefault("checklists", [])
         checklist = next((candidate for candidate in checklists if candidate["title"] == title), None)
-        if not text or len(checklist["items"] if checklist else checklists) >= MAX_ENTRIES:
+        list_to_extend = checklist["items"] if checklist else checklists
+        if not text or len(list_to_extend) >= MAX_ENTRIES:
             self._to_background(entry)
             return
         if checklist is None:
             phase = CHECKLIST_PHASE_RE.search(title)
             checklist = {"title": title, "when": "after", "items": []}
             if phase:
-                checklist["when"] = "before" if phase[1] else "during"
+                checklist["when"] = "before" if phase["before"] else "during"
             checklists.append(checklist)
         if len(text) > MAX_ITEM_LENGTH:
             text = text[: MAX_ITEM_LENGTH - 1] + "…"
             self._copy_to_background(entry)
-        checklist["items"].append({"text": text} | _find_deadline(entry.block, " ".join((title, *entry.context[:1]))))
+        title_and_heading = f"{title} {entry.context[0]}" if entry.context else title
+        checklist["items"].append({"text": text} | _find_deadline(entry.block, title_and_heading))
 
     def _contact(self, entry: _Entry) -> None:
-        """Add a contact. Only the portal's own printed escalation policy becomes part of the approval rule."""
-        if entry.label == "Escalation policy" and (level := people.parse_printed_level(entry.text)):
+        """Add a contact, or an escalation level if the entry is in the format in which the portal prints those."""
+        level = people.parse_printed_level(entry.text) if entry.label == "Escalation policy" else None
+        if level:
             self._escalation_levels.append(level)
             self._to_background(entry)
         elif contact := people.parse_contact(entry.block, entry.label):
             self._add(entry, "contacts", contact)
-            if sum(map(len, contact.values())) + 30 < len(entry.text):  # more than labels and separators is missing
+            parsed_length = sum(len(value) for value in contact.values())
+            if len(entry.text) - parsed_length > CONTACT_LABEL_ALLOWANCE:  # keep the text that was not parsed
                 self._copy_to_background(entry)
         else:
             self._to_background(entry)
@@ -240,7 +275,7 @@ class GuidanceExtractor:
         """Add a table row's wording to `when_to_use`, and a decision rule if the portal can evaluate the row."""
         row = parse_row(entry.block, self.severity_from_zero, self.draft_names)
         line = entry.block.first_line
-        if row.draft_name and row.draft_name != self.name:
+        if row.draft_name and row.draft_name != self.name:  # the row belongs to another draft
             self.skipped_lines.add(line)
             return
         self._note_approvers(entry)
@@ -263,12 +298,13 @@ class GuidanceExtractor:
         if not message.fields or len(all_inputs) > MAX_MESSAGE_INPUTS:
             self._to_background(entry)
             return
-        titles = (message.name, entry.label, *entry.context)
-        audiences = (audience for title in titles for audience, pattern in AUDIENCE_PATTERNS if pattern.search(title))
-        name = re.sub(r"(?i) templates?$", "", message.name or entry.label)[: MAX_NAME_LENGTH - 10] or "Message"
-        if any(existing["name"] == name for existing in self.fields.get("messages", [])):
-            name += f" ({len(self.fields['messages']) + 1})"
-        self._add(entry, "messages", {"name": name, "audience": next(audiences, "internal")} | message.fields)
+        audience = _detect_audience((message.name, entry.label, *entry.context))
+        title = re.sub(r"(?i) templates?$", "", message.name or entry.label)
+        name = title[: MAX_NAME_LENGTH - 10] or "Message"  # leaves room for a number
+        existing_names = [existing["name"] for existing in self.fields.get("messages", [])]
+        if name in existing_names:
+            name += f" ({len(existing_names) + 1})"
+        self._add(entry, "messages", {"name": name, "audience": audience} | message.fields)
         self.fields["inputs"] = all_inputs
         self.fields["update_cadence_minutes"] = self.fields.get("update_cadence_minutes") or message.cadence_minutes
 
@@ -279,23 +315,29 @@ class GuidanceExtractor:
             self._mentioned_roles.setdefault(role, entry.block.first_line)
         return bool(roles)
 
+    def _parse_approval_entries(self, entries: Sequence[_Entry]) -> Fields:
+        """Return the approval rule that the entries state. Text that it does not capture goes to the background."""
+        rule, review_prompt = people.parse_approvals([(entry.block, entry.label) for entry in entries])
+        for entry in entries:
+            has_extra_content = len(entry.blocks) > 1 or not people.names_only_approvers(entry.block)
+            if not rule:
+                self._to_background(entry)
+            elif review_prompt or has_extra_content:
+                self._copy_to_background(entry)
+        first_line = entries[0].block.first_line
+        self._mentioned_roles |= dict.fromkeys(_list_approvers(rule), first_line)
+        if review_prompt:
+            self.open_decisions[first_line] = review_prompt
+        elif self._escalation_levels:
+            rule["ladder"] = self._escalation_levels  # the playbook key for the escalation policy
+        return rule
+
     def _add_approvals(self) -> None:
         """Derive the approval rule, and ask about any approver whom the document names but the rule lacks."""
-        rule: Fields = {}
-        if entries := self._approval_entries:
-            rule, review_prompt = people.parse_approvals([(entry.block, entry.label) for entry in entries])
-            for entry in entries:
-                if not rule:
-                    self._to_background(entry)
-                elif review_prompt or len(entry.blocks) > 1 or not people.names_only_approvers(entry.block):
-                    self._copy_to_background(entry)
-            self._mentioned_roles |= dict.fromkeys(_list_approvers(rule), entries[0].block.first_line)
-            if review_prompt:
-                self.open_decisions[entries[0].block.first_line] = review_prompt
-            elif self._escalation_levels:
-                rule["ladder"] = self._escalation_levels
+        rule = self._parse_approval_entries(self._approval_entries) if self._approval_entries else {}
         if self._required_roles:  # the procedure's own requirement applies at every severity
-            rule = {"all_of": list(dict.fromkeys([*rule.get("all_of", ()), *self._required_roles]))}
+            roles = [*rule.get("all_of", ()), *self._required_roles]
+            rule = {"all_of": list(dict.fromkeys(roles))}
         self.fields["approvals"] = rule
         approvers = _list_approvers(rule)
         for role, line in self._mentioned_roles.items():
@@ -322,27 +364,43 @@ class GuidanceExtractor:
         content = (part for part in self.background.values() if part.block.kind is not BlockKind.HEADING)
         used_headings = {line for classified in content for line in classified.heading_path}
         passages: list[Block] = []
-        omitted_lines, length = [], 0
+        omitted_lines = []
+        length = 0
         for line, classified in sorted(self.background.items()):
             block = classified.block
             if block.kind is BlockKind.HEADING and line not in used_headings:
                 self.skipped_lines.add(line)  # its content went to another field
                 continue
-            markup_length = 8 * (block.text.count("\n") + 1) + len(", : ".join(block.headers))
-            length += len(block.text) + markup_length
+            length += _estimate_rendered_length(block)
             if length <= MAX_BACKGROUND_LENGTH:
                 passages.append(block)
                 continue
             omitted_lines.append(line)
             if classified.category is BlockCategory.BACKGROUND or line in self.line_notes:
                 self.line_notes[line] = OMITTED_NOTE
-        note = f"The background continues in the source document at line {omitted_lines[0]}." if omitted_lines else ""
-        self.fields["background"] = "\n\n".join(filter(None, (join_markdown(passages), note)))
+        parts = [join_markdown(passages)]
+        if omitted_lines:
+            parts.append(f"The background continues in the source document at line {omitted_lines[0]}.")
+        self.fields["background"] = "\n\n".join(part for part in parts if part)
+
+
+def _estimate_rendered_length(block: Block) -> int:
+    line_count = block.text.count("\n") + 1
+    header_length = len(", : ".join(block.headers))  # a table row may repeat its headers, with separators
+    return len(block.text) + MARKUP_ALLOWANCE_PER_LINE * line_count + header_length
+
+
+def _detect_audience(titles: Sequence[str]) -> str:
+    for title in titles:
+        for audience, pattern in AUDIENCE_PATTERNS:
+            if pattern.search(title):
+                return audience
+    return "internal"
 
 
 def _list_approvers(rule: Fields) -> list[str]:
     rules = (rule, *rule.get("by_severity", {}).values())
-    return [role for part in rules for name in ("all_of", "any_of") for role in part.get(name, ())]
+    return [role for part in rules for role in (*part.get("all_of", ()), *part.get("any_of", ()))]
 
 
 def _are_siblings(first: ClassifiedBlock, second: ClassifiedBlock) -> bool:
@@ -351,25 +409,25 @@ def _are_siblings(first: ClassifiedBlock, second: ClassifiedBlock) -> bool:
 
 def _continues(first: ClassifiedBlock, candidate: ClassifiedBlock) -> bool:
     """Return True if `candidate` is a code block that belongs to the text of `first`."""
-    return (
-        candidate.block.kind is BlockKind.CODE
-        and first.block.kind in (BlockKind.TEXT, BlockKind.ITEM, BlockKind.HEADING)
-        and (first.block.kind is not BlockKind.HEADING or first.category is BlockCategory.AFTER)
-        and first.category is not BlockCategory.MESSAGE
-        and _are_siblings(first, candidate)
-    )
+    if candidate.block.kind is not BlockKind.CODE or not _are_siblings(first, candidate):
+        return False
+    if first.block.kind is BlockKind.HEADING:
+        return first.category is BlockCategory.AFTER  # a heading can be a checklist item
+    is_prose = first.block.kind in (BlockKind.TEXT, BlockKind.ITEM)
+    return is_prose and first.category is not BlockCategory.MESSAGE  # a fenced message is an entry of its own
 
 
 def _introduces(entry: _Entry, following: _Entry) -> bool:
     """Return True if the entry is a lead-in, such as “Roll back if:”, to the list, table or message that follows."""
-    text = entry.block.text
-    return (
-        entry.block.kind is BlockKind.TEXT
-        and len(entry.blocks) == 1
-        and (text.rstrip("*_").endswith(":") or bool(re.fullmatch(r"\*\*[^*]{1,100}\*\*", text)))
-        and (following.block.kind is not BlockKind.TEXT or following.blocks[0].category is BlockCategory.MESSAGE)
-        and _are_siblings(entry.blocks[0], following.blocks[0])
-    )
+    if entry.block.kind is not BlockKind.TEXT or len(entry.blocks) > 1:
+        return False
+    ends_with_colon = entry.block.text.rstrip("*_").endswith(":")
+    is_bold_label = re.fullmatch(r"\*\*[^*]{1,100}\*\*", entry.block.text)
+    if not (ends_with_colon or is_bold_label):
+        return False
+    next_part = following.blocks[0]
+    is_plain_paragraph = next_part.block.kind is BlockKind.TEXT and next_part.category is not BlockCategory.MESSAGE
+    return not is_plain_paragraph and _are_siblings(entry.blocks[0], next_part)
 
 
 def _has_script(block: Block) -> bool:
@@ -405,14 +463,14 @@ class _ParsedMessage(NamedTuple):
 def _parse_message(block: Block) -> _ParsedMessage:
     """Parse a quoted or fenced message. The result for any other block is empty."""
     match = FENCED_MESSAGE_RE.fullmatch(block.text) or QUOTED_MESSAGE_RE.fullmatch(block_to_text(block))
-    if match is None or len(match[2]) > MAX_TEXT_LENGTH:
-        return _ParsedMessage("", {}, {}, 0)
-    name, body = match[1] or "", match[2]
+    name, body = match.groups(default="") if match else ("", "")
+    if not body or len(body) > MAX_TEXT_LENGTH:
+        return _ParsedMessage(name="", fields={}, inputs={}, cadence_minutes=0)
     blanks = BlankConverter()
     fields = {"text": blanks.to_template(SUBJECT_RE.sub("", body))}
     interval = UPDATE_INTERVAL_RE.search(body)
-    cadence_minutes = int(interval[2]) if interval else 0
-    if cadence_minutes:
+    cadence_minutes = int(interval["minutes"]) if interval else 0
+    if cadence_minutes:  # replace the number in “next update in 15 minutes” with a placeholder
         fields["text"] = UPDATE_INTERVAL_RE.sub(r"\1{playbook.update_cadence_minutes}\3", fields["text"])
     if subject := SUBJECT_RE.match(body):
         fields["subject"] = blanks.to_template(subject[1])

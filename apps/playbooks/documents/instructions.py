@@ -56,8 +56,13 @@ def is_instruction(block: Block) -> bool:
     if block.kind is BlockKind.ROW:
         return is_step_table(block.headers)
     if block.kind is BlockKind.CODE:
-        return bool(block.ordered or find_commands(block.text)) and not BAD_EXAMPLE_RE.search(block.text)
-    return bool(block.ordered or ("```" in block.text and find_commands(block.text))) and not is_toc_entry(block)
+        if BAD_EXAMPLE_RE.search(block.text):
+            return False
+        return block.ordered or bool(find_commands(block.text))
+    if block.ordered:
+        return not is_toc_entry(block)
+    has_fenced_command = "```" in block.text and bool(find_commands(block.text))
+    return has_fenced_command and not is_toc_entry(block)
 
 
 def is_step_table(headers: Sequence[str]) -> bool:
@@ -83,6 +88,7 @@ def find_effects(markdown: str) -> frozenset[Effect]:
 
 @lru_cache(maxsize=MAX_LINES)
 def _find_command_effects(command: str) -> frozenset[Effect]:
+    """Return what one command rolls back: data, the source code, the deployment, or nothing."""
     if is_read_only(command):
         return frozenset()
     markdown = f"````sh\n{command}\n````"
@@ -94,4 +100,6 @@ def _find_command_effects(command: str) -> frozenset[Effect]:
     if not assessment.rolls_back and not has_rollback_command(markdown):
         return frozenset()
     # `kubectl rollout undo` is a complete rollback. `docker compose up` only deploys, so it may follow a `git revert`.
-    return frozenset({Effect.SOURCE, Effect.DEPLOYMENT} if ROLLBACK_RE.search(command) else {Effect.DEPLOYMENT})
+    if ROLLBACK_RE.search(command):
+        return frozenset({Effect.SOURCE, Effect.DEPLOYMENT})
+    return frozenset({Effect.DEPLOYMENT})

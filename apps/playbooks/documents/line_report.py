@@ -41,13 +41,23 @@ class LineReport:
         self.draft = ""
 
     def record(self, outcome: LineOutcome, text: str, *line_numbers: int) -> None:
-        """Record an outcome for these lines. `DECISION` overrides other outcomes and is never overwritten."""
-        for line in filter(None, line_numbers):  # the root section has line number 0
+        """Record an outcome for these lines. A line keeps its first outcome, unless a first `DECISION` overrides it."""
+        for line in line_numbers:
+            if line == 0:  # the root section has no line of its own
+                continue
+            entry = LineEntry(line, outcome, text, self.draft)
             existing = self.entries.get(line)
-            if existing is None or (outcome is LineOutcome.DECISION and existing.became is not LineOutcome.DECISION):
-                self.entries[line] = LineEntry(line, outcome, text, self.draft)
-            elif self.draft and existing.draft not in ("", self.draft):  # a second draft uses the line
-                self.entries[line] = replace(existing, text=STEP_LABEL_RE.sub("Shared step", existing.text), draft="")
+            if existing is None:
+                self.entries[line] = entry
+                continue
+
+            is_first_decision = outcome is LineOutcome.DECISION and existing.became is not LineOutcome.DECISION
+            is_used_by_other_draft = self.draft and existing.draft and existing.draft != self.draft
+            if is_first_decision:
+                self.entries[line] = entry
+            elif is_used_by_other_draft:
+                shared_text = STEP_LABEL_RE.sub("Shared step", existing.text)
+                self.entries[line] = replace(existing, text=shared_text, draft="")
 
     def mark_understood(self, text: str, *line_numbers: int) -> None:
         """Record that these lines became a field, action or check."""
@@ -67,9 +77,11 @@ class LineReport:
     def finalise(self) -> tuple[LineEntry, ...]:
         """Return an entry for every non-blank line. Unhandled lines other than layout need a decision."""
         for line_number, line in enumerate(self.lines, start=1):
-            if line_number not in self.entries and LAYOUT_LINE_RE.fullmatch(line):
+            if line_number in self.entries:
+                continue
+            if LAYOUT_LINE_RE.fullmatch(line):
                 self.mark_kept(LAYOUT_MESSAGE, line_number)
-            elif line_number not in self.entries:
+            else:
                 self.mark_needs_decision("Not recognised. Assign this line to a section or exclude it.", line_number)
         return tuple(
             self.entries[line_number] for line_number in sorted(self.entries) if self.lines[line_number - 1].strip()

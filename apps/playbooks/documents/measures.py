@@ -15,6 +15,7 @@ TIME_UNIT_PATTERNS = {
     "w": r"weeks?|wochen?|semaines?|semanas?|settimane?|weken|週間|주",
 }
 MINUTES_PER_UNIT = {"s": 1 / 60, "m": 1, "h": 60, "d": 24 * 60, "w": 7 * 24 * 60}
+MAX_DUE_DAYS = 90
 UNIT_PATTERN = rf"({'|'.join(TIME_UNIT_PATTERNS.values())})(?![a-zà-ÿ])"
 NUMBER_PATTERN = r"([0-9]{1,6}(?:[.,][0-9]{1,2})?)(?![.,]?[0-9])"  # rejects “1.000”, which is locale-dependent
 TO_PATTERN = r"(?:-|–|—|to|bis|à|a|tot|～|~)"
@@ -78,20 +79,27 @@ def to_minutes(amount: str, unit: str) -> int:
 def parse_max_minutes(text: str) -> int | None:
     """Return the upper bound of the first time range or duration in `text`."""
     if time_range := TIME_RANGE_RE.search(text):
-        return to_minutes(time_range[3], time_range[4])
-    duration = DURATION_RE.search(text)
-    return to_minutes(duration[1], duration[2]) if duration else None
+        _lower_amount, _lower_unit, amount, unit = time_range.groups()
+    elif duration := DURATION_RE.search(text):
+        amount, unit = duration.groups()
+    else:
+        return None
+    return to_minutes(amount, unit)
 
 
 def parse_due_fields(text: str, title: str) -> dict[str, int]:
     """Return a checklist item's deadline fields, from “within …” in its text or a period in its checklist's title."""
     deadline = DEADLINE_RE.search(text)
-    for phrase in (deadline[0] if deadline else "", title):
-        period = SINGLE_UNIT_RE.sub("1 ", phrase)
-        if days := BUSINESS_DAYS_RE.search(text) or BUSINESS_DAYS_RE.search(period):
-            return {"due_business_days": min(90, max(1, round(parse_number(days[1]))))}
+    deadline_phrase = deadline.group() if deadline else ""
+    for phrase in (deadline_phrase, title):
+        period = SINGLE_UNIT_RE.sub("1 ", phrase)  # “an hour” becomes “1 hour”
+        # Business days count anywhere in the text, even without “within”.
+        business_days = BUSINESS_DAYS_RE.search(text) or BUSINESS_DAYS_RE.search(period)
+        if business_days:
+            days = round(parse_number(business_days[1]))
+            return {"due_business_days": min(max(days, 1), MAX_DUE_DAYS)}
         if due_minutes := parse_max_minutes(period):
-            return {"due_minutes": min(due_minutes, 90 * 24 * 60)}
+            return {"due_minutes": min(due_minutes, MAX_DUE_DAYS * 24 * 60)}
     return {}
 
 
@@ -101,42 +109,63 @@ def parse_severity(text: str, *, from_zero: bool = False, is_cell: bool = False)
     “SEV1” is the highest unless `from_zero` is set. Words such as “high” count only in a table cell.
     """
     if match := SEVERITY_RE.search(text):
-        if match[1] is not None:
-            return f"P{match[1]}" if match[1] in "0123" else ""
-        level = int(match[2]) - (0 if from_zero else 1)
-        return f"P{max(level, 0)}" if level < 4 else ""
-    levels = (level for level, words in SEVERITY_WORD_PATTERNS if re.search(rf"\b(?:{words})\b", text, re.IGNORECASE))
-    return next(levels, "") if is_cell else ""
+        p_number, sev_number = match.groups()
+        if p_number is not None:
+            level = int(p_number)
+        elif from_zero:
+            level = int(sev_number)
+        else:
+            level = max(int(sev_number) - 1, 0)
+        return f"P{level}" if level <= 3 else ""  # P3 is the lowest severity
+    if is_cell:
+        for severity, words in SEVERITY_WORD_PATTERNS:
+            if re.search(rf"\b(?:{words})\b", text, re.IGNORECASE):
+                return severity
+    return ""
 
 
 def parse_trigger(text: str) -> dict[str, object]:
     """Return the metric trigger (signal, threshold and window) in a sentence, or an empty dict."""
     # Remove durations first, so that “for more than 5 minutes” is not read as a threshold.
-    thresholds = list(THRESHOLD_RE.finditer(SUSTAINED_RE.sub(" ", WINDOW_RE.sub(" ", text))))
+    without_durations = SUSTAINED_RE.sub(" ", WINDOW_RE.sub(" ", text))
+    thresholds = list(THRESHOLD_RE.finditer(without_durations))
     signals = [(name, signal_unit) for name, signal_unit, pattern in SIGNAL_PATTERNS if pattern.search(text)]
-    if len(thresholds) != 1 or not signals or OTHER_METRIC_RE.search(text):
+    is_ambiguous = len(thresholds) != 1 or OTHER_METRIC_RE.search(text)
+    if not signals or is_ambiguous:
         return {}
+
     signal, signal_unit = signals[0]
-    amount, unit = parse_number(thresholds[0][1]), (thresholds[0][2] or "").lower()
-    is_relative = unit == "%" and (signal_unit == TIME or RELATIVE_RE.search(text))
-    threshold = _convert_threshold(amount, unit, signal_unit)
-    if is_relative:
+    amount_text, unit_text = thresholds[0].group(1, 2)
+    amount = parse_number(amount_text)
+    unit = (unit_text or "").lower()
+    # A percentage of a latency can only be an increase over its usual value.
+    percent_means_increase = signal_unit == TIME or RELATIVE_RE.search(text)
+    threshold: dict[str, object]
+    if unit == "%" and percent_means_increase:
         threshold = {"above_usual_percent": round_amount(amount)}
+    else:
+        threshold = _convert_threshold(amount, unit, signal_unit)
     if not threshold:
         return {}
-    periods = {"for_minutes": SUSTAINED_RE.search(text), "within_minutes": WINDOW_RE.search(text)}
-    minutes = {name: to_minutes(period[1], period[2]) for name, period in periods.items() if period}
-    return {"text": text, "signal": signal, **threshold, **minutes}
+
+    trigger = {"text": text, "signal": signal, **threshold}
+    if sustained := SUSTAINED_RE.search(text):
+        trigger["for_minutes"] = to_minutes(amount=sustained[1], unit=sustained[2])
+    if window := WINDOW_RE.search(text):
+        trigger["within_minutes"] = to_minutes(amount=window[1], unit=window[2])
+    return trigger
 
 
 def _convert_threshold(amount: float, unit: str, signal_unit: str) -> dict[str, object]:
     """Convert a threshold to the signal's unit. Return an empty dict if the units are incompatible."""
     if unit in ("x", "times"):
-        return {"above_usual_percent": round_amount((amount - 1) * 100)} if amount > 1 else {}
-    if re.fullmatch(TIME_UNIT_PATTERNS["s"], unit):
-        amount, unit = amount * 1000, TIME
-    elif unit.startswith("milli"):
-        unit = TIME
+        increase_percent = (amount - 1) * 100  # “3x” is 200% above the usual value
+        return {"above_usual_percent": round_amount(increase_percent)} if amount > 1 else {}
+    is_seconds = re.fullmatch(TIME_UNIT_PATTERNS["s"], unit)
+    if is_seconds:
+        amount *= 1000
+    if is_seconds or unit.startswith("milli"):
+        unit = TIME  # time signals are in milliseconds
     return {"above": round_amount(amount)} if unit == signal_unit else {}
 
 

@@ -67,6 +67,7 @@ PRINTED_LEVEL_RE = re.compile(r"([\w -]{2,300}) \(([0-9]{1,4}) min\)")
 EMAIL_RE = re.compile(r"(?<![\w.+-])[\w.+-]{1,64}@[\w-]{1,63}(?:\.[\w-]{1,63}){1,10}")
 PHONE_RE = re.compile(r"(?<![\w.-])(?!\d{4}-\d\d-\d\d\b(?!-))(?:\+|\()?[0-9][0-9 ()./-]{4,24}[0-9](?![\w])")
 URL_RE = re.compile(r"https?://[^\s<>()\"|]+")
+CONTACT_SEPARATOR_RE = re.compile(r"\s[-–—|]\s|:\s|,\s|\s\((?=\D)")
 CONTACT_URL_RE = re.compile(
     r"slack|teams\.|pagerduty|opsgenie|zoom|meet\.|discord|support|status|telegram|whatsapp", re.IGNORECASE
 )
@@ -108,8 +109,9 @@ def find_required_roles(block: Block, label: str) -> list[str]:
 @cache_per_block
 def names_only_approvers(block: Block) -> bool:
     """Return True if the block says nothing that an approval rule cannot hold, as in “The CTO must approve”."""
-    words = re.findall(r"\w{5,}", ROLE_RE.sub("", block.text))
-    return bool(ROLE_RE.search(block.text)) and all(APPROVAL_RE.match(word) for word in words)
+    significant_words = re.findall(r"\w{5,}", ROLE_RE.sub("", block.text))  # skips “the”, “must” and the like
+    names_role = bool(ROLE_RE.search(block.text))
+    return names_role and all(APPROVAL_RE.match(word) for word in significant_words)
 
 
 class ParsedApprovals(NamedTuple):
@@ -125,57 +127,96 @@ def parse_approvals(labelled_blocks: Sequence[tuple[Block, str]]) -> ParsedAppro
     Roles become approvers only where the text or its label speaks of approval, so an escalation path yields none.
     """
     passages = [_read_passage(block, label) for block, label in labelled_blocks]
-    rule: Fields = {}
-    for match in filter(None, (PRINTED_RULE_RE.fullmatch(passage.text) for passage in passages)):
-        target = rule.setdefault("by_severity", {}).setdefault(match[1], {}) if match[1] else rule
-        target |= _parse_printed_rule(match)
-    if rule:
-        return ParsedApprovals(rule)
+    if printed_rule := _parse_printed_rules(passages):
+        return ParsedApprovals(printed_rule)
     if severity_rules := _parse_severity_rules(passages):
         review_prompt = "Some severities may have no approvers listed. The draft uses the default approvers for those."
         return ParsedApprovals({"by_severity": severity_rules}, review_prompt)
+
     role_passages = [passage for passage in passages if passage.roles]
-    approval_passages = [passage for passage in role_passages if APPROVAL_RE.search(passage.text)] or [
-        passage for passage in role_passages if APPROVAL_RE.search(passage.label)
-    ]
+    approval_passages = [passage for passage in role_passages if APPROVAL_RE.search(passage.text)]
+    if not approval_passages:
+        approval_passages = [passage for passage in role_passages if APPROVAL_RE.search(passage.label)]
     if approval_passages:
         return _infer_approval_rule(approval_passages)
-    roles = dict.fromkeys(role for passage in role_passages for role in passage.roles)
+
+    roles = _list_unique_roles(role_passages)
     problem = f"This does not say that {', '.join(roles)} must approve." if roles else "No role is named."
     return ParsedApprovals({}, f"{problem} The draft uses the default approvers.")
 
 
+def _list_unique_roles(passages: Sequence[_Passage]) -> list[str]:
+    return list(dict.fromkeys(role for passage in passages for role in passage.roles))
+
+
+def _parse_printed_rules(passages: Sequence[_Passage]) -> Fields:
+    """Combine the passages that are in the portal's own print format into one rule."""
+    rule: Fields = {}
+    for passage in passages:
+        match = PRINTED_RULE_RE.fullmatch(passage.text)
+        if match is None:
+            continue
+        severity = match[1]
+        if severity:
+            rules_by_severity = rule.setdefault("by_severity", {})
+            rules_by_severity.setdefault(severity, {}).update(_parse_printed_rule(match))
+        else:
+            rule.update(_parse_printed_rule(match))
+    return rule
+
+
 @cache_per_block
 def _read_passage(block: Block, label: str) -> _Passage:
-    text = role_text = block_to_text(block)
+    """Extract the roles that a block names and the severity that they apply to."""
+    text = block_to_text(block)
+    role_text = text
     severity = parse_severity(label) if APPROVAL_RE.search(label) else ""
-    if cells := [cell for name, cell in zip(block.headers, block.cells, strict=False) if APPROVAL_RE.search(name)]:
-        role_text = strip_markdown(", ".join(cells))  # other columns name who is only notified
+    row = zip(block.headers, block.cells, strict=False)
+    approver_cells = [cell for header, cell in row if APPROVAL_RE.search(header)]
+    if approver_cells:
+        role_text = strip_markdown(", ".join(approver_cells))  # roles in other columns are only notified
         is_severity_column = bool(re.search("severity|priority", block.headers[0], re.IGNORECASE))
         severity = parse_severity(block.cells[0], is_cell=is_severity_column)
+
     # Remove known roles first, or the end of “Client Success Lead” would match as a custom role.
-    unknown_roles = tuple(match[0] for match in CUSTOM_ROLE_RE.finditer(ROLE_RE.sub(",", role_text)))
-    return _Passage(label, text, (*find_roles(role_text), *map(slugify_role, unknown_roles)), unknown_roles, severity)
+    without_known_roles = ROLE_RE.sub(",", role_text)
+    unknown_roles = tuple(match.group() for match in CUSTOM_ROLE_RE.finditer(without_known_roles))
+    roles = find_roles(role_text) + [slugify_role(name) for name in unknown_roles]
+    return _Passage(label, text, tuple(roles), unknown_roles, severity)
 
 
 def _infer_approval_rule(passages: Sequence[_Passage]) -> ParsedApprovals:
-    texts = dict.fromkeys(text for passage in passages for text in (passage.label, passage.text))
-    text = CRITERIA_MET_RE.sub("", "\n".join(texts))
-    roles = list(dict.fromkeys(role for passage in passages for role in passage.roles))
+    """Infer from the wording whether all or any of the named roles must approve. If unsure, add a review prompt."""
+    unique_texts = dict.fromkeys(text for passage in passages for text in (passage.label, passage.text))
+    text = CRITERIA_MET_RE.sub("", "\n".join(unique_texts))  # “if the criteria are met” is not a real condition
+    roles = _list_unique_roles(passages)
+    has_several_roles = len(roles) > 1
     is_conditional = CONDITIONAL_RE.search(text)
-    if NEGATION_RE.search(text) or (is_conditional and len(roles) > 1):
+    has_varying_approvers = is_conditional and has_several_roles
+    if NEGATION_RE.search(text) or has_varying_approvers:
         return ParsedApprovals(
             {}, f"Approval by {', '.join(roles)} depends on conditions. The draft uses the default approvers."
         )
-    is_any = len(roles) > 1 and ANY_OF_RE.search(text)
-    mode = "any_of" if is_any and not re.search(r"\b(?:both|all of|must)\b", text, re.IGNORECASE) else "all_of"
+
+    mode = "all_of"
+    is_mode_unclear = False
+    if has_several_roles:
+        suggests_any = bool(ANY_OF_RE.search(text))
+        insists_on_all = re.search(r"\b(?:both|all of|must)\b", text, re.IGNORECASE)
+        if suggests_any and not insists_on_all:
+            mode = "any_of"
+        else:
+            is_mode_unclear = suggests_any or not ALL_OF_RE.search(text)
+
     review_prompt = ""
-    if unknown_roles := [name for passage in passages for name in passage.unknown_roles]:
+    unknown_roles = [name for passage in passages for name in passage.unknown_roles]
+    if unknown_roles:
         review_prompt = f"Unknown role “{unknown_roles[0]}”. Set the required approvers manually."
     elif is_conditional:
         review_prompt = f"Approval by {roles[0]} is needed only in some cases. The draft always requires it."
-    elif len(roles) > 1 and mode == "all_of" and (is_any or not ALL_OF_RE.search(text)):
+    elif is_mode_unclear:
         review_prompt = "Could not determine whether one or all of these roles must approve. The draft requires all."
+
     rule: Fields = {mode: roles}
     if due_minutes := parse_max_minutes(text):
         rule["due_minutes"] = min(due_minutes, MAX_WAIT_MINUTES)
@@ -187,8 +228,11 @@ def _parse_severity_rules(passages: Sequence[_Passage]) -> Fields:
     rules: Fields = {}
     for passage in passages:
         if passage.severity and passage.roles:
-            name = "told_after" if NO_APPROVAL_RE.search(f"{passage.label}\n{passage.text}") else "all_of"
-            rules.setdefault(passage.severity, {"all_of": []}).setdefault(name, []).extend(passage.roles)
+            rule = rules.setdefault(passage.severity, {"all_of": []})
+            if NO_APPROVAL_RE.search(f"{passage.label}\n{passage.text}"):
+                rule.setdefault("told_after", []).extend(passage.roles)  # these roles are notified afterwards
+            else:
+                rule["all_of"].extend(passage.roles)
     return rules
 
 
@@ -208,12 +252,13 @@ def _parse_printed_rule(match: re.Match[str]) -> Fields:
         rule = {"all_of": _split_role_slugs(all_of)}
     else:
         rule = {"any_of": _split_role_slugs(any_of)}
-    return (
-        rule
-        | ({"needed": int(needed)} if needed and int(needed) > 1 else {})
-        | ({"due_minutes": int(due_minutes)} if due_minutes else {})
-        | ({"told_after": _split_role_slugs(notified_roles)} if notified_roles else {})
-    )
+    if needed and int(needed) > 1:
+        rule["needed"] = int(needed)
+    if due_minutes:
+        rule["due_minutes"] = int(due_minutes)
+    if notified_roles:
+        rule["told_after"] = _split_role_slugs(notified_roles)
+    return rule
 
 
 def _split_role_slugs(names: str) -> list[str]:
@@ -223,22 +268,37 @@ def _split_role_slugs(names: str) -> list[str]:
 @cache_per_block
 def parse_contact(block: Block, label: str) -> Fields | None:
     """Return a contact from a list item or table row, or None if it has no email, phone number or contact URL."""
-    cells = list(map(strip_markdown, block.cells)) or re.split(r"\s[-–—|]\s|:\s|,\s|\s\((?=\D)", block_to_text(block))
+    if block.cells:
+        cells = [strip_markdown(cell) for cell in block.cells]
+    else:
+        cells = CONTACT_SEPARATOR_RE.split(block_to_text(block))
     full_text = " | ".join(cells)
-    email, url = EMAIL_RE.search(full_text), URL_RE.search(full_text)
-    phone = PHONE_RE.search(URL_RE.sub(" ", EMAIL_RE.sub(" ", full_text)))
-    if not (email or phone or (url and CONTACT_URL_RE.search(url[0]))):
+    email = EMAIL_RE.search(full_text)
+    url = URL_RE.search(full_text)
+    without_addresses = URL_RE.sub(" ", EMAIL_RE.sub(" ", full_text))  # their digits are not phone numbers
+    phone = PHONE_RE.search(without_addresses)
+    has_contact_url = url and CONTACT_URL_RE.search(url.group())
+    if not (email or phone or has_contact_url):
         return None
-    other_cells = [URL_RE.sub("", EMAIL_RE.sub("", PHONE_RE.sub("", cell))).strip(" :–—-,;()[]") for cell in cells]
-    other_cells = [cell for cell in other_cells if cell and not CONTACT_LABEL_RE.fullmatch(cell)]
-    name = other_cells[0] if other_cells else label or "Contact"
+
+    # The remaining text has the name, followed by the reasons to contact them.
+    remainders = [_strip_contact_details(cell) for cell in cells]
+    descriptions = [text for text in remainders if text and not CONTACT_LABEL_RE.fullmatch(text)]
+    default_name = label or "Contact"
+    name, *reasons = descriptions or [default_name]
     roles = find_roles(full_text) or find_roles(label)
     fields = {
         "name": name[:MAX_NAME_LENGTH],
         "role": roles[0] if roles else "",
-        "reason": ", ".join(other_cells[1:])[:MAX_NAME_LENGTH],
-        "phone": phone[0].strip() if phone else "",
-        "email": email[0] if email else "",
-        "url": url[0].rstrip(".,;") if url else "",
+        "reason": ", ".join(reasons)[:MAX_NAME_LENGTH],
+        "phone": phone.group().strip() if phone else "",
+        "email": email.group() if email else "",
+        "url": url.group().rstrip(".,;") if url else "",
     }
     return {key: value for key, value in fields.items() if value}
+
+
+def _strip_contact_details(text: str) -> str:
+    for pattern in (PHONE_RE, EMAIL_RE, URL_RE):
+        text = pattern.sub("", text)
+    return text.strip(" :–—-,;()[]")
