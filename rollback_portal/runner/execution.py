@@ -44,9 +44,13 @@ class JobExecutor:
         journal: Journal,
         state_directory: Path,
     ) -> None:
-        self.draining, self.aborting = threading.Event(), threading.Event()
-        self._configuration, self._runner_id, self._client = configuration, identity.id, client
-        self._journal, self._state_directory = journal, state_directory
+        self.draining = threading.Event()
+        self.aborting = threading.Event()
+        self._configuration = configuration
+        self._runner_id = identity.id
+        self._client = client
+        self._journal = journal
+        self._state_directory = state_directory
         self._masker = Masker([*configuration.list_secrets(), identity.token, identity.signing_key])
         self._read_slots = threading.BoundedSemaphore(MAX_CONCURRENT_READS)
         self._lock = threading.Lock()
@@ -55,7 +59,8 @@ class JobExecutor:
     def run(self, envelope: JobEnvelope) -> JobResult:
         """Return the job's masked result, whatever happens to it."""
         try:
-            return reporting.finalise_result(self._run(envelope), envelope.job.kind, self._masker)
+            result = self._run(envelope)
+            return reporting.finalise_result(result, envelope.job.kind, self._masker)
         except Exception as error:  # a bug in a target must not leave the portal waiting
             logger.error("Job %s failed unexpectedly.\n%s", envelope.id, self._format_traceback(error))
             return JobResult(JobStatus.INTERRUPTED, f"The runner failed ({type(error).__name__}). See its log.")
@@ -68,7 +73,8 @@ class JobExecutor:
                     return self._run_mutation(envelope, prepared)
                 with self._read_slots:
                     self._require_accepting()
-                    return self._execute(envelope.job, prepared, JobOutput(), lambda: "")
+                    # The portal never stops a read-only job.
+                    return self._execute(envelope.job, prepared, JobOutput(), get_portal_stop_reason=lambda: "")
         except JobRejectedError as error:
             return JobResult(JobStatus.REJECTED, str(error))
         except JobNotStartedError as error:
@@ -77,7 +83,8 @@ class JobExecutor:
     def _prepare(self, envelope: JobEnvelope) -> PreparedJob:
         if envelope.runner_id != self._runner_id:
             raise JobRejectedError("The job is addressed to another runner.")
-        if (overdue_seconds := time.time() - envelope.expires_at) > MAX_CLOCK_SKEW_SECONDS:
+        overdue_seconds = time.time() - envelope.expires_at
+        if overdue_seconds > MAX_CLOCK_SKEW_SECONDS:
             raise JobRejectedError(
                 f"The job expired {overdue_seconds / 60:.0f} minutes ago by the runner's clock, which may differ from "
                 f"the portal's by up to {MAX_CLOCK_SKEW_SECONDS // 60} minutes. Check both clocks."
@@ -89,15 +96,17 @@ class JobExecutor:
         return prepared
 
     def _run_mutation(self, envelope: JobEnvelope, prepared: PreparedJob) -> JobResult:
+        """Run a job that makes changes, once the portal permits it. The journal keeps it from running twice."""
         with self._reserve_target(envelope, prepared):
             self._require_accepting()
             self._write_journal(envelope.id, JournalState.CLAIMED)
             deadline = time.monotonic() + reporting.MAX_GRANT_SECONDS
-            claim = self._journal.read_claim(envelope.id)
-            if refusal := reporting.request_start(self._client, envelope.id, claim, deadline):
+            claim = self._journal.read_claim(envelope.id)  # a random token that identifies this copy of the job
+            refusal = reporting.request_start(self._client, envelope.id, claim, deadline)
+            if refusal:
                 raise JobNotStartedError(refusal)
             self._write_journal(envelope.id, JournalState.STARTED)
-            if time.monotonic() > deadline:  # a freeze may have begun since the grant
+            if time.monotonic() > deadline:  # rollbacks may have been frozen since the permission was granted
                 raise JobNotStartedError("The permission to start arrived too late to be used.")
             logger.info("Job %s: started.", envelope.id)
             output = JobOutput()
@@ -107,8 +116,12 @@ class JobExecutor:
     def _execute(
         self, job: Job, prepared: PreparedJob, output: JobOutput, get_portal_stop_reason: Callable[[], str]
     ) -> JobResult:
-        if job.operation == access.CHECK_OPERATION and (problems := access.list_state_problems(self._state_directory)):
-            return access.build_result(problems)
+        if job.operation == access.CHECK_OPERATION:
+            # Report an unusable state directory first, because the code below writes to it.
+            problems = access.list_state_problems(self._state_directory)
+            if problems:
+                return access.build_result(problems)
+
         target_directory = self._state_directory / "targets" / job.kind / job.target
         target_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         context = RunningJob(
@@ -120,12 +133,17 @@ class JobExecutor:
             timeout_seconds=min(prepared.timeout_seconds, job.timeout_seconds),
         )
         result = prepared.execute(context)
-        return result if result.output else replace(result, output=output.get_excerpt())
+        if not result.output:
+            result = replace(result, output=output.get_excerpt())
+        return result
 
     @contextmanager
     def _reserve_target(self, envelope: JobEnvelope, prepared: PreparedJob) -> Iterator[None]:
+        """Reserve the job's target and one of the slots for mutating jobs, or raise if either is unavailable."""
         job = envelope.job
-        key = (job.kind, job.target if prepared.is_exclusive else f"{job.target} {envelope.id}")
+        # A non-exclusive job gets a unique key, so it takes a slot without blocking its target.
+        reservation_name = job.target if prepared.is_exclusive else f"{job.target} {envelope.id}"
+        key = (job.kind, reservation_name)
         with self._lock:
             if key in self._busy_targets:
                 raise JobRejectedError(f"Another job is still changing [{job.kind}.{job.target}] on the runner.")

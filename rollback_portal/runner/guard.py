@@ -15,29 +15,33 @@ SIGNALS_IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)  # children inherit
 
 
 def main(arguments: list[str]) -> None:
-    """Run the command and exit the same way it did."""
-    parent_fd, grace_seconds, command = int(arguments[0]), float(arguments[1]), arguments[2:]
+    """Run the command and exit the same way it did. The arguments are `PARENT_FD GRACE_SECONDS PROGRAM…`."""
+    fd_text, grace_text, *command = arguments
+    parent_fd = int(fd_text)
+    grace_seconds = float(grace_text)
     os.set_inheritable(parent_fd, False)
     signal.signal(signal.SIGTERM, lambda *_: None)  # meant for the command; this process exits after it
     try:
         child_pid = os.posix_spawn(command[0], command, os.environ, setsigdef=SIGNALS_IGNORED_BY_PYTHON)
     except OSError as error:
-        os.write(parent_fd, str(error.errno).encode())
+        os.write(parent_fd, str(error.errno).encode())  # the parent re-raises it
         os._exit(EXIT_CANNOT_START)
     _thread.start_new_thread(kill_group_on_parent_exit, (parent_fd, grace_seconds))
     _, status = os.waitpid(child_pid, 0)
     if has_parent_exited(parent_fd):
         os.killpg(0, signal.SIGKILL)  # no one else is left to kill descendants that ignored SIGTERM
-    signal_number = os.WTERMSIG(status) if os.WIFSIGNALED(status) else 0
-    if not signal_number:
+    if not os.WIFSIGNALED(status):
         os._exit(os.waitstatus_to_exitcode(status))
-    if signal_number != signal.SIGKILL:
+
+    # The command was killed, so die from the same signal.
+    signal_number = os.WTERMSIG(status)
+    if signal_number != signal.SIGKILL:  # the action of SIGKILL cannot be set
         signal.signal(signal_number, signal.SIG_DFL)
     os.kill(os.getpid(), signal_number)
 
 
 def has_parent_exited(parent_fd: int) -> bool:
-    """Return whether the socket is at its end. The parent never writes to it."""
+    """Return whether the parent has closed its socket. It never writes, so a readable socket means end of file."""
     poller = select.poll()
     poller.register(parent_fd, select.POLLIN)
     return bool(poller.poll(0))

@@ -32,17 +32,21 @@ class AddressDeniedError(Exception):
 
 def is_denied(address_text: str) -> bool:
     """Return True for a link-local or cloud metadata IP address, also when an IPv6 address embeds it."""
-    address = ipaddress.ip_address(address_text.partition("%")[0])
+    address_without_zone, _, _ = address_text.partition("%")
+    address = ipaddress.ip_address(address_without_zone)
     if isinstance(address, ipaddress.IPv6Address) and not address.is_loopback:
-        is_embedding = any(address in network for network in IPV4_EMBEDDING_NETWORKS)
-        address = ipaddress.IPv4Address(address.packed[-4:]) if is_embedding else address.sixtofour or address
+        if any(address in network for network in IPV4_EMBEDDING_NETWORKS):
+            address = ipaddress.IPv4Address(address.packed[-4:])  # the IPv4 address is in the last four bytes
+        elif address.sixtofour:
+            address = address.sixtofour
     return any(address in network for network in DENIED_NETWORKS)
 
 
 def resolve(endpoint: Endpoint) -> list[str]:
     """Return the host's IP addresses in resolver order. Raises OSError."""
     records = socket.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM)
-    return list(dict.fromkeys(str(record[4][0]) for record in records))
+    addresses = [str(socket_address[0]) for *_, socket_address in records]
+    return list(dict.fromkeys(addresses))  # without duplicates
 
 
 def dial(address: str, port: int) -> socket.socket:
@@ -62,7 +66,8 @@ class Connection:
         addresses = resolve(url.endpoint)
         if any(map(is_denied, addresses)):
             raise AddressDeniedError(f"{url.endpoint.host} resolves to a link-local or cloud metadata IP address.")
-        self.url, self.socket = url, _dial_first(addresses, url.endpoint.port)
+        self.url = url
+        self.socket = _dial_first(addresses, url.endpoint.port)
         if tls_context:
             self.socket = tls_context.wrap_socket(self.socket, server_hostname=url.endpoint.host)
         self.connect_seconds = time.monotonic() - started_at
@@ -87,21 +92,31 @@ class Connection:
         stream.send(self._build_head(request) + request.body)
         with http.client.HTTPResponse(stream, method=request.method) as response:  # type: ignore[arg-type]  # it only calls makefile()
             response.begin()
-            # http.client reports neither headers nor a Content-Length body that the server cut short.
-            if stream.is_at_end or response.status < 200:
+            # http.client raises no error if the headers or a Content-Length body are cut short, so check both.
+            is_interim_response = response.status < 200
+            if stream.is_at_end or is_interim_response:
                 raise http.client.HTTPException("incomplete headers")
-            body = response.read(request.max_response_bytes + 1)
-            if response.length and len(body) <= request.max_response_bytes:
+            body = response.read(request.max_response_bytes + 1)  # the extra byte reveals an oversized body
+            is_oversized = len(body) > request.max_response_bytes
+            has_unread_bytes = bool(response.length)
+            if has_unread_bytes and not is_oversized:
                 raise http.client.HTTPException("incomplete body")
-        headers = {name.lower(): ", ".join(map(str, response.headers.get_all(name, ()))) for name in response.headers}
-        return RoutedResponse(response.status, headers, body, self.connect_seconds + time.monotonic() - started_at)
+
+        headers = {}
+        for name in response.headers:
+            values = response.headers.get_all(name, ())
+            headers[name.lower()] = ", ".join(map(str, values))
+        total_seconds = self.connect_seconds + time.monotonic() - started_at
+        return RoutedResponse(response.status, headers, body, total_seconds)
 
     def _build_head(self, request: RoutedRequest) -> bytes:
         headers = {"Host": self.url.host_header, **request.headers, "Connection": "close"}
         if request.body or request.method in ("POST", "PUT", "PATCH"):
             headers["Content-Length"] = str(len(request.body))
-        lines = [f"{request.method} {self.url.path} HTTP/1.1", *(f"{name}: {value}" for name, value in headers.items())]
-        return "\r\n".join([*lines, "", ""]).encode("ascii")
+        lines = [f"{request.method} {self.url.path} HTTP/1.1"]
+        lines += [f"{name}: {value}" for name, value in headers.items()]
+        head = "\r\n".join(lines) + "\r\n\r\n"
+        return head.encode("ascii")
 
 
 def _dial_first(addresses: list[str], port: int) -> socket.socket:
@@ -118,7 +133,9 @@ class _DeadlineStream(io.RawIOBase):
     """A socket with one deadline for all operations, so that a slow response cannot hold the job."""
 
     def __init__(self, sock: socket.socket, deadline: float) -> None:
-        self.socket, self.deadline, self.is_at_end = sock, deadline, False
+        self.socket = sock
+        self.deadline = deadline
+        self.is_at_end = False
 
     def send(self, data: bytes) -> None:
         for offset in range(0, len(data), CHUNK_BYTES):

@@ -61,17 +61,12 @@ class Url:
 def parse_endpoint(text: str, default_port: int = 0) -> Endpoint:
     """Parse `host:port`. Raises InvalidMessageError for anything but a plain host name or IP address."""
     error = InvalidMessageError("The host must be a plain host name or IP address with a valid port.")
-    if not (match := _AUTHORITY_RE.fullmatch(text)):
+    match = _AUTHORITY_RE.fullmatch(text)
+    if not match:
         raise error
-    host, port = match["host"].lower(), int(match["port"] or default_port)
-    labels = host.split(".")
+    port = int(match["port"] or default_port)
     try:
-        if host.startswith("["):
-            host = str(ipaddress.IPv6Address(host[1:-1]))
-        elif _NUMERIC_LABEL_RE.fullmatch(labels[-1]):  # resolvers also accept octal, hexadecimal and short forms
-            host = str(ipaddress.IPv4Address(host))
-        elif not all(map(_HOST_LABEL_RE.fullmatch, labels)):
-            raise ValueError(host)
+        host = _normalise_host(match["host"].lower())
     except ValueError:
         raise error from None
     if not 0 < port < 65536:
@@ -79,12 +74,29 @@ def parse_endpoint(text: str, default_port: int = 0) -> Endpoint:
     return Endpoint(host, port)
 
 
+def _normalise_host(host: str) -> str:
+    """Return the canonical form of a lower-case host name or IP address. Raises ValueError if it is neither."""
+    if host.startswith("["):
+        return str(ipaddress.IPv6Address(host.strip("[]")))
+    labels = host.split(".")
+    # Resolvers also read octal, hexadecimal and short forms as IPv4 addresses. Accept only the dotted decimal form.
+    if _NUMERIC_LABEL_RE.fullmatch(labels[-1]):
+        return str(ipaddress.IPv4Address(host))
+    if not all(_HOST_LABEL_RE.fullmatch(label) for label in labels):
+        raise ValueError(host)
+    return host
+
+
 def parse_url(text: str) -> Url:
     """Parse an HTTP or HTTPS URL without credentials or a fragment. Raises InvalidMessageError."""
-    if not (match := _URL_RE.fullmatch(text)):
+    match = _URL_RE.fullmatch(text)
+    if not match:
         raise InvalidMessageError("The URL must start with https:// or http://, and be percent-encoded.")
     endpoint = parse_endpoint(match["authority"], DEFAULT_PORTS[match["scheme"]])
-    return Url(match["scheme"], endpoint, "/" + (match["path"] or "").removeprefix("/"))
+    path = match["path"] or ""
+    if not path.startswith("/"):
+        path = f"/{path}"
+    return Url(match["scheme"], endpoint, path)
 
 
 def is_valid_header_value(value: object) -> bool:
@@ -111,15 +123,19 @@ class RoutedRequest:
     @classmethod
     def from_json(cls, values: Mapping[str, Any]) -> RoutedRequest:
         """Return the validated request in a job's arguments. Raises InvalidMessageError."""
-        types = {entry.name: str for entry in fields(cls)} | {"headers": dict, "max_response_bytes": int}
-        if {name: type(value) for name, value in values.items()} != types:
+        # Every field must be present. All but two are strings, including the Base64-encoded body.
+        expected_types: dict[str, type] = {entry.name: str for entry in fields(cls)}
+        expected_types.update(headers=dict, max_response_bytes=int)
+        actual_types = {name: type(value) for name, value in values.items()}
+        if actual_types != expected_types:
             raise InvalidMessageError("The request is malformed.")
-        request = cls(**{**values, "body": _decode_body(values["body"])})
+        decoded_values = {**values, "body": _decode_body(values["body"])}
+        request = cls(**decoded_values)
         request.validate()
         return request
 
     def validate(self) -> None:
-        """Raise InvalidMessageError unless the request can only be read as one request to the URL's host."""
+        """Raise InvalidMessageError if the request is too large, or could smuggle a request or reach another host."""
         parse_url(self.url)
         if self.method not in METHODS:
             raise InvalidMessageError(f"The method must be one of: {', '.join(sorted(METHODS))}.")
@@ -128,7 +144,8 @@ class RoutedRequest:
                 raise InvalidMessageError("A header contains invalid characters, such as a line break.")
             if name.lower().replace("_", "-") in RESERVED_HEADERS:
                 raise InvalidMessageError(f"The “{name}” header cannot be sent through a runner.")
-        if len(self.url) + sum(len(name) + len(value) for name, value in self.headers.items()) > MAX_HEAD_LENGTH:
+        headers_length = sum(len(name) + len(value) for name, value in self.headers.items())
+        if len(self.url) + headers_length > MAX_HEAD_LENGTH:
             raise InvalidMessageError(f"The URL and headers exceed the {MAX_HEAD_LENGTH // 1024} KB limit.")
         if len(self.body) > MAX_REQUEST_BYTES:
             raise InvalidMessageError(f"The request body exceeds the {MAX_REQUEST_BYTES // 1024**2} MB limit.")
@@ -152,17 +169,19 @@ class RoutedResponse:
     @classmethod
     def from_json(cls, values: Mapping[str, object]) -> RoutedResponse:
         """Return the validated response in a job result's data. Raises InvalidMessageError."""
-        status, headers, body, seconds = (values.get(entry.name) for entry in fields(cls))
-        if not (
-            isinstance(status, int)
-            and 200 <= status <= 999
-            and isinstance(headers, dict)
-            and all(isinstance(value, str) for value in headers.values())
-            and isinstance(body, str)
-            and isinstance(seconds, int | float)
-            and 0 <= seconds < float("inf")
-        ):
-            raise InvalidMessageError("The runner returned a malformed response.")
+        error = InvalidMessageError("The runner returned a malformed response.")
+        status = values.get("status")
+        if not isinstance(status, int) or not 200 <= status <= 999:
+            raise error
+        headers = values.get("headers")
+        if not isinstance(headers, dict) or not all(isinstance(value, str) for value in headers.values()):
+            raise error
+        body = values.get("body")
+        if not isinstance(body, str):
+            raise error
+        seconds = values.get("seconds")
+        if not isinstance(seconds, int | float) or not 0 <= seconds < float("inf"):
+            raise error
         return cls(status, headers, _decode_body(body), seconds)
 
 

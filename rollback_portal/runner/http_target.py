@@ -48,7 +48,7 @@ class HttpTarget:
     def prepare(self, job: Job) -> PreparedJob:
         """Validate the request and connect, without sending anything.
 
-        Connecting first puts the portal's permission right before the first byte, as it is for a direct request.
+        Connecting now lets the runner ask the portal for permission right before it sends the first byte.
         """
         if job.operation not in (READ_OPERATION, WRITE_OPERATION):
             raise JobRejectedError(f"[http.{self.name}] does not support this operation.")
@@ -61,16 +61,21 @@ class HttpTarget:
             raise JobRejectedError(f"{url.endpoint} is not among the hosts of [http.{self.name}] on the runner.")
         token = self._read_token(request, url)
         if token:
-            # The connection's CA must not decide who receives the runner's token.
-            request = replace(request, headers={**request.headers, "Authorization": f"Bearer {token}"}, ca_pem="")
-        connection = _connect(url, self._create_tls_context(request) if url.scheme == "https" else None)
+            headers = {**request.headers, "Authorization": f"Bearer {token}"}
+            # Drop the CA certificate sent by the portal, which must not decide who receives the runner's token.
+            request = replace(request, headers=headers, ca_pem="")
+
+        tls_context = self._create_tls_context(request) if url.scheme == "https" else None
+        connection = _connect(url, tls_context)
         execute = partial(_send, connection, request, token, job.timeout_seconds)
         read_only = job.operation == READ_OPERATION
         return PreparedJob(execute, read_only, MAX_JOB_SECONDS, close=connection.close, is_exclusive=False)
 
     def _read_token(self, request: RoutedRequest, url: Url) -> str:
         """Return the runner's token, or "" if it has none or the request has its own credentials."""
-        if not self.bearer_token_file or request.client_pem or "authorization" in map(str.lower, request.headers):
+        has_authorization_header = any(name.lower() == "authorization" for name in request.headers)
+        has_own_credentials = request.client_pem or has_authorization_header
+        if has_own_credentials or not self.bearer_token_file:
             return ""
         if url.scheme != "https":
             raise JobRejectedError(f"The runner sends the token of [http.{self.name}] only over HTTPS.")
@@ -116,7 +121,7 @@ def _build_connect_error(url: Url, error: OSError) -> JobRejectedError:
 def _send(
     connection: Connection, request: RoutedRequest, token: str, timeout_seconds: float, context: JobContext
 ) -> JobResult:
-    """Return the response in `data`, or exit code 1 if the request was sent and the response was lost."""
+    """Send the request. The result has the response in `data`, or exit code 1 if the response was lost."""
     try:
         connection.ensure_idle()
     except OSError as error:
@@ -127,7 +132,8 @@ def _send(
         return JobResult(JobStatus.FINISHED, "The response timed out.", exit_code=1)
     except (OSError, ValueError, http.client.HTTPException):
         return JobResult(JobStatus.FINISHED, "The connection closed before the response was complete.", exit_code=1)
-    return JobResult(JobStatus.FINISHED, exit_code=0, data=_mask_token(response, token).as_json())
+    masked_response = _mask_token(response, token)
+    return JobResult(JobStatus.FINISHED, exit_code=0, data=masked_response.as_json())
 
 
 def _mask_token(response: RoutedResponse, token: str) -> RoutedResponse:
@@ -145,12 +151,13 @@ def parse_target(name: str, table: Mapping[str, object]) -> HttpTarget:
     try:
         endpoints = tuple(map(parse_endpoint, values.get_list("hosts")))
     except InvalidMessageError:
-        endpoints = ()
+        endpoints = ()  # reported below, like an empty list
     if not endpoints:
         raise values.build_error("hosts", 'a list of hosts with ports and no wildcards, such as ["api.internal:443"]')
     for endpoint in endpoints:
-        with suppress(ValueError):  # a host name is checked when it is resolved
+        with suppress(ValueError):  # not an IP address; a host name is checked when it is resolved
             if is_denied(endpoint.host):
                 raise values.build_error("hosts", "free of link-local and cloud metadata IP addresses")
-    files = {key: values.get_path(key) for key in ("bearer_token_file", "ca_file") if key in table}
-    return HttpTarget(name, endpoints, files.get("bearer_token_file", ""), files.get("ca_file", ""))
+    bearer_token_file = values.get_path("bearer_token_file") if "bearer_token_file" in table else ""
+    ca_file = values.get_path("ca_file") if "ca_file" in table else ""
+    return HttpTarget(name, endpoints, bearer_token_file, ca_file)

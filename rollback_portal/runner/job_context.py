@@ -30,8 +30,13 @@ class RunningJob:
     def run(
         self, argv: Sequence[str], directory: str, environment: Mapping[str, str], *, capture: bool = False
     ) -> JobResult:
-        """Run a process; see `JobContext.run`. None is started once the job is stopped or out of time."""
-        output_filter, excerpt, captured = self.masker.create_filter(), OutputExcerpt(), bytearray()
+        """Run a process and stream its masked output, unless the job is already stopped or out of time.
+
+        With `capture`, only stderr is streamed, and stdout is returned unmasked in `data["stdout"]`.
+        """
+        output_filter = self.masker.create_filter()
+        excerpt = OutputExcerpt()
+        captured = bytearray()
 
         def add_text(text: str) -> None:
             excerpt.append(text)
@@ -43,13 +48,17 @@ class RunningJob:
         def get_stop_reason() -> str:
             return CAPTURE_LIMIT_REASON if len(captured) > MAX_CAPTURED_BYTES else self.get_stop_reason()
 
-        handlers = (captured.extend, stream_chunk) if capture else (stream_chunk, None)
-        result = self._run_process(argv, directory, environment, get_stop_reason, *handlers)
-        add_text(output_filter.finish(was_cut_off=result.exit_code is None))
+        on_stdout: processes.OutputHandler = captured.extend if capture else stream_chunk
+        on_stderr = stream_chunk if capture else None  # None merges it into stdout
+        result = self._run_process(argv, directory, environment, get_stop_reason, on_stdout, on_stderr)
+
+        remaining_text = output_filter.finish(was_cut_off=result.exit_code is None)
+        add_text(remaining_text)
         if not excerpt.is_at_line_start:
             self.output.append("\n")
         if len(captured) > MAX_CAPTURED_BYTES:
-            result, captured = _build_stopped_result(CAPTURE_LIMIT_REASON), bytearray()
+            result = _build_stopped_result(CAPTURE_LIMIT_REASON)
+            captured.clear()
         data = {"stdout": captured.decode(errors="replace")} if capture else {}
         return replace(result, output=excerpt.as_text(), data=data)
 
@@ -70,24 +79,26 @@ class RunningJob:
         on_stdout: processes.OutputHandler,
         on_stderr: processes.OutputHandler | None,
     ) -> JobResult:
-        timed_out = JobResult(JobStatus.TIMED_OUT, f"The job timed out after {round(self.timeout_seconds, 1):g}s.")
+        """Run a process within the job's remaining time, and translate how it ended into a job result."""
+        timeout_result = JobResult(JobStatus.TIMED_OUT, f"The job timed out after {round(self.timeout_seconds, 1):g}s.")
         remaining_seconds = self.started_at + self.timeout_seconds - time.monotonic()
         if stop_reason := get_stop_reason():
             return _build_stopped_result(stop_reason)
         if remaining_seconds <= 0:
-            return timed_out
+            return timeout_result
         try:
             result = processes.stream(
                 argv, directory, environment, remaining_seconds, get_stop_reason, on_stdout, on_stderr
             )
         except OSError as error:
-            if error.filename not in (argv[0], directory):
-                raise  # not a failure to start, so the process may have had an effect
+            failed_to_start = error.filename in (argv[0], directory)
+            if not failed_to_start:
+                raise  # the process may have had an effect, so the job cannot be reported as rejected
             return JobResult(JobStatus.REJECTED, f"Could not start {argv[0]} ({error.filename}: {error.strerror}).")
         if result.stop_reason:
             return _build_stopped_result(result.stop_reason)
         if result.timed_out:
-            return timed_out
+            return timeout_result
         if result.exit_code < 0:
             return JobResult(JobStatus.INTERRUPTED, f"{argv[0]} was killed by signal {-result.exit_code}.")
         return JobResult(JobStatus.FINISHED, exit_code=result.exit_code)

@@ -47,9 +47,10 @@ class Journal:
         write_durably(self._get_path(job_id), entry)
 
     def read_claim(self, job_id: str) -> str:
-        """Return the claim that tells this copy of the job from any other, or "" if it has no readable entry."""
+        """Return the random token that identifies this copy of the job, or "" if it has no readable entry."""
         try:
-            return str(json.loads(self._get_path(job_id).read_bytes())["claim"])
+            entry = json.loads(self._get_path(job_id).read_bytes())
+            return str(entry["claim"])
         except (OSError, ValueError, TypeError, KeyError):
             return ""
 
@@ -68,7 +69,9 @@ class Journal:
         """Delete old entries whose results were acknowledged, and old leftovers of interrupted writes."""
         for path in self._directory.iterdir():
             is_old = path.stat().st_mtime < time.time() - RETENTION_SECONDS
-            if is_old and (path.suffix == ".tmp" or _read_entry(path).state is JournalState.ACKNOWLEDGED):
+            if not is_old:
+                continue
+            if path.suffix == ".tmp" or _read_entry(path).state is JournalState.ACKNOWLEDGED:
                 path.unlink()
 
     def _get_path(self, job_id: str) -> Path:
@@ -83,8 +86,10 @@ class JournalEntry(NamedTuple):
 def _read_entry(path: Path) -> JournalEntry:
     try:
         entry = json.loads(path.read_bytes())
-        values = entry["result"]
-        result = JobResult(**{**values, "status": JobStatus(values["status"])}) if values else None
+        result = None
+        if result_fields := entry["result"]:
+            result_fields["status"] = JobStatus(result_fields["status"])
+            result = JobResult(**result_fields)
         return JournalEntry(JournalState(entry["state"]), result)
     except (ValueError, TypeError, KeyError):
         logger.warning("%s is damaged. Assuming that its job started.", path)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import base64
 import codecs
 import json
+import math
 import re
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
@@ -32,11 +33,14 @@ class Masker:
     """Masks a set of secrets, their lines and common encodings, and the password of any URL."""
 
     def __init__(self, secrets: Iterable[str]) -> None:
-        self._forms = {form for secret in secrets for form in _list_forms(secret) if len(form) >= MIN_SECRET_LENGTH}
+        self._forms: set[str] = set()
+        for secret in secrets:
+            self._forms.update(form for form in _list_forms(secret) if len(form) >= MIN_SECRET_LENGTH)
 
     def mask(self, text: str) -> str:
         """Return a complete text without secrets, and otherwise unchanged."""
-        return _UrlPasswordStage().feed(_SecretStage(self._forms).feed(text, is_final=True), is_final=True)
+        without_secrets = _SecretStage(self._forms).feed(text, is_final=True)
+        return _UrlPasswordStage().feed(without_secrets, is_final=True)
 
     def sanitise(self, text: str) -> str:
         """Return a complete text without secrets or control characters."""
@@ -64,10 +68,14 @@ class OutputFilter:
         return text
 
     def finish(self, *, was_cut_off: bool = False) -> str:
-        """Return the rest. If the process was killed, a trailing start of a secret is masked too."""
-        text = "" if was_cut_off else self._decoder.decode(b"", final=True)
-        if was_cut_off and sum(len(stage.pending) for stage in self._stages) >= MIN_SECRET_LENGTH:
-            return MASK
+        """Flush and return the text that the stages have held back. `was_cut_off` means that the process was killed."""
+        if was_cut_off:
+            pending_length = sum(len(stage.pending) for stage in self._stages)
+            if pending_length >= MIN_SECRET_LENGTH:
+                return MASK  # the pending text may be the start of a secret
+            text = ""
+        else:
+            text = self._decoder.decode(b"", final=True)
         for stage in self._stages:
             text = stage.feed(text, is_final=True)
         return text
@@ -82,17 +90,23 @@ class _SecretStage:
         self._masked_length = 0  # how much of `pending` an earlier mask already stands for
 
     def feed(self, chunk: str, is_final: bool = False) -> str:
+        """Return the masked text that is safe to emit. An ending that may start a secret waits for the next chunk."""
         text = self.pending + chunk
         boundary = len(text) if is_final else self._find_unfinished(text)
-        parts, cursor = [], self._masked_length
+        parts = []
+        cursor = self._masked_length  # the text before the cursor has already been emitted or masked
         for start, end in sorted(self._find_spans(text, boundary)):
-            if start >= cursor:
+            if start >= cursor:  # otherwise it overlaps the previous secret and shares its mask
                 parts += [text[cursor:start], MASK]
             cursor = max(cursor, end)
-        self.pending, self._masked_length = text[boundary:], max(cursor - boundary, 0)
-        return "".join(parts) + text[cursor:boundary]
+        parts.append(text[cursor:boundary])
+
+        self.pending = text[boundary:]
+        self._masked_length = max(cursor - boundary, 0)  # how far the last mask reaches into the pending text
+        return "".join(parts)
 
     def _find_spans(self, text: str, boundary: int) -> Iterator[tuple[int, int]]:
+        """Yield the start and end of each occurrence of a secret that starts before `boundary`, even overlapping."""
         for form in self._forms:
             start = text.find(form)
             while 0 <= start < boundary:
@@ -100,14 +114,17 @@ class _SecretStage:
                 start = text.find(form, start + 1)
 
     def _find_unfinished(self, text: str) -> int:
-        """Return the first position from which the text is the start of a secret, or the text's length."""
+        """Return where the longest suffix that may be an incomplete secret starts, or the text's length if none."""
         boundary = len(text)
-        for form in self._forms:
-            start = text.find(form[0], max(len(text) - len(form) + 1, 0), boundary)
-            while start >= 0 and not form.startswith(text[start:]):
-                start = text.find(form[0], start + 1, boundary)
-            if start >= 0:
-                boundary = start
+        for secret in self._forms:
+            first_character = secret[0]
+            earliest_start = max(len(text) - len(secret) + 1, 0)  # the suffix must be shorter than the secret
+            start = text.find(first_character, earliest_start, boundary)
+            while start != -1:
+                if secret.startswith(text[start:]):
+                    boundary = start
+                    break
+                start = text.find(first_character, start + 1, boundary)
         return boundary
 
 
@@ -137,31 +154,50 @@ class _Split(NamedTuple):
 
 
 def _split_unfinished(text: str, pattern: re.Pattern[str], is_final: bool) -> _Split:
-    match = None if is_final else pattern.search(text, max(len(text) - _MAX_UNFINISHED_LENGTH, 0))
-    return _Split(text[: match.start()], match[0]) if match else _Split(text, "")
+    """Split off an ending that matches `pattern`, which the next chunk may complete. The final chunk is not split."""
+    if is_final:
+        return _Split(finished=text, unfinished="")
+    search_start = max(len(text) - _MAX_UNFINISHED_LENGTH, 0)
+    match = pattern.search(text, search_start)
+    if not match:
+        return _Split(finished=text, unfinished="")
+    return _Split(finished=text[: match.start()], unfinished=match.group())
 
 
 def _list_forms(secret: str) -> Iterator[str]:
     """Yield the ways in which a secret, or the password inside it, may be printed."""
-    passwords = [match[2] for match in _URL_PASSWORD_RE.finditer(secret)]
-    for value in {secret, secret.strip(), *passwords, *map(unquote, passwords)}:
+    values = {secret, secret.strip()}
+    for _url_prefix, password in _URL_PASSWORD_RE.findall(secret):
+        values.add(password)
+        values.add(unquote(password))
+
+    for value in values:
         raw = value.encode(errors="surrogateescape")  # environment variables can hold any bytes
         text = raw.decode(errors="replace")
         if len(text) < MIN_SECRET_LENGTH:
             continue
-        yield from (text, quote(raw), quote(raw, safe=""), quote_plus(raw))
-        yield from (json.dumps(text)[1:-1], json.dumps(text, ensure_ascii=False)[1:-1])
+        yield text
+        yield from (quote(raw), quote(raw, safe=""), quote_plus(raw))  # percent-encoded
+        yield json.dumps(text)[1:-1]  # JSON-escaped, without the enclosing quotes
+        yield json.dumps(text, ensure_ascii=False)[1:-1]
         yield from (line.strip() for line in text.splitlines())
         yield from _list_base64_forms(raw)
 
 
 def _list_base64_forms(raw: bytes) -> Iterator[str]:
-    """Yield the Base64 characters that depend only on `raw`, for each position that it can have in a longer value."""
+    """Yield the Base64 substrings that reveal `raw`, whether it is encoded alone or inside a longer value."""
+    # Base64 encodes three bytes at a time, so `raw` has three possible alignments.
     for offset in range(3):
-        encoded = base64.b64encode(bytes(offset) + raw).decode()
-        stable_part = encoded[(offset * 8 + 5) // 6 : (offset + len(raw)) * 8 // 6]
-        yield from (stable_part, stable_part.replace("+", "-").replace("/", "_"))
+        encoded = base64.b64encode(b"\0" * offset + raw).decode()
+        # Each character holds six bits. Keep the characters whose bits all come from `raw`.
+        start_bit = offset * 8
+        end_bit = start_bit + len(raw) * 8
+        stable_part = encoded[math.ceil(start_bit / 6) : end_bit // 6]
+        yield stable_part
+        yield stable_part.replace("+", "-").replace("/", "_")  # the URL-safe alphabet
         if offset == 0:
+            # Encoded alone, it also appears with its padding, or wrapped into lines.
             yield encoded
-            for length in BASE64_LINE_LENGTHS:
-                yield from (stable_part[start : start + length] for start in range(0, len(stable_part), length))
+            for line_length in BASE64_LINE_LENGTHS:
+                for start in range(0, len(stable_part), line_length):
+                    yield stable_part[start : start + line_length]

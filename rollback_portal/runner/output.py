@@ -13,15 +13,18 @@ class OutputExcerpt:
     """Keeps the start and the end of a text."""
 
     def __init__(self) -> None:
-        self._head, self._tail, self._dropped_length = "", "", 0
+        self._head = ""
+        self._tail = ""
+        self._dropped_length = 0
 
     @property
     def is_at_line_start(self) -> bool:
         """Whether the text is empty or ends with a newline."""
-        return (self._tail or self._head)[-1:] in ("", "\n")
+        ending = self._tail or self._head
+        return not ending or ending.endswith("\n")
 
     def append(self, text: str) -> None:
-        """Add text at the end."""
+        """Add text to the head until that is full, then to the tail, dropping the tail's oldest characters."""
         head_room = HEAD_LENGTH - len(self._head)
         self._head += text[:head_room]
         tail = self._tail + text[head_room:]
@@ -35,8 +38,11 @@ class OutputExcerpt:
 
     def get_last_line(self) -> str:
         """Return the last complete line so far, or an empty string."""
-        ending = (self._head[-MAX_LINE_LENGTH:] + self._tail[-MAX_LINE_LENGTH:])[-MAX_LINE_LENGTH:]
-        return ending.rpartition("\n")[0].rstrip().rpartition("\n")[2]
+        text = self._head + self._tail
+        ending = text[-MAX_LINE_LENGTH:]
+        complete_lines, _, _partial_line = ending.rpartition("\n")
+        _, _, last_line = complete_lines.rstrip().rpartition("\n")
+        return last_line
 
 
 class JobOutput:
@@ -49,11 +55,11 @@ class JobOutput:
         self._remaining_bytes = MAX_STREAMED_BYTES - len(TRUNCATION_NOTICE.encode())
 
     def append(self, text: str) -> None:
-        """Add masked text."""
+        """Add masked text to the excerpt and, until the byte limit is exceeded, to the streamed output."""
         with self._lock:
             self._excerpt.append(text)
             if self._remaining_bytes < 0:
-                return
+                return  # the stream has already been truncated
             encoded = text.encode()
             self._streamed += encoded[: self._remaining_bytes].decode(errors="ignore")
             self._remaining_bytes -= len(encoded)

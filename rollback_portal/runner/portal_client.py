@@ -83,18 +83,26 @@ def _parse_response(status: int, content_type: str, content: bytes) -> dict[str,
         raise PortalError(f"The server responded with HTTP {status}, but not with the portal's JSON.")
     if 200 <= status < 300:
         return document
-    detail = "".join(filter(str.isprintable, str(document.get("detail", ""))[:MAX_DETAIL_LENGTH]))
-    is_final = content_type == "application/problem+json" and status < 500 and status not in _TEMPORARY_STATUSES
-    raise PortalError(f"The server responded with HTTP {status}. {detail}".strip(), status if is_final else None)
+
+    raw_detail = str(document.get("detail", ""))[:MAX_DETAIL_LENGTH]
+    detail = "".join(char for char in raw_detail if char.isprintable())
+    message = f"The server responded with HTTP {status}. {detail}".strip()
+    is_from_portal = content_type == "application/problem+json"
+    is_temporary = status >= 500 or status in _TEMPORARY_STATUSES
+    if is_from_portal and not is_temporary:
+        raise PortalError(message, status)  # a status tells the caller that a retry cannot help
+    raise PortalError(message)
 
 
 def _describe_connection_error(error: Exception) -> str:
-    cause = getattr(error, "reason", error) if not isinstance(error, ssl.SSLError) else error
+    # URLError wraps the underlying error in `reason`, but the `reason` of an SSLError is only a code.
+    cause = error if isinstance(error, ssl.SSLError) else getattr(error, "reason", error)
     if isinstance(cause, ssl.SSLCertVerificationError):
         return f"The portal's certificate is not trusted ({cause.verify_message}). For a private CA, set --ca-file."
     if isinstance(cause, ValueError | http.client.InvalidURL):  # their text may quote the proxy's password
         return "The request could not be sent. Check the portal's URL and HTTPS_PROXY."
-    return f"The connection failed ({getattr(cause, 'strerror', None) or cause})."
+    description = getattr(cause, "strerror", None) or cause
+    return f"The connection failed ({description})."
 
 
 def _create_tls_context(ca_file: str) -> ssl.SSLContext:
@@ -105,14 +113,23 @@ def _create_tls_context(ca_file: str) -> ssl.SSLContext:
 
 
 def _validate_url(url: str) -> str:
+    """Return the portal's URL without a trailing slash. Raises ConfigurationError if it is malformed or insecure."""
+    malformed_error = ConfigurationError(
+        "The portal's URL must look like https://portal.example.com, without credentials."
+    )
     try:
         parts = urlsplit(url.strip())
-        is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
+        port = parts.port
     except ValueError:
-        is_valid = False
-    if not is_valid or "@" in parts.netloc or parts.query or parts.fragment:
-        raise ConfigurationError("The portal's URL must look like https://portal.example.com, without credentials.")
-    if parts.scheme == "http" and not _is_loopback(parts.hostname or ""):
+        raise malformed_error from None
+    if parts.scheme not in ("http", "https"):
+        raise malformed_error
+    if not parts.hostname or port == 0:
+        raise malformed_error
+    has_credentials = "@" in parts.netloc
+    if has_credentials or parts.query or parts.fragment:
+        raise malformed_error
+    if parts.scheme == "http" and not _is_loopback(parts.hostname):
         raise ConfigurationError("The portal's URL must use HTTPS, unless the portal is on this machine (localhost).")
     return parts.geturl().rstrip("/")
 

@@ -44,9 +44,11 @@ class PostgresTarget:
     def prepare(self, job: Job) -> PreparedJob:
         """Accept `check` and `catalogue`, which are read-only and have no arguments."""
         if job.operation == "check" and not job.arguments:
-            return PreparedJob(self._check, True, CHECK_TIMEOUT_SECONDS)
+            return PreparedJob(self._check, read_only=True, timeout_seconds=CHECK_TIMEOUT_SECONDS)
         if job.operation == "catalogue" and not job.arguments:
-            return PreparedJob(self._read_catalogue, True, catalogue_query.READ_TIMEOUT_SECONDS)
+            return PreparedJob(
+                self._read_catalogue, read_only=True, timeout_seconds=catalogue_query.READ_TIMEOUT_SECONDS
+            )
         raise JobRejectedError(f"“{self.title}” does not support this operation or its arguments.")
 
     def _check(self, context: JobContext) -> JobResult:

@@ -68,7 +68,8 @@ def run(
 
     Raises OSError if it cannot be started.
     """
-    output_filter, excerpt = Masker(secrets).create_filter(), OutputExcerpt()
+    output_filter = Masker(secrets).create_filter()
+    excerpt = OutputExcerpt()
 
     def handle_output(chunk: bytes) -> None:
         excerpt.append(output_filter.feed(chunk))
@@ -77,7 +78,8 @@ def run(
 
     get_stop_reason = progress.get_stop_reason if progress else lambda: ""
     result = stream(argv, directory, environment, timeout_seconds, get_stop_reason, handle_output)
-    excerpt.append(output_filter.finish(was_cut_off=result.exit_code < 0))
+    was_killed = result.exit_code < 0
+    excerpt.append(output_filter.finish(was_cut_off=was_killed))
     return replace(result, output=excerpt.as_text())
 
 
@@ -95,12 +97,13 @@ def stream(
     Without `on_stderr`, both streams go to `on_stdout`. Raises OSError if the command cannot be started.
     """
     started_at = time.monotonic()
+    # The command runs under a guard process, which kills the whole group once our end of this socket pair closes.
     parent_socket, child_socket = socket.socketpair()
     with parent_socket:
         with child_socket:
             guard_arguments = [_IMPORT_ROOT, str(child_socket.fileno()), str(GRACE_SECONDS), *argv]
             process = subprocess.Popen(
-                [sys.executable, "-ISc", _GUARD_CODE, *guard_arguments],
+                [sys.executable, "-ISc", _GUARD_CODE, *guard_arguments],  # isolated mode, without site packages
                 cwd=directory,
                 env=dict(environment),
                 stdin=subprocess.DEVNULL,
@@ -111,20 +114,26 @@ def stream(
             )
         try:
             with selectors.DefaultSelector() as selector:
-                for pipe, handler in ((process.stdout, on_stdout), (process.stderr, on_stderr)):
-                    if pipe is not None:
-                        selector.register(pipe, selectors.EVENT_READ, handler)
+                if process.stdout is not None:
+                    selector.register(process.stdout, selectors.EVENT_READ, on_stdout)
+                if process.stderr is not None:
+                    selector.register(process.stderr, selectors.EVENT_READ, on_stderr)
                 timed_out, stop_reason = _supervise(process, selector, started_at + timeout_seconds, get_stop_reason)
         finally:
             _kill_group(process)
         _raise_spawn_error(parent_socket, process.returncode, argv[0])
-    return ProcessResult(process.returncode, "", timed_out, time.monotonic() - started_at, stop_reason)
+    seconds = time.monotonic() - started_at
+    return ProcessResult(process.returncode, output="", timed_out=timed_out, seconds=seconds, stop_reason=stop_reason)
 
 
 def _raise_spawn_error(parent_socket: socket.socket, exit_code: int, executable: str) -> None:
     """Re-raise the OSError that prevented the guard from starting the command, if any."""
-    if exit_code == guard.EXIT_CANNOT_START and (errno_bytes := parent_socket.recv(16)):
-        raise OSError(int(errno_bytes), os.strerror(int(errno_bytes)), executable)
+    if exit_code != guard.EXIT_CANNOT_START:
+        return
+    errno_bytes = parent_socket.recv(16)  # empty if the command itself exited with that code
+    if errno_bytes:
+        error_number = int(errno_bytes)
+        raise OSError(error_number, os.strerror(error_number), executable)
 
 
 class _Interruption(NamedTuple):
@@ -145,14 +154,18 @@ def _supervise(
         wait_seconds = min(PIPE_DRAIN_SECONDS, deadline - time.monotonic())
         if wait_seconds <= 0:
             return _Interruption(timed_out=True)
-        if selector.get_map():
+        has_open_pipes = bool(selector.get_map())
+        if has_open_pipes:
             _read_pipes(selector, wait_seconds)
         else:
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(wait_seconds)
-    drain_deadline = time.monotonic() + PIPE_DRAIN_SECONDS  # a descendant may still hold a pipe; it is killed next
+
+    # Read the remaining output, but only briefly, because a descendant may hold a pipe open until it is killed.
+    drain_deadline = time.monotonic() + PIPE_DRAIN_SECONDS
     while selector.get_map():
-        _read_pipes(selector, max(drain_deadline - time.monotonic(), 0))
+        wait_seconds = max(drain_deadline - time.monotonic(), 0)
+        _read_pipes(selector, wait_seconds)
         if time.monotonic() >= drain_deadline:
             break
     return _Interruption()
@@ -161,8 +174,10 @@ def _supervise(
 def _read_pipes(selector: selectors.BaseSelector, wait_seconds: float) -> None:
     """Pass one chunk from each readable pipe to its handler, and unregister the pipes that have ended."""
     for key, _ in selector.select(wait_seconds):
-        if chunk := os.read(key.fd, READ_BYTES):
-            key.data(chunk)
+        handle_output = key.data
+        chunk = os.read(key.fd, READ_BYTES)
+        if chunk:
+            handle_output(chunk)
         else:
             selector.unregister(key.fileobj)
 

@@ -96,12 +96,16 @@ def sign(envelope: JobEnvelope, key: bytes) -> dict[str, str]:
 
 def verify(message: Mapping[str, Any], key: bytes) -> JobEnvelope:
     """Return the envelope in a message from `sign`. Raises InvalidSignatureError before anything is parsed."""
-    payload, signature = str(message.get("payload")), str(message.get("signature"))
-    if not hmac.compare_digest(_compute_signature(payload, key).encode(), signature.encode(errors="replace")):
+    payload = str(message.get("payload"))
+    signature = str(message.get("signature"))
+    expected_signature = _compute_signature(payload, key)
+    if not hmac.compare_digest(expected_signature.encode(), signature.encode(errors="replace")):
         raise InvalidSignatureError("The job's signature is invalid.")
-    values = json.loads(payload)
-    job = Job(**{**values["job"], "kind": JobKind(values["job"]["kind"])})
-    return JobEnvelope(**{**values, "job": job})
+    envelope_fields = json.loads(payload)
+    job_fields = envelope_fields["job"]
+    job_fields["kind"] = JobKind(job_fields["kind"])
+    envelope_fields["job"] = Job(**job_fields)
+    return JobEnvelope(**envelope_fields)
 
 
 def _compute_signature(payload: str, key: bytes) -> str:

@@ -24,17 +24,23 @@ _TRANSACTION_CONTROL_RE = re.compile(
 
 def may_commit_partially(argv: Sequence[str], directory: str) -> bool:
     """Return True if some changes may remain even though psql fails later."""
-    return any(
-        len(sql) > MAX_SCRIPT_LENGTH or _TRANSACTION_CONTROL_RE.search(_QUOTED_OR_COMMENT_RE.sub(" ", sql))
-        for sql in _iter_sql_sources(argv, directory)
-    )
+    for sql in _iter_sql_sources(argv, directory):
+        if len(sql) > MAX_SCRIPT_LENGTH:
+            return True  # too long to check, so assume the worst
+        without_literals_and_comments = _QUOTED_OR_COMMENT_RE.sub(" ", sql)
+        if _TRANSACTION_CONTROL_RE.search(without_literals_and_comments):
+            return True
+    return False
 
 
 def _iter_sql_sources(argv: Sequence[str], directory: str) -> Iterator[str]:
     """Yield each argument, since it may be SQL (`-c`), and each file it names (`-f x`, `-fx`, `--file=x`)."""
     for arg in argv[1:]:
         yield arg
-        for file_name in {arg, arg.partition("=")[2], re.sub(r"\A-\w*?f", "", arg)} - {""}:
+        _, _, long_option_value = arg.partition("=")
+        short_option_value = re.sub(r"\A-\w*?f", "", arg)  # also after other short options, as in -1fx
+        possible_file_names = {name for name in (arg, long_option_value, short_option_value) if name}
+        for file_name in possible_file_names:
             try:
                 with (Path(directory) / file_name).open(errors="replace") as file:
                     yield file.read(MAX_SCRIPT_LENGTH + 1)

@@ -31,7 +31,7 @@ def request_start(client: PortalClient, job_id: str, claim: str, deadline: float
         try:
             response = client.post(f"jobs/{job_id}/start", body, remaining_seconds)
         except PortalError as error:
-            if error.status:
+            if error.status:  # set only for a final rejection by the portal
                 return f"The portal did not permit the job. {error}"
             logger.warning("Job %s: could not request permission to start. %s", job_id, error)
             time.sleep(min(next(delays), remaining_seconds))
@@ -47,7 +47,9 @@ class OutputStreamer:
 
     def __init__(self, client: PortalClient, job_id: str, output: JobOutput) -> None:
         self.stop_reason = ""
-        self._client, self._job_id, self._output = client, job_id, output
+        self._client = client
+        self._job_id = job_id
+        self._output = output
         self._offset = 0
         self._is_connected = True
         self._job_ended = threading.Event()
@@ -62,13 +64,17 @@ class OutputStreamer:
         self._thread.join()
 
     def _stream(self) -> None:
+        """Send new output, or a heartbeat, until the job ends. Then send the remaining output."""
         sent_at = time.monotonic()
         while not self._job_ended.wait(OUTPUT_INTERVAL_SECONDS):
-            if self._has_unsent_text() or time.monotonic() - sent_at >= HEARTBEAT_SECONDS:
+            is_heartbeat_due = time.monotonic() - sent_at >= HEARTBEAT_SECONDS
+            if self._has_unsent_text() or is_heartbeat_due:
                 sent_at = time.monotonic()
                 self._send()
-        while self._has_unsent_text() and self._send():
-            pass
+        while self._has_unsent_text():
+            has_progressed = self._send()
+            if not has_progressed:
+                break
 
     def _has_unsent_text(self) -> bool:
         return bool(self._output.read(self._offset, 1))
@@ -80,13 +86,15 @@ class OutputStreamer:
         try:
             response = self._client.post(f"jobs/{self._job_id}/output", body, OUTPUT_TIMEOUT_SECONDS)
         except PortalError as error:
-            if self._is_connected:
+            if self._is_connected:  # warn once per outage
                 logger.warning("Job %s: could not send output; the job continues. %s", self._job_id, error)
             self._is_connected = False
             return False
         self._is_connected = True
-        self.stop_reason = self.stop_reason or str(response.get("stop") or "")
-        if isinstance(next_offset := response.get("next_offset"), int) and next_offset >= 0:
+        if not self.stop_reason:
+            self.stop_reason = str(response.get("stop") or "")
+        next_offset = response.get("next_offset")
+        if isinstance(next_offset, int) and next_offset >= 0:
             self._offset = next_offset
         return self._offset > offset
 
@@ -118,6 +126,7 @@ def deliver_result(
             if attempt == 0:
                 logger.warning("Job %s: could not deliver its result; retrying. %s", job_id, error)
             if error.status in (HTTPStatus.REQUEST_ENTITY_TOO_LARGE, HTTPStatus.UNPROCESSABLE_ENTITY):
+                # The portal will never accept this result, so retry with a minimal one.
                 result = JobResult(JobStatus.INTERRUPTED, "The portal did not accept the job's result.")
             time.sleep(delay)
         else:
