@@ -41,7 +41,7 @@ def list_decided_together(approval_request: ApprovalRequest) -> list[ApprovalReq
 
 
 def get_channel_visibility(connection: Connection, incident: Incident) -> Visibility:
-    """Return what a shared channel may name: everything in the incident's own, otherwise the channel's environments."""
+    """Return which environments a chat may name: all if it serves the incident's environment, otherwise its own."""
     links = EnvironmentConnection.objects.filter(connection=connection)
     environment_ids = frozenset(links.values_list("environment_id", flat=True))
     return FULL_VISIBILITY if incident.environment_id in environment_ids else Visibility(environments=environment_ids)
@@ -52,23 +52,33 @@ def filter_visible(members: Sequence[Rollback], visibility: Visibility) -> list[
 
 
 def describe_stages(status: GroupStatus, visibility: Visibility) -> list[str]:
-    """Return one line for the members of a stage that share a state and a version, and a count of hidden members."""
+    """Describe the rollbacks, with one line per stage and status, followed by the number of hidden environments."""
     visible_members = filter_visible(status.members, visibility)
     names_by_status: dict[tuple[int, str], list[str]] = defaultdict(list)
     for member in visible_members:
-        names_by_status[member.group_stage, _describe_member(member, status)].append(str(member.environment))
-    lines = [f"Stage {stage}: {join_names(names, 'and')} {text}" for (stage, text), names in names_by_status.items()]
-    if hidden_count := len(status.members) - len(visible_members):
-        lines.append(f"{hidden_count} other environment{' is' if hidden_count == 1 else 's are'} not shown.")
+        status_text = _describe_member(member, status)
+        names_by_status[member.group_stage, status_text].append(str(member.environment))
+
+    lines = []
+    for (stage, status_text), names in names_by_status.items():
+        environment_names = join_names(names, "and")
+        lines.append(f"Stage {stage}: {environment_names} {status_text}")
+    hidden_count = len(status.members) - len(visible_members)
+    if hidden_count:
+        subject = "environment is" if hidden_count == 1 else "environments are"
+        lines.append(f"{hidden_count} other {subject} not shown.")
     return lines
 
 
 def _describe_member(member: Rollback, status: GroupStatus) -> str:
+    """Describe one rollback of a group by its planned version change, or by its state and live version."""
     live = member.environment.live
     version = live.version if live else "an unknown version"
     if member.state == RollbackState.AWAITING_APPROVAL:
         return f"({version} → {member.target.version})"
     label = "not started" if member in status.waiting else member.get_state_display().lower()
     # After an unverified change, the provider may already serve something else.
-    is_uncertain = member.first_call_at and member.state != RollbackState.SUCCEEDED
-    return f"({label}, {'last seen ' if is_uncertain else ''}serving {version})"
+    has_called_provider = member.first_call_at is not None
+    if has_called_provider and member.state != RollbackState.SUCCEEDED:
+        return f"({label}, last seen serving {version})"
+    return f"({label}, serving {version})"

@@ -55,13 +55,16 @@ class ChatLink:
 def get_chat_link(incident: Incident) -> ChatLink | None:
     """Return the link to the incident's channel or else its thread, or None if it has neither yet."""
     channels = IncidentChannel.objects.filter(incident=incident).exclude(url="")
-    if channel := channels.annotate(connection_name=F("connection__name")).first():
+    channel = channels.annotate(connection_name=F("connection__name")).first()
+    if channel:
         return ChatLink(f"#{channel.name} in {channel.connection_name}", channel.url)
+
     thread_roots = Notification.objects.filter(incident=incident, reason=f"{THREAD_ROOT_PREFIX}{incident.pk}")
-    root = (
-        thread_roots.exclude(external_url="").order_by("created_at").values("external_url", "connection__name").first()
-    )
-    return ChatLink(f"Thread in {root['connection__name']}", root["external_url"]) if root else None
+    linkable_roots = thread_roots.exclude(external_url="").order_by("created_at")
+    root = linkable_roots.values("external_url", "connection__name").first()
+    if root is None:
+        return None
+    return ChatLink(f"Thread in {root['connection__name']}", root["external_url"])
 
 
 def request_channel(connection: Connection, incident: Incident) -> None:
@@ -88,6 +91,7 @@ def create_due_channels() -> int:
 
 
 def _create_channel(channel_id: UUID) -> bool:
+    """Attempt to create the channel. Return False if it is no longer due or another worker has it."""
     claim = _claim(channel_id)
     if claim:
         _attempt_creation(claim.channel, claim.may_exist)
@@ -103,12 +107,17 @@ def route_notification(notification: Notification, mentions: Sequence[str], atte
     connection = notification.required_connection
     is_external = notification.route is not None and notification.route.audience != Visibility.INTERNAL
     is_reply = notification.channel == _get_default_channel(connection) and not is_thread_root(notification)
-    channel = _get_open_channels(notification).first() if is_reply and not is_external else None
+    if is_external or not is_reply:
+        return False
+    channel = _get_open_channels(notification).first()
     provider = get_chat_provider(connection)
     if channel is None or not isinstance(provider, SupportsChannels):
         return False
+
     invitation = provider.invite_members(credentials.load_config(connection), channel.reference, mentions, attempt)
-    return invitation.kind is OutcomeKind.SUCCEEDED and _move(notification, channel.reference, attempt)
+    if invitation.kind is not OutcomeKind.SUCCEEDED:
+        return False
+    return _move(notification, channel.reference, attempt)
 
 
 def fall_back_to_thread(notification: Notification, attempt: AttemptContext) -> bool:
@@ -139,8 +148,9 @@ def _get_default_channel(connection: Connection) -> str:
 
 
 def _move(notification: Notification, channel: str, attempt: AttemptContext) -> bool:
-    """Store the new channel before posting, so that a retry searches for the marker there. Requires the lease."""
-    if not attempt.permit():
+    """Save the message's new channel before posting, so that a retry looks for it there. False if the lease is lost."""
+    holds_lease = attempt.permit()
+    if not holds_lease:
         return False
     notification.channel = channel
     notification.save(update_fields=["channel"])
@@ -162,8 +172,8 @@ def _claim(channel_id: UUID) -> ChannelClaim | None:
     channel = due.select_related("connection", "incident").filter(pk=channel_id).first()
     if channel is None:
         return None
-    claim = ChannelClaim(channel, channel.may_exist)
-    channel.may_exist = True
+    claim = ChannelClaim(channel, may_exist=channel.may_exist)
+    channel.may_exist = True  # in case this worker dies after sending its request
     channel.attempts += 1
     channel.next_attempt_at = now + LEASE_DURATION
     channel.save(update_fields=["may_exist", "attempts", "next_attempt_at"])
@@ -171,6 +181,7 @@ def _claim(channel_id: UUID) -> ChannelClaim | None:
 
 
 def _attempt_creation(channel: IncidentChannel, may_exist: bool) -> None:
+    """Create the channel, invite the commander and save the result. `may_exist` if an earlier response was lost."""
     provider = get_chat_provider(channel.connection)
     assert isinstance(provider, SupportsChannels)
     try:
@@ -184,15 +195,20 @@ def _attempt_creation(channel: IncidentChannel, may_exist: bool) -> None:
         outcome = _reconcile(provider, config, channel, outcome)
     if outcome.kind is not OutcomeKind.SUCCEEDED:
         _save_failure(channel, outcome, may_exist)
-    elif not (reference := str(outcome.evidence.get("channel") or "")):
+        return
+    reference = str(outcome.evidence.get("channel") or "")
+    if not reference:
         _save_failure(channel, Outcome(OutcomeKind.AMBIGUOUS, "The response had no channel ID."), may_exist)
-    else:
-        members = accounts.get_linked_accounts(channel.connection, filter(None, [channel.incident.commander_id]))
-        invitation = provider.invite_members(config, reference, list(members.values()), attempt)
-        note = (
-            "" if invitation.kind is OutcomeKind.SUCCEEDED else f"Could not invite the commander: {invitation.message}"
-        )
-        _save_success(channel, reference, provider.get_channel_url(config, reference), note)
+        return
+
+    commander_id = channel.incident.commander_id
+    invitee_ids = [commander_id] if commander_id else []
+    members = accounts.get_linked_accounts(channel.connection, invitee_ids)
+    invitation = provider.invite_members(config, reference, list(members.values()), attempt)
+    note = ""
+    if invitation.kind is not OutcomeKind.SUCCEEDED:
+        note = f"Could not invite the commander: {invitation.message}"
+    _save_success(channel, reference, provider.get_channel_url(config, reference), note)
 
 
 def _reconcile(
@@ -202,9 +218,9 @@ def _reconcile(
     observation = provider.find_created_channel(config, channel.name)
     if observation.state is ObservedState.DESIRED:
         return Outcome(OutcomeKind.SUCCEEDED, observation.summary, evidence=dict(observation.readings))
-    return (
-        name_taken if observation.state is ObservedState.OTHER else Outcome(OutcomeKind.AMBIGUOUS, observation.summary)
-    )
+    if observation.state is ObservedState.OTHER:  # the channel is not ours
+        return name_taken
+    return Outcome(OutcomeKind.AMBIGUOUS, observation.summary)
 
 
 def _get_claim(channel: IncidentChannel) -> QuerySet[IncidentChannel]:
@@ -214,12 +230,19 @@ def _get_claim(channel: IncidentChannel) -> QuerySet[IncidentChannel]:
 
 @transaction.atomic
 def _save_success(channel: IncidentChannel, reference: str, url: str, note: str) -> None:
-    if not _get_claim(channel).update(reference=reference, url=url, next_attempt_at=None):
+    """Store the created channel, record it on the timeline and queue its first message."""
+    updated_count = _get_claim(channel).update(reference=reference, url=url, next_attempt_at=None)
+    if not updated_count:  # the lease was lost
         return
-    incident, connection = channel.incident, channel.connection
-    notes = [f"The name #{channel.base_name} was already taken." if channel.name_conflicts else "", note]
-    note = "".join(f" {text}" for text in notes if text)
-    details = {"channel": channel.name, "connection": connection.name, "note": note}
+
+    incident = channel.incident
+    connection = channel.connection
+    event_suffix = ""
+    if channel.name_conflicts:
+        event_suffix += f" The name #{channel.base_name} was already taken."
+    if note:
+        event_suffix += f" {note}"
+    details = {"channel": channel.name, "connection": connection.name, "note": event_suffix}
     event = record_event(events.CHAT_CHANNEL_CREATED, channel, details, by=SYSTEM, incident=incident)
     enqueue(
         connection,
@@ -235,15 +258,26 @@ def _save_success(channel: IncidentChannel, reference: str, url: str, note: str)
 @transaction.atomic
 def _save_failure(channel: IncidentChannel, outcome: Outcome, may_exist: bool) -> None:
     """Try the next name, schedule a retry, or give up and write the reason to the timeline."""
-    claim, now = _get_claim(channel), database_now()
+    claim = _get_claim(channel)
+    now = database_now()
     is_name_taken = outcome.evidence.get("error") == NAME_TAKEN
-    may_exist = not is_name_taken and (may_exist or outcome.kind is OutcomeKind.AMBIGUOUS)
     if is_name_taken and channel.name_conflicts < MAX_NAME_CONFLICTS:
         claim.update(name_conflicts=channel.name_conflicts + 1, may_exist=False, next_attempt_at=now)
-    elif outcome.kind is not OutcomeKind.REJECTED and channel.attempts < MAX_ATTEMPTS:
-        backoff_seconds = BACKOFF_SECONDS[min(channel.attempts, len(BACKOFF_SECONDS)) - 1]
-        delay = timedelta(seconds=max(backoff_seconds, outcome.retry_after_seconds or 0))
-        claim.update(may_exist=may_exist, next_attempt_at=now + delay)
-    elif claim.update(may_exist=may_exist, next_attempt_at=None):
+        return
+
+    # `may_exist` tracks whether one of our requests may have created the channel without confirmation.
+    if is_name_taken:
+        may_exist = False
+    elif outcome.kind is OutcomeKind.AMBIGUOUS:
+        may_exist = True
+
+    if outcome.kind is not OutcomeKind.REJECTED and channel.attempts < MAX_ATTEMPTS:
+        backoff_index = min(channel.attempts, len(BACKOFF_SECONDS)) - 1
+        delay_seconds = max(BACKOFF_SECONDS[backoff_index], outcome.retry_after_seconds or 0)
+        claim.update(may_exist=may_exist, next_attempt_at=now + timedelta(seconds=delay_seconds))
+        return
+
+    updated_count = claim.update(may_exist=may_exist, next_attempt_at=None)
+    if updated_count:  # zero if the lease was lost
         details = {"channel": channel.name, "connection": channel.connection.name, "reason": outcome.message}
         record_event(events.CHAT_CHANNEL_FAILED, channel, details, by=SYSTEM, incident=channel.incident)

@@ -43,7 +43,12 @@ from rollback_portal.sdk.capabilities.chat_forms import (
 )
 from rollback_portal.sdk.timestamps import parse_timestamp
 
-DECLARE_FORM, UPDATE_FORM, NOTE_FORM, RESOLVE_FORM = "declare", "update", "note", "resolve"
+DECLARE_FORM = "declare"
+UPDATE_FORM = "update"
+NOTE_FORM = "note"
+RESOLVE_FORM = "resolve"
+MAX_SOURCE_LENGTH = 200
+MAX_EXAMPLES = 5
 NOT_SCHEDULED = "none"
 AUDIENCE_OPTIONS = (
     (Visibility.STAKEHOLDER.value, "Stakeholders"),
@@ -127,7 +132,8 @@ def submit_update(person: Person, submission: FormSubmission) -> Message:
         text=values.get("text", ""),
         next_update_minutes=_parse_next_update(values),
     )
-    subject = f"Your {incident.reference} update for {AUDIENCE_LABELS[Visibility(values['audience'])]}"
+    audience_label = AUDIENCE_LABELS[Visibility(values["audience"])]
+    subject = f"Your {incident.reference} update for {audience_label}"
     if isinstance(result, ApprovalRequest):
         return Message(
             f"{subject} has not been posted yet. It will be posted once it is approved.",
@@ -151,7 +157,7 @@ def build_resolve_form(context: CommandContext) -> Form:
 
 def submit_resolution(person: Person, submission: FormSubmission) -> Dialog:
     """Resolve the incident, or ask for confirmation if an alert is firing or a threshold is exceeded."""
-    confirmed_id = submission.context.get("confirmed_incident", "")
+    confirmed_id = submission.context.get("confirmed_incident", "")  # set by the “Resolve anyway?” form below
     note = submission.values.get("note", "")
     incident = get_submitted_incident(person, confirmed_id or submission.values.get("incident", ""))
     may(person, SEE_INTERNAL, incident).raise_if_denied()
@@ -175,17 +181,23 @@ def build_note_form(context: CommandContext, message: SharedMessage) -> Form:
     may_declare(context.person).raise_if_denied()
     author_accounts = accounts.get_active_accounts(context.connection).filter(account=message.author)
     author = author_accounts.values_list("person__name", flat=True).first() or message.author_name
-    source = f"{context.connection.name} message{f' from {author}' if author else ''}"
+    source = f"{context.connection.name} message"
+    if author:
+        source += f" from {author}"
+    source_with_url = f"{source[:MAX_SOURCE_LENGTH]} {message.url}".strip()
+
     help_text = "Internal note. Never shown to stakeholders."
     text = message.text
     if len(text) > MAX_INPUT_LENGTH:
-        text, help_text = f"{text[: MAX_INPUT_LENGTH - 1]}…", f"{help_text} The message was shortened to fit."
+        text = text[: MAX_INPUT_LENGTH - 1] + "…"
+        help_text += " The message was shortened to fit."
+
     fields = (
         context.build_incident_field(context.find_default_incident(), DECLARE, active_only=False),
         FormField("text", "Note", FieldKind.MULTILINE, initial=text, help=help_text),
     )
     posted_at = message.posted_at.isoformat() if message.posted_at else ""
-    form_context = {"source": f"{source[:200]} {message.url}".strip(), "posted_at": posted_at}
+    form_context = {"source": source_with_url, "posted_at": posted_at}
     return Form(NOTE_FORM, "Add to timeline", "Add note", fields, context=form_context)
 
 
@@ -193,13 +205,12 @@ def submit_note(person: Person, submission: FormSubmission) -> Message:
     """Add the note with its source, at the time the message was posted."""
     incident = get_submitted_incident(person, submission.values.get("incident", ""))
     may(person, SEE_INTERNAL, incident).raise_if_denied()
-    text, source = submission.values.get("text", "").strip(), submission.context.get("source")
-    notes.add_note(
-        incident,
-        by=person,
-        text=f"{text}\nSource: {source}" if text and source else text,
-        occurred_at=_parse_posted_at(submission.context.get("posted_at", "")),
-    )
+    text = submission.values.get("text", "").strip()
+    source = submission.context.get("source")
+    if text and source:
+        text = f"{text}\nSource: {source}"
+    posted_at = _parse_posted_at(submission.context.get("posted_at", ""))
+    notes.add_note(incident, by=person, text=text, occurred_at=posted_at)
     return _build_confirmation("Note added", f"The message was added to the {incident.reference} timeline.", incident)
 
 
@@ -210,11 +221,14 @@ def _build_environment_field(person: Person) -> FormField:
         raise ApplicationError("No environments found. Add a service in the portal first.")
     if len(environments) > MAX_OPTIONS:
         return FormField("environment", "Environment", help="The service and environment, such as “portal production”.")
-    likely = [environment for environment in environments if environment.is_production] or environments
+
     options = tuple(
         (str(environment.pk), f"{environment.service.name}, {environment.name}") for environment in environments
     )
-    initial = str(likely[0].pk) if len(likely) == 1 else ""
+    # Preselect the only production environment or, if there is none, the only environment.
+    production_environments = [environment for environment in environments if environment.is_production]
+    default_candidates = production_environments or environments
+    initial = str(default_candidates[0].pk) if len(default_candidates) == 1 else ""
     return FormField("environment", "Environment", FieldKind.SELECT, initial, options)
 
 
@@ -222,12 +236,12 @@ def _resolve_environment(person: Person, query: str) -> Environment:
     if not query.strip():
         raise InvalidInputError("Select an environment.", field="environment")
     picker = build_environment_picker(person, DECLARE)
-    match = picker.resolve(query)
+    match = picker.resolve(query)  # the exact choice, or else a list of candidates
     if isinstance(match, Choice):
         environment: Environment = match.instance
         return environment
     if len(match) > 1:
-        examples = "; ".join(choice.text for choice in match[:5])
+        examples = "; ".join(choice.text for choice in match[:MAX_EXAMPLES])
         raise InvalidInputError(f"Several environments match. Enter a full name: {examples}.", field="environment")
     raise InvalidInputError(format_lookup_error(picker, query, match), field="environment")
 

@@ -30,6 +30,7 @@ from rollback_portal.sdk.capabilities.chat_forms import Dialog, SupportsDialogs
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 
 OPEN_DIALOG_TIMEOUT_SECONDS = 2.0  # leaves time to respond within the chat's three-second deadline
+MAX_FORM_NAME_LENGTH = 40  # in the audit log
 
 
 def handle_webhook(
@@ -37,21 +38,27 @@ def handle_webhook(
 ) -> str | DeferredReply | None:
     """Handle a chat interaction, and return the response body if it needs one."""
     provider = get_chat_provider(connection)
-    interaction = provider.parse_interaction(payload) if provider else None
-    if provider is None or interaction is None or not interaction.user:
+    if provider is None:
+        return None
+    interaction = provider.parse_interaction(payload)
+    if interaction is None or not interaction.user:
         return None
     if interaction.submission and isinstance(provider, SupportsDialogs):
         return _handle_submission(provider, connection, interaction, interaction.submission)
     if interaction.action in buttons.VOTE_CONFIRMATIONS:
         buttons.handle_vote(connection, interaction, delivery)
         return None
-    if interaction.action.partition(":")[0] == RUN_COMMAND:
+
+    action_prefix, _separator, _suffix = interaction.action.partition(":")
+    if action_prefix == RUN_COMMAND:  # a button that runs its value as a command
         interaction = replace(interaction, arguments=interaction.value)
-    elif not (interaction.command or interaction.shared_message):
+    elif not interaction.command and not interaction.shared_message:
         return None
+
     reply = commands.run_command(connection, interaction)
     if interaction.command and isinstance(reply, Message):
         return provider.render_command_response(reply)
+    # Opening a dialog calls the provider, so it is deferred until after the commit.
     return partial(_open_dialog, provider, connection, interaction, reply, delivery)
 
 
@@ -75,7 +82,8 @@ def _open_dialog(
     if interaction.command:
         return provider.render_command_response(commands.build_retry_message(text, interaction))
     # Only the response to a command can carry a message.
-    enqueue(connection, f"{text} Try again.", reason=f"dialog:{delivery}"[:120], channel=interaction.user)
+    deduplication_key = f"dialog:{delivery}"[: buttons.MAX_REASON_LENGTH]
+    enqueue(connection, f"{text} Try again.", reason=deduplication_key, channel=interaction.user)
     return ""
 
 
@@ -88,13 +96,16 @@ def _handle_submission(
         link_button = commands.build_account_link_button(connection, interaction)
         return provider.render_next_dialog(Message(commands.NOT_LINKED_MESSAGE, buttons=(link_button,)), keep_form=True)
     try:
-        return provider.render_next_dialog(submissions.submit(connection, interaction, by=person))
+        next_dialog = submissions.submit(connection, interaction, by=person)
+        return provider.render_next_dialog(next_dialog)
     except ApplicationError as error:
         if isinstance(error, ForbiddenError):
-            record_event(ACTION_DENIED, person, by=person, reason=error.message, path=f"chat:{submission.form[:40]}")
+            form_name = submission.form[:MAX_FORM_NAME_LENGTH]
+            record_event(ACTION_DENIED, person, by=person, reason=error.message, path=f"chat:{form_name}")
         return _render_error(provider, submission, error)
     except DatabaseError as error:
-        if (conflict := translate_write_conflict(error)) is None:
+        conflict = translate_write_conflict(error)
+        if conflict is None:
             raise
         return _render_error(provider, submission, conflict)
 
@@ -104,6 +115,6 @@ def _render_error(provider: SupportsDialogs, submission: FormSubmission, error: 
     if not submission.values:
         return provider.render_next_dialog(Message(error.message), keep_form=True)
     field_name = error.extra.get("field", "")
-    return provider.render_form_errors(
-        {field_name if field_name in submission.values else next(iter(submission.values)): error.message}
-    )
+    if field_name not in submission.values:
+        field_name = next(iter(submission.values))
+    return provider.render_form_errors({field_name: error.message})

@@ -65,18 +65,25 @@ MAX_FAILURES = 20
 
 def schedule_refresh(event: Event) -> int:
     """Mark the messages that display this event's subject as due for a refresh. Return how many."""
-    subject_filter = (
-        Q(notification__incident=event.incident_id, kind=LiveMessageKind.INCIDENT) if event.incident_id else Q()
-    )
-    if event.incident_id:  # a coordinated rollback's message shows all its requests and its progress
-        is_joint = Q(notification__approval_request__joint__isnull=False, kind=LiveMessageKind.QUESTION)
-        subject_filter |= is_joint & Q(notification__incident=event.incident_id, next_check_at__isnull=False)
-    if event.subject_kind == "question":
-        subject_filter |= Q(notification__approval_request=event.subject_id, kind=LiveMessageKind.QUESTION)
-    live_notices = LiveMessage.objects.filter(
+    is_approval_card = Q(kind=LiveMessageKind.QUESTION)
+    subject_filter = Q()
+    if event.incident_id:
+        subject_filter |= Q(notification__incident=event.incident_id, kind=LiveMessageKind.INCIDENT)
+        # A coordinated rollback's card shows its progress, so any event of the incident may change it until it ends.
+        subject_filter |= is_approval_card & Q(
+            notification__incident=event.incident_id,
+            notification__approval_request__joint__isnull=False,
+            next_check_at__isnull=False,
+        )
+    if event.subject_kind == "question":  # the stored subject kind of approval requests
+        subject_filter |= is_approval_card & Q(notification__approval_request=event.subject_id)
+    if not subject_filter:
+        return 0
+
+    affected_messages = LiveMessage.objects.filter(
         subject_filter, organisation_id=event.organisation_id, notification__state="delivered"
     )
-    return live_notices.update(next_check_at=clock_timestamp()) if subject_filter else 0
+    return affected_messages.update(next_check_at=clock_timestamp())
 
 
 def get_due_messages() -> QuerySet[LiveMessage]:
@@ -114,23 +121,25 @@ def _claim_due() -> QuerySet[LiveMessage]:
 def _refresh_message(live_message: LiveMessage) -> bool:
     """Edit the message if it is out of date and schedule the next check or retry. Return True if it was edited."""
     message, is_final = build_card(live_message.notification, live_message.kind)
-    if compute_fingerprint(message) == live_message.content_hash:
-        _save_result(live_message, next_check_at=None if is_final else database_now() + RECHECK_INTERVAL)
+    fingerprint = compute_fingerprint(message)
+    if fingerprint == live_message.content_hash:
+        next_check_at = None if is_final else database_now() + RECHECK_INTERVAL
+        _save_result(live_message, next_check_at=next_check_at)
         return False
+
     outcome = _edit_message(live_message, message)
     now = database_now()
     if outcome.kind is OutcomeKind.SUCCEEDED:
-        _save_result(
-            live_message,
-            content_hash=compute_fingerprint(message),
-            failures=0,
-            next_check_at=None if is_final else now + RECHECK_INTERVAL,
-        )
+        next_check_at = None if is_final else now + RECHECK_INTERVAL
+        _save_result(live_message, content_hash=fingerprint, failures=0, next_check_at=next_check_at)
         return True
-    should_give_up = outcome.kind is OutcomeKind.REJECTED or live_message.failures >= MAX_FAILURES
-    backoff_seconds = BACKOFF_SECONDS[min(live_message.failures, len(BACKOFF_SECONDS) - 1)]
-    retry_at = now + timedelta(seconds=max(backoff_seconds, outcome.retry_after_seconds or 0))
-    _save_result(live_message, failures=live_message.failures + 1, next_check_at=None if should_give_up else retry_at)
+
+    retry_at = None
+    if outcome.kind is not OutcomeKind.REJECTED and live_message.failures < MAX_FAILURES:
+        backoff_index = min(live_message.failures, len(BACKOFF_SECONDS) - 1)
+        delay_seconds = max(BACKOFF_SECONDS[backoff_index], outcome.retry_after_seconds or 0)
+        retry_at = now + timedelta(seconds=delay_seconds)
+    _save_result(live_message, failures=live_message.failures + 1, next_check_at=retry_at)
     return False
 
 
@@ -157,7 +166,9 @@ def _save_result(live_message: LiveMessage, **fields: str | int | datetime | Non
     If the subject changed meanwhile or another worker took over, force an immediate refresh instead.
     """
     queryset = LiveMessage.objects.filter(pk=live_message.pk)
-    if not queryset.filter(next_check_at=live_message.next_check_at).update(**fields):
+    # `next_check_at` is the lease expiry, which identifies the claim.
+    updated_count = queryset.filter(next_check_at=live_message.next_check_at).update(**fields)
+    if not updated_count:
         queryset.update(content_hash="", next_check_at=database_now())
 
 
@@ -182,16 +193,17 @@ class CardContent(NamedTuple):
 
 def build_card(notification: Notification, kind: str) -> CardContent:
     """Return the current content of a self-updating message."""
-    if notification.update_id:  # a correction replaces the original text
+    if notification.update_id:  # a status update, whose text changes only if it is corrected
         return CardContent(Message(notification.text, mentions=tuple(notification.mentions)), is_final=True)
+
     if kind == LiveMessageKind.INCIDENT:
         incident = Incident.objects.with_related().select_related("organisation").get(notifications=notification)
-        is_internal = is_internal_chat(notification.required_connection)
-        if is_internal:
+        if is_internal_chat(notification.required_connection):
             card = replace(build_internal_card(incident), mentions=tuple(notification.mentions))
         else:
             card = build_public_card(incident)
         return CardContent(card, is_final=incident.state == IncidentState.RESOLVED)
+
     approval_requests = ApprovalRequest.objects.select_related("organisation", "incident", "environment")
     approval_request = approval_requests.prefetch_related("slots", "votes__person").get(notifications=notification)
     if approval_request.joint_id:
@@ -202,78 +214,101 @@ def build_card(notification: Notification, kind: str) -> CardContent:
 
 def _build_group_card(approval_request: ApprovalRequest, connection: Connection) -> CardContent:
     """Build the card of a coordinated rollback, which shows its stages until it ends."""
-    status, title = group_progress.find_status(approval_request), approval_request.decision_title
+    status = group_progress.find_status(approval_request)
+    title = approval_request.decision_title
     requests = group_progress.list_decided_together(approval_request)
     if status is None:  # its plans were updated, and the new request has its own message
-        return CardContent(
-            Message(title=TITLE_BY_STATE["void"], text=title, buttons=build_approval_buttons(requests)), is_final=True
-        )
-    group, is_open = status.group, all(request.state == ApprovalState.OPEN for request in requests)
+        card = Message(title=TITLE_BY_STATE["void"], text=title, buttons=build_approval_buttons(requests))
+        return CardContent(card, is_final=True)
+
+    group = status.group
     visibility = group_progress.get_channel_visibility(connection, group.incident)
-    shown_ids = {member.approval_request_id for member in group_progress.filter_visible(status.members, visibility)}
-    shown_requests = [request for request in requests if request.pk in shown_ids]
+    visible_members = group_progress.filter_visible(status.members, visibility)
+    visible_request_ids = {member.approval_request_id for member in visible_members}
+    visible_requests = [request for request in requests if request.pk in visible_request_ids]
+
+    is_open = all(request.state == ApprovalState.OPEN for request in requests)
     if group.state != RollbackState.AWAITING_APPROVAL:
         heading = group.get_state_display()
-    elif not is_open:
-        heading = TITLE_BY_STATE["void"]
+    elif is_open:
+        heading = _get_open_heading(requests)
     else:
-        heading = "Ready to start" if all(map(needs_no_approvers, requests)) else TITLE_BY_STATE["open"]
+        heading = TITLE_BY_STATE["void"]
+
+    lines = [f"{group.reference}: {title}", *group_progress.describe_stages(status, visibility)]
+    unique_facts = dict.fromkeys(_iter_approval_facts(visible_requests, is_open))
+    buttons = build_approval_buttons(requests, shows_all=len(visible_requests) == len(requests))
+    mentions = _list_pending_approver_handles(requests, connection) if is_open else []
     card = Message(
-        title=heading,
-        text="\n".join([f"{group.reference}: {title}", *group_progress.describe_stages(status, visibility)]),
-        facts=tuple(dict.fromkeys(_iter_approval_facts(shown_requests, is_open))),
-        buttons=build_approval_buttons(requests, shows_all=len(shown_requests) == len(requests)),
-        mentions=tuple(_list_pending_approver_handles(requests, connection)) if is_open else (),
+        title=heading, text="\n".join(lines), facts=tuple(unique_facts), buttons=buttons, mentions=tuple(mentions)
     )
     return CardContent(card, is_final=group.finished_at is not None)
+
+
+def _get_open_heading(requests: Sequence[ApprovalRequest]) -> str:
+    return "Ready to start" if all(needs_no_approvers(request) for request in requests) else TITLE_BY_STATE["open"]
 
 
 def _build_approval_card(approval_request: ApprovalRequest, connection: Connection) -> Message:
     """Build the approval card: subject, required approvers, deadline and votes. Mentions only pending approvers."""
     is_open = approval_request.state == ApprovalState.OPEN
-    facts, buttons = (
-        list(_iter_approval_facts([approval_request], is_open)),
-        list(build_approval_buttons([approval_request])),
-    )
+    facts = list(_iter_approval_facts([approval_request], is_open))
+    buttons = list(build_approval_buttons([approval_request]))
     if code_changes := find_fetched_changes(approval_request):
         facts.append(code_changes.summary)
         if code_changes.url:
             buttons.append(Button("View comparison", "open-comparison", url=code_changes.url))
+
+    if is_open:
+        heading = _get_open_heading([approval_request])
+        mentions = _list_pending_approver_handles([approval_request], connection)
+    else:
+        heading = TITLE_BY_STATE[approval_request.state]
+        mentions = []
     return Message(
-        title="Ready to start"
-        if is_open and needs_no_approvers(approval_request)
-        else TITLE_BY_STATE[approval_request.state],
-        text=approval_request.title,
-        facts=tuple(facts),
-        buttons=tuple(buttons),
-        mentions=tuple(_list_pending_approver_handles([approval_request], connection)) if is_open else (),
+        title=heading, text=approval_request.title, facts=tuple(facts), buttons=tuple(buttons), mentions=tuple(mentions)
     )
 
 
 def _iter_approval_facts(requests: Sequence[ApprovalRequest], is_open: bool) -> Iterator[str]:
+    """Yield the card's lines: the incident, the required approvers and remarks while it is open, and the votes."""
     if not requests:
         return
     first = requests[0]
     role_labels = get_role_names(first.organisation_id)
     if first.incident:
         yield f"Incident: {first.incident.severity} {first.incident.title}"
-    deadline = format_local_time(first.organisation, min(request.current_deadline for request in requests))
-    for request in requests if is_open else ():
-        yield f"{describe_requirement(request.rule, role_labels)} by {deadline}"
+
     if is_open:
-        yield from next(filter(None, map(list_remarks, requests)), ())
-    for vote in (vote for request in requests for vote in request.votes.all()):
-        yield f"{VOTE_LABELS[vote.decision]}: {vote.person.name}, {role_labels.get(vote.role, vote.role)}"
+        earliest_deadline = min(request.current_deadline for request in requests)
+        deadline = format_local_time(first.organisation, earliest_deadline)
+        for request in requests:
+            yield f"{describe_requirement(request.rule, role_labels)} by {deadline}"
+        # Show the remarks of only the first request that has any.
+        for request in requests:
+            if remarks := list_remarks(request):
+                yield from remarks
+                break
+
+    for request in requests:
+        for vote in request.votes.all():
+            role_label = role_labels.get(vote.role, vote.role)
+            yield f"{VOTE_LABELS[vote.decision]}: {vote.person.name}, {role_label}"
 
 
 def _list_pending_approver_handles(requests: Sequence[ApprovalRequest], connection: Connection) -> list[str]:
     """Return the mention handles of eligible approvers who have not voted yet."""
     pending_ids: set[UUID] = set()
     for request in requests:
-        if roles := sorted({role for slot in list_open_slots(request) for role in slot.roles}):
-            voter_ids = {vote.person_id for vote in request.votes.all()}
-            pending_ids |= set(get_eligible_holdings(request, roles).values_list("person_id", flat=True)) - voter_ids
-    return sorted(accounts.get_mention_handles(connection, pending_ids).values()) if pending_ids else []
+        needed_roles = {role for slot in list_open_slots(request) for role in slot.roles}
+        if not needed_roles:
+            continue
+        voter_ids = {vote.person_id for vote in request.votes.all()}
+        eligible_ids = set(get_eligible_holdings(request, sorted(needed_roles)).values_list("person_id", flat=True))
+        pending_ids.update(eligible_ids - voter_ids)
+    if not pending_ids:
+        return []
+    return sorted(accounts.get_mention_handles(connection, pending_ids).values())
 
 
 def is_internal_chat(connection: Connection) -> bool:
@@ -284,26 +319,26 @@ def is_internal_chat(connection: Connection) -> bool:
 
 def build_internal_card(incident: Incident) -> Message:
     """Build an incident card for the team, with links to the incident's page and its channel."""
+    incident_url = settings.BASE_URL + incident.get_absolute_url()
     if survivor := incident.merged_into:
-        button = Button(f"View {survivor.reference}", "open", url=settings.BASE_URL + incident.get_absolute_url())
+        button = Button(f"View {survivor.reference}", "open", url=incident_url)
         return Message(
             title=f"{incident.reference}: Merged into {survivor.reference}", text=incident.title, buttons=(button,)
         )
+
+    buttons = [Button("View incident", "open", url=incident_url)]
     channel = incident.chat_channels.exclude(url="").first()
+    if channel:
+        buttons.append(Button(f"Open #{channel.name}", "open-channel", url=channel.url))
+
     state_label = IncidentState(incident.state).label
     location = describe_environments(incident)
+    commander_name = incident.commander.name if incident.commander else "unassigned"
     return Message(
         title=f"{incident.reference} {incident.severity}: {state_label}",
         text=incident.title,
-        facts=(
-            f"Service: {location}",
-            f"Commander: {incident.commander.name if incident.commander else 'unassigned'}",
-            *_iter_time_facts(incident),
-        ),
-        buttons=(
-            Button("View incident", "open", url=settings.BASE_URL + incident.get_absolute_url()),
-            *([Button(f"Open #{channel.name}", "open-channel", url=channel.url)] if channel else []),
-        ),
+        facts=(f"Service: {location}", f"Commander: {commander_name}", *_iter_time_facts(incident)),
+        buttons=tuple(buttons),
     )
 
 

@@ -6,7 +6,7 @@ import re
 from uuid import uuid4
 
 from django.db import transaction
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 
 from apps.accounts.actors import Principal
 from apps.communications import events
@@ -26,20 +26,24 @@ from rollback_portal.sdk.contract import ActionCall, AttemptContext
 PAGING_ROLE = "paging"
 PLAYBOOK_INPUT_NAME = "pagerduty_incident"
 REFERENCE_RE = re.compile(r"[A-Za-z0-9_-]{1,64}")
+MAX_REFERENCE_LENGTH = 64
+MAX_SUMMARY_LENGTH = 200
+MAX_RECENT_ROLLBACKS = 5
 
 
 @transaction.atomic
 def link_external_incident(
     incident: Incident, connection: Connection, reference: str, *, by: Principal
 ) -> LinkedIncident:
-    """Link an external incident by its id or URL, and make the notices that waited for the link due.
+    """Link an external incident by its id or URL, and release the notifications that were waiting for the link.
 
     Raises ForbiddenError or InvalidInputError.
     """
     may_post_update(by, incident).raise_if_denied()
     if connection not in list_paging_connections(incident):
         raise InvalidInputError("This connection is not a paging connection for this incident.", field="connection")
-    external_id = reference.strip().rstrip("/").rpartition("/")[2].lstrip("#")
+    last_path_segment = reference.strip().rstrip("/").split("/")[-1]
+    external_id = last_path_segment.lstrip("#")
     if not REFERENCE_RE.fullmatch(external_id):
         raise InvalidInputError("Enter the incident number, ID (such as Q1ABCD2EFGH) or URL.", field="reference")
     defaults = {"organisation_id": incident.organisation_id, "reference": external_id, "linked_by_id": by.pk}
@@ -54,8 +58,8 @@ def link_external_incident(
         reference=external_id,
         connection=connection.name,
     )
-    waiting_notices = Notification.objects.filter(incident=incident, connection=connection, state="waiting")
-    waiting_notices.update(next_attempt_at=database_now())
+    waiting_notifications = Notification.objects.filter(incident=incident, connection=connection, state="waiting")
+    waiting_notifications.update(next_attempt_at=database_now())
     return external_incident
 
 
@@ -64,31 +68,39 @@ def get_reference(incident: Incident, connection: Connection) -> str:
     linked = LinkedIncident.objects.filter(incident=incident, connection=connection)
     if reference := linked.values_list("reference", flat=True).first():
         return reference
-    pages = Notification.objects.filter(incident=incident, connection=connection, update=None, state="delivered")
-    if reference := pages.order_by("-created_at").values_list("external_reference", flat=True).first():
+    pages = _get_delivered_pages(incident, connection)
+    if reference := pages.values_list("external_reference", flat=True).first():
         return reference
-    # Fall back to the playbook input of the five most recent rollbacks.
+
+    # Fall back to a reference that someone entered as a playbook input.
     rollback_inputs = incident.rollbacks.order_by("-proposed_at").values_list("inputs", flat=True)
-    candidates = (str(inputs.get(PLAYBOOK_INPUT_NAME) or "").strip() for inputs in rollback_inputs[:5])
-    return next((candidate for candidate in candidates if REFERENCE_RE.fullmatch(candidate)), "")
+    for inputs in rollback_inputs[:MAX_RECENT_ROLLBACKS]:
+        candidate = str(inputs.get(PLAYBOOK_INPUT_NAME) or "").strip()
+        if REFERENCE_RE.fullmatch(candidate):
+            return candidate
+    return ""
+
+
+def _get_delivered_pages(incident: Incident, connection: Connection) -> QuerySet[Notification]:
+    """Return the notifications that paged responders, as opposed to status updates, latest first."""
+    pages = Notification.objects.filter(incident=incident, connection=connection, update=None, state="delivered")
+    return pages.order_by("-created_at")
 
 
 def fetch_triggered_incident(incident: Incident, connection: Connection) -> str:
     """Return the id of the PagerDuty incident that our page triggered, or an empty string.
 
-    PagerDuty assigns the id asynchronously, so this queries it and stores the id on the notice. Raises the errors of
+    PagerDuty assigns the id asynchronously, so this queries it and stores it on the notification. Raises the errors of
     credential decryption (corrupt ciphertext or missing keys).
     """
-    pages = Notification.objects.filter(incident=incident, connection=connection, update=None, state="delivered")
-    page = pages.order_by("-created_at").first()
+    page = _get_delivered_pages(incident, connection).first()
     if page is None:
         return ""
     attempt = AttemptContext(str(page.pk), str(uuid4()), str(page.pk), page.reason)
-    trigger = ActionCall("trigger", {"summary": page.text[:200]})
-    observation = registry.get_provider(connection.provider).observe(
-        credentials.load_config(connection), trigger, attempt
-    )
-    reference = str(observation.readings.get("incident") or "")[:64]
+    trigger = ActionCall("trigger", {"summary": page.text[:MAX_SUMMARY_LENGTH]})
+    provider = registry.get_provider(connection.provider)
+    observation = provider.observe(credentials.load_config(connection), trigger, attempt)
+    reference = str(observation.readings.get("incident") or "")[:MAX_REFERENCE_LENGTH]
     Notification.objects.filter(pk=page.pk).update(external_reference=reference)
     return reference
 

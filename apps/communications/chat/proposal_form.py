@@ -39,7 +39,9 @@ from rollback_portal.sdk.capabilities.chat_forms import (
     FormField,
 )
 
-INCIDENT_FORM, PROPOSAL_FORM = "propose-incident", "propose"
+INCIDENT_FORM = "propose-incident"
+PROPOSAL_FORM = "propose"
+MAX_TARGET_LENGTH = 200
 TITLE = "Propose rollback"
 INPUT_PREFIX = "inputs."  # as in the `field` of a validation error
 HELP_BY_INPUT_KIND = {
@@ -60,7 +62,7 @@ def build_first_form(context: CommandContext) -> Form:
     if incident:
         return build_proposal_form(context.person, incident, {"target": version})
     incident_field = context.build_incident_field(None, PROPOSE, active_only=True)
-    return Form(INCIDENT_FORM, TITLE, "Next", (incident_field,), context={"target": version[:200]})
+    return Form(INCIDENT_FORM, TITLE, "Next", (incident_field,), context={"target": version[:MAX_TARGET_LENGTH]})
 
 
 def submit_incident(person: Person, submission: FormSubmission) -> Form:
@@ -72,21 +74,29 @@ def submit_incident(person: Person, submission: FormSubmission) -> Form:
 def build_proposal_form(person: Person, incident: Incident, values: Mapping[str, str], notice: str = "") -> Form:
     """Return the form with `values` filled in and the selected playbook's inputs. Calls no provider."""
     playbooks = _list_playbooks(person, incident)
-    playbook, definition = next((pair for pair in playbooks if pair[0].slug == values.get("playbook")), playbooks[0])
-    options = {playbook.slug: playbook.name} | {other.slug: other.name for other, _ in playbooks}
+    playbooks_by_slug = {playbook.slug: (playbook, definition) for playbook, definition in playbooks}
+    selected, definition = playbooks_by_slug.get(values.get("playbook", ""), playbooks[0])
+
+    # The selected playbook comes first, so that truncation cannot drop it.
+    options = [(selected.slug, selected.name)]
+    options += [(playbook.slug, playbook.name) for playbook, _definition in playbooks if playbook.slug != selected.slug]
     fields = (
-        FormField("playbook", "Playbook", FieldKind.SELECT, playbook.slug, tuple(options.items())[:MAX_OPTIONS]),
+        FormField(
+            "playbook", "Playbook", FieldKind.SELECT, initial=selected.slug, options=tuple(options[:MAX_OPTIONS])
+        ),
         *_iter_target_fields(person, incident, values),
         *(_build_input_field(declaration, values) for declaration in definition.inputs),
     )
+
     lines = (
         notice,
         f"{incident.reference} {incident.severity}: {incident.title}",
         "Nothing runs until the plan is reviewed and approved or started.",
         f"Full form with a preview of the steps: {settings.BASE_URL}{reverse('rollbacks:new')}?incident={incident.pk}",
     )
-    form_context = {"incident": str(incident.pk), "playbook": playbook.slug}
-    return Form(PROPOSAL_FORM, TITLE, TITLE, fields, "\n".join(filter(None, lines)), form_context)
+    introduction = "\n".join(line for line in lines if line)
+    form_context = {"incident": str(incident.pk), "playbook": selected.slug}
+    return Form(PROPOSAL_FORM, TITLE, TITLE, fields, introduction, form_context)
 
 
 def submit_proposal(person: Person, submission: FormSubmission) -> Dialog:
@@ -141,29 +151,30 @@ def _resolve_selection(person: Person, submission: FormSubmission) -> Selection:
 
 
 def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str, str]) -> Iterator[FormField]:
-    """Yield the target select, and a reason if a target needs one."""
+    """Yield the field for the release to roll back to, and a reason field if the choice may need a justification."""
     environment = incident.environment
     visibility = get_release_visibility(person)
-    targets = candidates.list_targets(environment, incident.started_at, query_host=False, visibility=visibility)
-    targets = [target for target in targets if target.undoes_rollout or not target.is_live][:MAX_OPTIONS]
-    requested = values.get("target", "")
+    all_targets = candidates.list_targets(environment, incident.started_at, query_host=False, visibility=visibility)
+    # The live release is a valid target only if returning to it undoes a rollout.
+    selectable_targets = [target for target in all_targets if target.undoes_rollout or not target.is_live]
+    targets = selectable_targets[:MAX_OPTIONS]
+
+    requested = values.get("target", "")  # a deployment ID or a version
     if requested:
         matches = [target for target in targets if requested in (str(target.deployment.pk), target.deployment.version)]
     else:
         matches = [target for target in targets if target.is_eligible]
-    field = FormField(
-        "target",
-        "Roll back to",
-        required=False,
-        help=f"Last known live release: {environment.live.version if environment.live else 'unknown'}. "
-        "Defaults to the latest healthy release before it.",
-    )
+
+    live_version = environment.live.version if environment.live else "unknown"
+    target_help = f"Last known live release: {live_version}. Defaults to the latest healthy release before it."
+    field = FormField("target", "Roll back to", required=False, help=target_help)
     if requested and len(matches) != 1:  # not listed or ambiguous: keep the text, which planning resolves
         yield replace(field, initial=requested)
     elif targets:
         options = tuple((str(target.deployment.pk), _format_target(target)) for target in targets)
         initial = str(matches[0].deployment.pk) if matches else ""
         yield replace(field, kind=FieldKind.SELECT, options=options, initial=initial)
+
     if requested or any(target.needs_reason for target in targets):
         help_text = "Required for a release that was rolled back, is known bad or has a missing image."
         yield FormField("reason", "Reason", initial=values.get("reason", ""), required=False, help=help_text)
@@ -176,19 +187,23 @@ def _format_target(target: candidates.Target) -> str:
 
 
 def _build_input_field(declaration: Input, values: Mapping[str, str]) -> FormField:
+    """Return a select for a playbook input whose choices fit the chat's limits, otherwise a text field."""
     name = INPUT_PREFIX + declaration.name
-    default = ", ".join(declaration.default) if isinstance(declaration.default, tuple) else declaration.default or ""
+    is_yes_no = declaration.kind is InputKind.YES_NO
+    default = declaration.default or ""
+    default_text = ", ".join(default) if isinstance(default, tuple) else default
     field = FormField(
         name,
         declaration.title,
-        initial=values.get(name, default),
+        initial=values.get(name, default_text),
         required=declaration.required,
         help=HELP_BY_INPUT_KIND.get(declaration.kind, ""),
     )
-    choices = ("yes", "no") if declaration.kind is InputKind.YES_NO else declaration.choices
+    choices = ("yes", "no") if is_yes_no else declaration.choices
     if not choices:
         return field
-    if len(choices) > MAX_OPTIONS or not all(0 < len(choice) <= MAX_OPTION_VALUE_LENGTH for choice in choices):
+    has_valid_lengths = all(0 < len(choice) <= MAX_OPTION_VALUE_LENGTH for choice in choices)
+    if len(choices) > MAX_OPTIONS or not has_valid_lengths:
         return replace(field, help=f"One of: {', '.join(choices)}")
     return replace(field, kind=FieldKind.SELECT, options=tuple((choice, choice) for choice in choices))
 
@@ -197,7 +212,11 @@ def _read_inputs(definition: Definition, values: Mapping[str, str]) -> dict[str,
     """Return the submitted playbook inputs. Lists are comma-separated."""
     inputs: dict[str, str | list[str]] = {}
     for declaration in definition.inputs:
-        if (text := values.get(INPUT_PREFIX + declaration.name)) is not None:
-            items = [item.strip() for item in text.split(",") if item.strip()]
-            inputs[declaration.name] = items if declaration.kind is InputKind.LIST else text
+        text = values.get(INPUT_PREFIX + declaration.name)
+        if text is None:
+            continue
+        if declaration.kind is InputKind.LIST:
+            inputs[declaration.name] = [entry.strip() for entry in text.split(",") if entry.strip()]
+        else:
+            inputs[declaration.name] = text
     return inputs

@@ -36,8 +36,10 @@ def resolve_mentions(connection: Connection, text: str) -> list[str]:
         return []
     groups = get_groups(connection)
     group_ids = [groups[slug] for slug in slugs if slug in groups]
-    person_ids = _list_people_to_mention(connection.organisation_id, [slug for slug in slugs if slug not in groups])
-    return [*group_ids, *sorted(get_mention_handles(connection, person_ids).values())]
+    slugs_without_group = [slug for slug in slugs if slug not in groups]
+    person_ids = _list_people_to_mention(connection.organisation_id, slugs_without_group)
+    person_handles = sorted(get_mention_handles(connection, person_ids).values())
+    return group_ids + person_handles
 
 
 def resolve_step_mentions(connection_id: UUID, text: str) -> list[str]:

@@ -52,7 +52,8 @@ def _list_active_incidents(context: CommandContext) -> Message:
     lines = [_format_line(context.person, incident) for incident in active_incidents[:MAX_LISTED_INCIDENTS]]
     if not lines:
         return Message("No active incidents.")
-    if (unlisted_count := active_incidents.count() - len(lines)) > 0:
+    unlisted_count = active_incidents.count() - len(lines)
+    if unlisted_count > 0:
         lines.append(f"and {unlisted_count} more")
     button = build_link_button("View incidents", reverse("incidents:incidents"))
     return Message("\n".join(lines), title="Active incidents", buttons=(button,))
@@ -64,22 +65,28 @@ def _format_line(person: Person, incident: Incident) -> str:
 
 
 def _build_internal_status(person: Person, incident: Incident) -> Message:
+    """Extend the team's incident card with health, the latest rollback and update, and the person's actions."""
     card = live_messages.build_internal_card(incident)
-    facts = [*card.facts, f"Health: {get_overall_health(incident).text or 'Unknown'}"]
+    health = get_overall_health(incident).text or "Unknown"
+    facts = [*card.facts, f"Health: {health}"]
     buttons = list(card.buttons)
+
     rollback = Rollback.objects.visible_to(person).filter(incident=incident).order_by("-proposed_at").first()
     stages = []
-    if rollback and (group := rollback.group):
+    if rollback and rollback.group:
+        group = rollback.group
         facts.append(f"Rollback: {group.reference}, {group.get_state_display()}")
         stages = group_progress.describe_stages(group_progress.load_status(group), get_internal_visibility(person))
         buttons.append(build_link_button("View rollback", group.get_absolute_url()))
     elif rollback:
         facts.append(f"Rollback: {rollback.reference}, {rollback.get_state_display()}")
         buttons.append(build_link_button("View rollback", reverse("rollbacks:detail", args=[rollback.pk])))
+
     if may_post_update(person, incident):
         buttons.append(build_command_button("Post update", f"update {incident.reference}"))
     if not incident.resolved_at and may_propose(person, incident.environment):
         buttons.append(build_command_button("Propose rollback", f"propose {incident.reference}"))
+
     text = "\n".join([card.text, *stages]) + _describe_latest_update(incident, Visibility.INTERNAL)
     return replace(card, text=text, facts=tuple(facts), buttons=tuple(buttons))
 

@@ -37,6 +37,7 @@ from apps.core.task_isolation import process_queue
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.rollbacks import proposals
+from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import Dialog, Form, SupportsDialogs
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
@@ -48,6 +49,7 @@ LEASE_DURATION = timedelta(seconds=90)
 MAX_PLANNING_AGE = timedelta(minutes=5)  # after this, the user no longer expects a proposal to appear
 RETENTION = timedelta(days=7)
 TIMEOUT_SECONDS = 10.0
+MAX_ID_LENGTH = 80  # of a chat account or dialog
 CONFIRMATION_MESSAGE = "Confirm your request in the portal. It cannot be granted until you do."
 SUBMIT_FUNCTIONS: dict[str, Callable[[Person, FormSubmission], Dialog]] = {
     incident_forms.DECLARE_FORM: incident_forms.submit_declaration,
@@ -73,24 +75,28 @@ def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) 
     stored, is_new = ChatSubmission.objects.get_or_create(
         organisation_id=connection.organisation_id,
         connection=connection,
-        account=interaction.user[:80],
-        dialog_id=submission.dialog_id[:80],
+        account=interaction.user[:MAX_ID_LENGTH],
+        dialog_id=submission.dialog_id[:MAX_ID_LENGTH],
         defaults={"person": by},
     )
     if not is_new:
         return _deserialize_result(stored.result)
+
     submitted_at = database_now()
+    submit_form = SUBMIT_FUNCTIONS[submission.form]
     with timezone.override(get_person_time_zone(by)):
-        dialog = SUBMIT_FUNCTIONS[submission.form](by, submission)
+        dialog = submit_form(by, submission)
     if not isinstance(dialog, Message):  # the dialog continues with another form
         stored.delete()
         return dialog
-    for approval_request in ApprovalRequest.objects.filter(
+
+    created_requests = ApprovalRequest.objects.filter(
         requester=by, state=ApprovalState.OPEN, requested_at__gte=submitted_at
-    ):
+    )
+    for approval_request in created_requests:
         dialog = _ask_for_confirmation(approval_request, dialog)
     stored.result = _serialize_result(dialog)
-    if submission.form == proposal_form.PROPOSAL_FORM:
+    if submission.form == proposal_form.PROPOSAL_FORM:  # planning is slow, so queue it for a worker
         stored.pending = {"values": dict(submission.values), "context": dict(submission.context)}
         stored.next_attempt_at = database_now() + PLANNING_DELAY
     stored.save()
@@ -108,6 +114,7 @@ def plan_due_proposals() -> int:
 
 
 def _plan_and_report(submission_id: UUID) -> bool:
+    """Plan one submission and show its result. Return False if its lease could not be taken or was lost."""
     stored = _claim(submission_id)
     if stored is None:
         return False
@@ -120,7 +127,8 @@ def _plan_and_report(submission_id: UUID) -> bool:
 
 def delete_expired() -> int:
     """Delete the submissions whose dialogs can no longer be open. Return how many."""
-    return ChatSubmission.objects.filter(created_at__lt=database_now() - RETENTION).delete()[0]
+    deleted_count, _ = ChatSubmission.objects.filter(created_at__lt=database_now() - RETENTION).delete()
+    return deleted_count
 
 
 @transaction.atomic
@@ -138,30 +146,49 @@ def _claim(submission_id: UUID) -> ChatSubmission | None:
 def _plan_proposal(stored: ChatSubmission) -> Dialog | None:
     """Create the proposal, and return the dialog that reports the result. None if the lease was lost."""
     submission = FormSubmission(stored.dialog_id, proposal_form.PROPOSAL_FORM, **stored.pending)
-    claim = ChatSubmission.objects.filter(pk=stored.pk, next_attempt_at=stored.next_attempt_at)
     try:
         if database_now() - stored.created_at > MAX_PLANNING_AGE:
             raise ApplicationError("Planning timed out. Try again, or propose the rollback in the portal.")
         proposal_input, draft = proposal_form.prepare_proposal(stored.person, submission)
-        with transaction.atomic():
-            if not claim.update(next_attempt_at=None, pending={}):
-                return None
-            rollback = proposals.propose_deduplicated(proposal_input, draft)
-            button = build_link_button("Review plan", reverse("rollbacks:detail", args=[rollback.pk]))
-            text = f"{rollback.reference} was proposed: {rollback.approval_request.title}"
-            result = Message(text, title="Rollback proposed", buttons=(button,))
-            result = _ask_for_confirmation(rollback.approval_request, result)
-            ChatSubmission.objects.filter(pk=stored.pk).update(result=_serialize_result(result))
-            _send_direct_message(stored, f"{result.text}\n{button.url}")
-        return result
+        return _save_proposal(stored, proposal_input, draft)
     except ApplicationError as error:
-        notice = f"The rollback was not proposed. {error.message}"
-        dialog = _rebuild_form(stored.person, submission, notice)
-        with transaction.atomic():
-            if not claim.delete()[0]:  # deleting it allows the dialog to be submitted again
-                return None
-            _send_direct_message(stored, "\n".join([notice, *_list_entered_values(dialog)]))
-        return dialog
+        return _report_planning_error(stored, submission, error)
+
+
+def _get_claim(stored: ChatSubmission) -> QuerySet[ChatSubmission]:
+    """Match the row only while the lease is held. The lease expiry identifies the claim."""
+    return ChatSubmission.objects.filter(pk=stored.pk, next_attempt_at=stored.next_attempt_at)
+
+
+@transaction.atomic
+def _save_proposal(stored: ChatSubmission, proposal_input: ProposalInput, draft: PlanDraft) -> Message | None:
+    """Propose the planned rollback and notify the user. Return the confirmation, or None if the lease was lost."""
+    updated_count = _get_claim(stored).update(next_attempt_at=None, pending={})
+    if not updated_count:
+        return None
+    rollback = proposals.propose_deduplicated(proposal_input, draft)
+
+    button = build_link_button("Review plan", reverse("rollbacks:detail", args=[rollback.pk]))
+    text = f"{rollback.reference} was proposed: {rollback.approval_request.title}"
+    result = Message(text, title="Rollback proposed", buttons=(button,))
+    result = _ask_for_confirmation(rollback.approval_request, result)
+    ChatSubmission.objects.filter(pk=stored.pk).update(result=_serialize_result(result))
+    _send_direct_message(stored, f"{result.text}\n{button.url}")
+    return result
+
+
+def _report_planning_error(
+    stored: ChatSubmission, submission: FormSubmission, error: ApplicationError
+) -> Dialog | None:
+    """Notify the user and return the form to show again, or None if the lease was lost."""
+    notice = f"The rollback was not proposed. {error.message}"
+    dialog = _rebuild_form(stored.person, submission, notice)
+    with transaction.atomic():
+        deleted_count, _ = _get_claim(stored).delete()  # allows the dialog to be submitted again
+        if not deleted_count:
+            return None
+        _send_direct_message(stored, "\n".join([notice, *_list_entered_values(dialog)]))
+    return dialog
 
 
 def _ask_for_confirmation(approval_request: ApprovalRequest, message: Message) -> Message:
@@ -184,10 +211,15 @@ def _rebuild_form(person: Person, submission: FormSubmission, notice: str) -> Di
 
 def _list_entered_values(dialog: Dialog) -> list[str]:
     """Return a "label: value" line per filled field, for a user who has already closed the form."""
-    fields = dialog.fields if isinstance(dialog, Form) else ()
-    return [
-        f"{field.label}: {dict(field.options).get(field.initial, field.initial)}" for field in fields if field.initial
-    ]
+    if not isinstance(dialog, Form):
+        return []
+    lines = []
+    for field in dialog.fields:
+        if field.initial:
+            option_labels = dict(field.options)
+            display_value = option_labels.get(field.initial, field.initial)
+            lines.append(f"{field.label}: {display_value}")
+    return lines
 
 
 def _send_direct_message(stored: ChatSubmission, text: str) -> None:
