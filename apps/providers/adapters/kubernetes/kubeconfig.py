@@ -49,23 +49,29 @@ NULLS = ("", "~", "null")  # the base loader returns every scalar as a string
 def import_kubeconfig(access: ConnectionConfig) -> ConnectionConfig:
     """Replace the kubeconfig with its context's values, unless they were entered separately. Raises ConfigFileError."""
     credentials = {name: value for name, value in access.credentials.items() if value not in (None, "")}
-    text, context_name = credentials.pop(KUBECONFIG, ""), credentials.pop(CONTEXT, "")
-    if re.search(r'\bclusters"?:', str(credentials.get("token"))):
+    text = credentials.pop(KUBECONFIG, "")
+    context_name = credentials.pop(CONTEXT, "")
+    if re.search(r'\bclusters"?:', str(credentials.get("token"))):  # the `clusters` key, in YAML or JSON
         raise ConfigFileError("This is a kubeconfig, not a token. Paste it into the kubeconfig field.", "token")
     if not isinstance(text, str) or not isinstance(context_name, str):
         raise _error("The kubeconfig and the context must be strings.")
     if not text.strip():
         return replace(access, credentials=credentials)
+
     document = _parse(text)
     context = _select_context(document, context_name.strip())
     cluster = _find_entry(document, "cluster", _get_text(context, "cluster"))
     base_url = access.base_url.strip() or _get_server(cluster)
+
     if "certificate" not in credentials:
         credentials |= _get_ca_certificate(cluster)
-    if isinstance(cloud_json := credentials.get(CLOUD_CREDENTIALS), str):
+    cloud_json = credentials.get(CLOUD_CREDENTIALS)
+    if isinstance(cloud_json, str):
         credentials[CLOUD_CREDENTIALS] = add_eks_defaults(cloud_json, _get_eks_defaults(document, context, base_url))
-    if not credentials.keys() & {"token", "client_certificate", CLOUD_CREDENTIALS}:
+    has_user_credentials = any(name in credentials for name in ("token", "client_certificate", CLOUD_CREDENTIALS))
+    if not has_user_credentials:
         credentials |= _get_user_credentials(document, _get_text(context, "user"))
+
     namespace = access.settings.get("namespace") or _get_text(context, "namespace") or "default"
     return replace(
         access, base_url=base_url, settings={**access.settings, "namespace": namespace}, credentials=credentials
@@ -76,10 +82,14 @@ def _parse(text: str) -> Mapping[str, object]:
     """Parse YAML or JSON, also if it is base64-encoded (a CI secret), or indented or fenced (from a document)."""
     if len(text) > MAX_LENGTH:
         raise _error(f"The kubeconfig must be at most {MAX_LENGTH:,} characters. {EXPORT_ADVICE}")
+
+    # Pasted text may contain a byte order mark, non-breaking spaces and Windows line endings.
     text = text.replace("\ufeff", "").replace("\xa0", " ").replace("\r\n", "\n").strip()
-    text = re.sub(r"\A```\w*\n|\n```\Z", "", text)
-    first_line, _, rest = (_decode_base64(text) or text).partition("\n")
-    document = _load(f"{first_line}\n{textwrap.dedent(rest)}")
+    text = re.sub(r"\A```\w*\n|\n```\Z", "", text)  # Markdown code fences
+    text = _decode_base64(text) or text
+    # strip() has already unindented the first line, so the others are dedented separately.
+    first_line, _, other_lines = text.partition("\n")
+    document = _load(f"{first_line}\n{textwrap.dedent(other_lines)}")
     if not isinstance(document, dict) or not isinstance(document.get("clusters"), list):
         raise _error(f"This is not a kubeconfig: it has no clusters. {EXPORT_ADVICE}")
     return dict(document)
@@ -88,9 +98,11 @@ def _parse(text: str) -> Mapping[str, object]:
 def _load(text: str) -> object:
     yaml = YAML(typ="base", pure=True)  # constructs no objects and expands no merge keys
     yaml.composer.warn_double_anchors = False  # the warning would quote the document
+    looks_like_json = re.match(r'\{\s*"', text)
     try:
-        return json.loads(text) if re.match(r'\{\s*"', text) else yaml.load(text)
+        return json.loads(text) if looks_like_json else yaml.load(text)
     except (YAMLError, ValueError, TypeError, AssertionError, OverflowError, RecursionError) as error:
+        # YAML errors have a 0-based `problem_mark`, and JSON errors a 1-based `lineno`.
         mark = getattr(error, "problem_mark", None)
         line = mark.line + 1 if mark else getattr(error, "lineno", None)
         location = f" (line {line})" if line else ""
@@ -99,7 +111,8 @@ def _load(text: str) -> object:
 
 def _select_context(document: Mapping[str, object], requested: str) -> object:
     """Return the requested context, else the current one, else the only one."""
-    names = [name for entry in _list_entries(document, "context") if (name := _get_text(entry, "name"))]
+    entry_names = [_get_text(entry, "name") for entry in _list_entries(document, "context")]
+    names = [name for name in entry_names if name]
     if not names:
         raise _error(f"The kubeconfig has no contexts. {EXPORT_ADVICE}")
     only_name = names[0] if len(names) == 1 else ""
@@ -121,7 +134,8 @@ def _get_server(cluster: object) -> str:
         host = urlsplit(url).hostname
     except ValueError:
         raise _error("The kubeconfig's server is not a valid URL.") from None
-    if _get_text(cluster, "proxy-url") or _get_text(cluster, "tls-server-name") not in ("", host):
+    overrides_server_name = _get_text(cluster, "tls-server-name") not in ("", host)
+    if _get_text(cluster, "proxy-url") or overrides_server_name:
         raise _error(
             "The kubeconfig sets proxy-url or tls-server-name, which are not supported. Enter a URL that matches the "
             "API server's certificate, and use a runner if the portal cannot reach it."
@@ -141,15 +155,20 @@ def _get_ca_certificate(cluster: object) -> dict[str, str]:
 
 
 def _get_user_credentials(document: Mapping[str, object], name: str) -> dict[str, str]:
+    """Return a kubeconfig user's token or client certificate. Raises ConfigFileError for any other method."""
     user = _find_entry(document, "user", name) if name else {}
     if _get_text(user, "as"):  # ignoring it would act with the permissions of the impersonating user
         raise _error(f"The kubeconfig impersonates another user, which is not supported. {SERVICE_ACCOUNT_ADVICE}")
     if token := _get_text(user, "token"):
         _reject_redacted(token)
         return {"token": token}
-    if plugin := _get_text(dig(user, "exec"), "command") or _get_text(dig(user, "auth-provider"), "name"):
+
+    plugin = _get_text(dig(user, "exec"), "command") or _get_text(dig(user, "auth-provider"), "name")
+    if plugin:
         raise _error(_describe_plugin(plugin))
-    certificate, key = _get_data(user, "client-certificate"), _get_data(user, "client-key")
+
+    certificate = _get_data(user, "client-certificate")
+    key = _get_data(user, "client-key")
     if certificate and key:
         return {"client_certificate": f"{certificate.strip()}\n{key.strip()}"}
     if _get_text(user, "tokenFile"):
@@ -162,19 +181,35 @@ def _get_eks_defaults(document: Mapping[str, object], context: object, server: s
 
     The plugin's role and profile are the user's own, so they are not taken over.
     """
-    users = (
-        entry for entry in _list_entries(document, "user") if _get_text(entry, "name") == _get_text(context, "user")
-    )
-    arguments = dig(next(users, None), "user", "exec", "args")
-    texts = [argument for argument in arguments if isinstance(argument, str)] if isinstance(arguments, list) else []
-    words = [word for text in texts for word in text.split("=", 1)]
-    defaults = {EKS_OPTIONS[option]: value for option, value in pairwise(words) if option in EKS_OPTIONS}
-    match = re.search(r"\.([a-z0-9-]{1,30})\.eks\.amazonaws\.com", server)
-    return {"region": match[1], **defaults} if match else defaults
+    defaults = {}
+    if host_match := re.search(r"\.(?P<region>[a-z0-9-]{1,30})\.eks\.amazonaws\.com", server):
+        defaults["region"] = host_match["region"]
+    arguments = _list_plugin_arguments(document, _get_text(context, "user"))
+    for option, value in pairwise(arguments):
+        if option in EKS_OPTIONS:
+            defaults[EKS_OPTIONS[option]] = value
+    return defaults
+
+
+def _list_plugin_arguments(document: Mapping[str, object], user_name: str) -> list[str]:
+    """Return the arguments of a user's credential plugin, with "--option=value" split in two."""
+    users = _list_entries(document, "user")
+    user = next((entry for entry in users if _get_text(entry, "name") == user_name), None)
+    arguments = dig(user, "user", "exec", "args")
+    if not isinstance(arguments, list):
+        return []
+    words: list[str] = []
+    for argument in arguments:
+        if isinstance(argument, str):
+            words += argument.split("=", 1)
+    return words
 
 
 def _describe_plugin(command: str) -> str:
-    binary = sanitise_text(re.split(r"[/\\]", command)[-1].partition(" ")[0])
+    """Explain that the kubeconfig's credential plugin is not supported, and what to enter instead."""
+    without_directory = re.split(r"[/\\]", command)[-1]
+    executable, _, _arguments = without_directory.partition(" ")
+    binary = sanitise_text(executable)
     for pattern, service, identity in CLOUDS:
         if re.match(pattern, binary):
             return (
@@ -212,7 +247,8 @@ def _decode_base64(text: str) -> str:
 def _find_entry(document: Mapping[str, object], kind: str, name: str) -> object:
     matches = [entry for entry in _list_entries(document, kind) if _get_text(entry, "name") == name]
     if len(matches) != 1:
-        raise _error(f"The kubeconfig has {'more than one' if matches else 'no'} {kind} named “{sanitise_text(name)}”.")
+        quantity = "more than one" if matches else "no"
+        raise _error(f"The kubeconfig has {quantity} {kind} named “{sanitise_text(name)}”.")
     return dig(matches[0], kind)
 
 

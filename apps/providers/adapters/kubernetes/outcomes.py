@@ -23,7 +23,8 @@ MAX_CONFLICT_RETRIES = 4
 def build_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
     """Return the outcome of a write that was not accepted. `operation` is a verb phrase."""
     error_text = client.extract_error_text(access, response)
-    if response.status == 409 or (response.status == 422 and "rejected our request due to an error" in error_text):
+    has_failed_patch_test = response.status == 422 and "rejected our request due to an error" in error_text
+    if response.status == 409 or has_failed_patch_test:
         # Every write has preconditions, so a conflict means that nothing was written.
         message = f"Could not {operation}: the object was modified concurrently. This request changed nothing."
         return rejected_outcome(f"{message} Check its current state and try again.", response=response)
@@ -51,17 +52,21 @@ def run_in_sequence(*operations: Callable[[], Outcome | None]) -> Outcome:
     Each operation is idempotent, so the whole sequence can be retried.
     """
     completed: list[Outcome] = []
+    messages = []
     for operation in operations:
         try:
             outcome = operation()
         except NotSentError as error:
             if not completed:
                 raise
+            # Earlier operations took effect, so the caller must not conclude that nothing was sent.
             outcome = Outcome(
                 OutcomeKind.REJECTED, "The next request could not be sent.", retryable=True, cause=error.cause
             )
-        if outcome and outcome.kind is not OutcomeKind.SUCCEEDED:
-            message = " ".join([*(earlier.message for earlier in completed), outcome.message])
-            return replace(outcome, message=message, partial=outcome.partial or bool(completed))
-        completed += [outcome] if outcome else []
-    return replace(completed[-1], message=" ".join(earlier.message for earlier in completed))
+        if outcome is None:
+            continue
+        messages.append(outcome.message)
+        if outcome.kind is not OutcomeKind.SUCCEEDED:
+            return replace(outcome, message=" ".join(messages), partial=outcome.partial or bool(completed))
+        completed.append(outcome)
+    return replace(completed[-1], message=" ".join(messages))

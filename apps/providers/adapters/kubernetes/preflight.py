@@ -62,18 +62,21 @@ def _dry_run_helm_rollback(access: ConnectionConfig, ref: WorkloadRef) -> list[F
 
     An invalid object affects only its revision, so it is a warning. Raises ProviderError.
     """
-    history, cluster = helm_records.list_revisions(access, ref), manifests.ObjectReader(access, ref)
+    history = helm_records.list_revisions(access, ref)
     deployed = helm_releases.find_deployed(history) or history[0]
     earlier = (revision for revision in history if revision.status == helm_records.SUPERSEDED)
     previous = next((revision for revision in earlier if revision.fingerprint != deployed.fingerprint), deployed)
+
+    cluster = manifests.ObjectReader(access, ref)
     current_objects = helm_releases.list_current_objects(access, ref, history)
     previous_objects = helm_releases.list_objects(access, ref, previous)
     removed = helm_deletions.removed_objects(cluster, current_objects, previous_objects)
     deletions = helm_deletions.plan(cluster, current_objects, previous_objects)
-    added = helm_deletions.removed_objects(cluster, helm_releases.list_objects(access, ref, deployed), previous_objects)
-    dry_run = helm_dry_run.run(
-        cluster, [*previous_objects, *added], helm_deletions.select_listed(cluster, removed, deletions.parameters)
-    )
+    deployed_objects = helm_releases.list_objects(access, ref, deployed)
+    deployed_only = helm_deletions.removed_objects(cluster, deployed_objects, previous_objects)
+    objects_to_delete = helm_deletions.select_listed(cluster, removed, deletions.parameters)
+    dry_run = helm_dry_run.run(cluster, [*previous_objects, *deployed_only], objects_to_delete)
+
     findings = [Finding("error", message, "rights", may_write=False) for message in dry_run.forbidden]
     findings += [
         Finding("warning", f"A rollback to revision {previous.number} would fail. {message}", "dry_run")
@@ -86,15 +89,14 @@ def _dry_run_helm_rollback(access: ConnectionConfig, ref: WorkloadRef) -> list[F
 
 
 def _check_permissions(access: ConnectionConfig, workload: Workload) -> list[Finding]:
-    ref, template_ref = workload.ref, workload.template_owner.ref
-    targets = [(target, "") for target in dict.fromkeys((ref, template_ref))]
-    if ref.kind is ROLLOUT:
-        targets.append((ref, "status"))  # needed to abort a release
-    missing = [
-        f"{target.kind.plural}{'/' if subresource else ''}{subresource}"
-        for target, subresource in targets
-        if not _can_patch(access, target, subresource)
-    ]
+    """Check that the service account may patch the workload, and the object that holds its pod template."""
+    ref = workload.ref
+    template_ref = workload.template_owner.ref
+    targets = [ref] if template_ref == ref else [ref, template_ref]
+    missing = [target.kind.plural for target in targets if not _can_patch(access, target, subresource="")]
+    if ref.kind is ROLLOUT and not _can_patch(access, ref, subresource="status"):  # needed to abort a release
+        missing.append(f"{ref.kind.plural}/status")
+
     if not missing:
         return [Finding("ok", f"The service account has permission to update {ref}.", "rights", may_write=True)]
     message = (
@@ -108,16 +110,17 @@ def _can_patch(access: ConnectionConfig, ref: WorkloadRef, subresource: str) -> 
 
 
 def _check_live_revision(access: ConnectionConfig, workload: Workload) -> list[Finding]:
+    """Report the serving revision, a paused or stuck rollout, and fields that the portal still owns."""
     live = releases.live(access)
-    findings = (
-        [Finding("ok", f"{workload.ref} is serving revision {live.reference}.", "live")] if live.reference else []
-    )
+    findings = []
+    if live.reference:
+        findings.append(Finding("ok", f"{workload.ref} is serving revision {live.reference}.", "live"))
     if workload.paused:
         findings.append(Finding("warning", "The rollout is paused, so new releases are blocked.", "pinned"))
     for reason, message in rollout.get_rollout_errors(workload).items():
         if reason != "Paused":
             findings.append(Finding("warning", f"The latest rollout is stuck: {message}", "live"))
-        elif not workload.paused:
+        elif not workload.paused:  # paused by Argo Rollouts, not in the spec
             findings.append(_check_strategy_pause(workload))
     if field_ownership.blocks_next_apply(workload.template_owner.body):
         message = f"The portal still owns fields of {workload.template_owner.ref}. {field_ownership.CONFLICT_ADVICE}"
@@ -138,13 +141,9 @@ def _check_rollback_targets(access: ConnectionConfig, workload: Workload) -> lis
     current = revisions.find_current(workload, history)
     others = [revision for revision in history if revision is not current]
     if others:
-        return [
-            Finding(
-                "ok",
-                f"{len(others)} other revision{'s' if len(others) > 1 else ''} available for rollback.",
-                "deployments",
-            )
-        ]
+        noun = "revisions" if len(others) > 1 else "revision"
+        return [Finding("ok", f"{len(others)} other {noun} available for rollback.", "deployments")]
+
     history_limit = dig(workload.body, "spec", "revisionHistoryLimit")
     hint = (
         " Increase revisionHistoryLimit, which is currently 0."

@@ -134,10 +134,14 @@ class Kubernetes(Provider):
     def validate_action(self, call: ActionCall) -> Sequence[str]:
         """Add validation of the replica count and the image digest."""
         errors = super().validate_action(call)
-        if not errors and call.action == actions.SCALE.name and (error := workload_patches.validate_replicas(call)):
-            return (error,)
+        if errors:
+            return errors
+        if call.action == actions.SCALE.name:
+            replicas_error = workload_patches.validate_replicas(call)
+            if replicas_error:
+                return (replicas_error,)
         digest = call.parameters.get(actions.IMAGE_DIGEST.name)
-        if not errors and digest and not images.DIGEST_RE.fullmatch(digest):
+        if digest and not images.DIGEST_RE.fullmatch(digest):
             return (f"“{actions.IMAGE_DIGEST.name}” must be “sha256:” followed by 64 hexadecimal digits.",)
         return errors
 
@@ -212,16 +216,16 @@ class Kubernetes(Provider):
         """Return the call's time limit, which is longer for Helm and groups because objects are restored one by one."""
         if group_spec.is_group(access):
             return GROUP_TIMEOUT_SECONDS
-        return (
-            HELM_TIMEOUT_SECONDS
-            if HELM_ACTION_HANDLERS.get(call.action) is helm_rollback.ROLLBACK_HANDLER and _is_helm(access)
-            else super().call_seconds(access, call)
-        )
+        restores_revision = call.action in (actions.ROLLBACK.name, actions.PROMOTE.name)
+        if restores_revision and _is_helm(access):
+            return HELM_TIMEOUT_SECONDS
+        return super().call_seconds(access, call)
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
         """Return the call that restores the baseline, or None."""
         is_group_call = call.parameters.get(actions.MEMBERS.name) or call.parameters.get(actions.WORKLOAD.name)
-        return (_get_group_handler(call) if is_group_call else ACTION_HANDLERS[call.action]).inverse(call, baseline)
+        handler = _get_group_handler(call) if is_group_call else ACTION_HANDLERS[call.action]
+        return handler.inverse(call, baseline)
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Return warnings about effects that the action does not revert."""

@@ -35,30 +35,30 @@ def deployments(access: ConnectionConfig) -> HostedDeployments:
 
 
 def _list_hosted_deployments(ref: WorkloadRef, history: Sequence[HelmRevision]) -> tuple[HostedDeployment, ...]:
+    """Return one deployment per distinct manifest, latest first."""
     # The history is latest first, so the oldest duplicate wins.
     first_by_fingerprint = {revision.fingerprint: revision for revision in history}
-    version_labels = images.build_version_labels(
-        (str(revision.number), revision.version) for revision in sorted(first_by_fingerprint.values(), key=_get_number)
-    )
-    releases = [
-        _build_hosted_deployment(ref, revision, history, version_labels) for revision in first_by_fingerprint.values()
-    ]
-    return tuple(sorted(releases, key=lambda release: int(release.reference), reverse=True))
+    distinct = sorted(first_by_fingerprint.values(), key=lambda revision: revision.number)
+    version_labels = images.build_version_labels((str(revision.number), revision.version) for revision in distinct)
+    return tuple(_build_hosted_deployment(ref, revision, history, version_labels) for revision in reversed(distinct))
 
 
 def live(access: ConnectionConfig) -> LiveRelease:
     """Return the live revision: the deployed one, unless the workload runs another image. Raises ProviderError."""
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
-    deployed, hosted = find_deployed(history), _list_hosted_deployments(ref, history)
+    deployed = find_deployed(history)
+    hosted = _list_hosted_deployments(ref, history)
     if deployed is None:
         return LiveRelease("", f"Helm (no deployed revision of {ref.name})", deployments=hosted)
+
     workload = fetch_main_workload(access, ref, deployed)
     live_release = _find_live_release(access, history, deployed, workload)
     serving = next((revision for revision in history if str(revision.number) == live_release.reference), None)
-    # During a rollout, the ready pods may still be those of the previous revision, with the same image reference.
+    # Read the digest only after the rollout: until then, ready pods may be older ones with the same image reference.
     if serving and workload and rollout.get_progress(workload).is_complete:
-        digest = digests.get_serving_digest(digests.list_pods_if_readable(access, workload), serving.image)
+        pods = digests.list_pods_if_readable(access, workload)
+        digest = digests.get_serving_digest(pods, serving.image)
         hosted = tuple(
             replace(release, image_digest=digest) if release.reference == live_release.reference else release
             for release in hosted
@@ -72,42 +72,57 @@ def _find_live_release(
     deployed: HelmRevision,
     workload: resources.Workload | None,
 ) -> LiveRelease:
+    """Determine the live revision by comparing Helm's records with the image that the main workload runs."""
     latest = history[0]
-    incomplete = latest.status == FAILED or latest.status.startswith("pending")
-    desired = latest if incomplete and latest.fingerprint != deployed.fingerprint else deployed
-    pending_reference = "" if desired is deployed else get_stable_reference(desired, history)
-    reason = f"Helm marked revision {desired.number} as failed." if desired.status == FAILED else ""
-    running_image, serving_image, workload_reason = _get_rollout_state(access, workload)
-    # A stuck rollout: the spec has the new image, but the pods of an older revision still serve the traffic.
-    stuck = next((release for release in (desired, *history) if release.image == running_image), None)
-    if workload_reason and stuck:
-        older = (release for release in (deployed, *history) if release.fingerprint != stuck.fingerprint)
-        if serving := next((release for release in older if release.image == serving_image), None):
-            return LiveRelease(
-                get_stable_reference(serving, history),
-                f"the ready pods of {deployed.workload}",
-                moving_to=get_stable_reference(stuck, history),
-                stuck_reason=workload_reason,
-            )
-    # The workload was changed outside Helm.
-    if running_image and running_image != deployed.image:
-        matching = next((revision for revision in history if revision.image == running_image), None)
+    is_unfinished = latest.status == FAILED or latest.status.startswith("pending")
+    has_unfinished_change = is_unfinished and latest.fingerprint != deployed.fingerprint
+    desired = latest if has_unfinished_change else deployed
+
+    state = _get_rollout_state(access, workload)
+    if stuck_release := _find_stuck_release(state, history, deployed, desired):
+        return stuck_release
+
+    running_image = state.desired_image
+    if running_image and running_image != deployed.image:  # the workload was changed outside Helm
+        matching = _find_by_image(history, running_image)
+        reference = get_stable_reference(matching, history) if matching else ""
         source = (
             f"{deployed.workload} (running {running_image}, but Helm revision {deployed.number} specifies "
             f"{deployed.image})"
         )
-        return LiveRelease(
-            get_stable_reference(matching, history) if matching else "",
-            source,
-            moving_to=pending_reference,
-            stuck_reason=reason,
-        )
+    else:
+        reference = get_stable_reference(deployed, history)
+        source = f"Helm revision {deployed.number}"
+
+    moving_to = get_stable_reference(desired, history) if has_unfinished_change else ""
+    stuck_reason = f"Helm marked revision {desired.number} as failed." if desired.status == FAILED else ""
+    return LiveRelease(reference, source, moving_to=moving_to, stuck_reason=stuck_reason)
+
+
+def _find_stuck_release(
+    state: RolloutState, history: Sequence[HelmRevision], deployed: HelmRevision, desired: HelmRevision
+) -> LiveRelease | None:
+    """Describe a stuck rollout: the spec has a new image, but the pods of an older revision still serve the traffic.
+
+    Revisions can share an image, so `desired` and `deployed` are tried before the rest of the history.
+    """
+    stuck = _find_by_image((desired, *history), state.desired_image)
+    if not state.stuck_reason or stuck is None:
+        return None
+    others = [revision for revision in (deployed, *history) if revision.fingerprint != stuck.fingerprint]
+    serving = _find_by_image(others, state.serving_image)
+    if serving is None:
+        return None
     return LiveRelease(
-        get_stable_reference(deployed, history),
-        f"Helm revision {deployed.number}",
-        moving_to=pending_reference,
-        stuck_reason=reason,
+        get_stable_reference(serving, history),
+        f"the ready pods of {deployed.workload}",
+        moving_to=get_stable_reference(stuck, history),
+        stuck_reason=state.stuck_reason,
     )
+
+
+def _find_by_image(candidates: Sequence[HelmRevision], image: str) -> HelmRevision | None:
+    return next((revision for revision in candidates if revision.image == image), None)
 
 
 def pinned(access: ConnectionConfig) -> ProductionPin | None:
@@ -122,9 +137,11 @@ def pinned(access: ConnectionConfig) -> ProductionPin | None:
 
 def find_controllers(access: ConnectionConfig) -> lookup.Controllers:
     """Find the release's GitOps controllers. Raises ProviderError."""
-    ref, controllers = get_workload_ref(access), lookup.Controllers(access)
+    ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
-    controllers.add_helm_release(ref, list_objects(access, ref, find_deployed(history) or history[0]))
+    deployed_or_latest = find_deployed(history) or history[0]
+    controllers = lookup.Controllers(access)
+    controllers.add_helm_release(ref, list_objects(access, ref, deployed_or_latest))
     return controllers
 
 
@@ -140,14 +157,16 @@ def get_stable_reference(revision: HelmRevision, history: Sequence[HelmRevision]
 def get_immutable_id(ref: WorkloadRef, revision: HelmRevision, history: Sequence[HelmRevision]) -> str:
     """Return an ID that survives rollbacks and pruning, but not a new installation of the release."""
     installed_at = history[0].installed_at
-    return f"helm/{ref.name}:{installed_at.timestamp() if installed_at else 0:.6f}:{revision.fingerprint}"
+    timestamp = installed_at.timestamp() if installed_at else 0
+    return f"helm/{ref.name}:{timestamp:.6f}:{revision.fingerprint}"
 
 
 def list_objects(access: ConnectionConfig, ref: WorkloadRef, revision: HelmRevision | None) -> list[manifests.Resource]:
     """Return the objects in a revision's manifest. Raises ProviderError."""
     if revision is None:
         return []
-    return manifests.parse_objects(str(helm_records.get_record(access, ref, revision.number).get("manifest") or ""))
+    record = helm_records.get_record(access, ref, revision.number)
+    return manifests.parse_objects(str(record.get("manifest") or ""))
 
 
 def list_current_objects(
@@ -157,9 +176,13 @@ def list_current_objects(
 
     Raises ProviderError.
     """
-    deployed, reader = find_deployed(history), manifests.ObjectReader(access, ref)
-    applied = [revision for revision in history if revision.number >= (deployed or history[0]).number]
-    objects = {reader.key(item): item for revision in applied for item in list_objects(access, ref, revision)}
+    reader = manifests.ObjectReader(access, ref)
+    deployed_or_latest = find_deployed(history) or history[0]
+    objects = {}
+    for revision in history:
+        if revision.number >= deployed_or_latest.number:
+            for resource in list_objects(access, ref, revision):
+                objects[reader.key(resource)] = resource
     return list(objects.values())
 
 
@@ -176,6 +199,7 @@ def _build_hosted_deployment(
     ref: WorkloadRef, revision: HelmRevision, history: Sequence[HelmRevision], version_labels: dict[str, str]
 ) -> HostedDeployment:
     same_content = [other for other in history if other.fingerprint == revision.fingerprint]
+    has_always_failed = all(other.status == FAILED for other in same_content)
     return HostedDeployment(
         reference=str(revision.number),
         created_at=revision.deployed_at,
@@ -183,7 +207,7 @@ def _build_hosted_deployment(
         served_production=None,
         commit=images.parse_commit(images.get_tag(revision.image)),
         message=revision.image or revision.chart,
-        is_candidate=False if all(other.status == FAILED for other in same_content) else None,
+        is_candidate=False if has_always_failed else None,  # None means unknown
         version=version_labels[str(revision.number)],
         aliases=tuple(str(other.number) for other in same_content if other is not revision),
         immutable_id=get_immutable_id(ref, revision, history),
@@ -194,7 +218,7 @@ def _build_hosted_deployment(
 
 
 def _list_pulled_images(revision: HelmRevision, deployed: HelmRevision | None) -> tuple[ContainerImage, ...]:
-    """A rollback also pins the digest if the deployed revision has the same main image."""
+    """Return the revision's images. Its main image is pinned by digest if the deployed revision has the same one."""
     reused_image = revision.image if deployed and deployed.image == revision.image else ""
     return tuple(
         replace(image, pins_digest=True) if image.name == reused_image else image for image in revision.pulled_images
@@ -202,18 +226,18 @@ def _list_pulled_images(revision: HelmRevision, deployed: HelmRevision | None) -
 
 
 def _get_rollout_state(access: ConnectionConfig, workload: resources.Workload | None) -> RolloutState:
+    """Return the workload's desired and serving images, which differ only if its rollout is stuck."""
     if workload is None:
-        return RolloutState("", "")
+        return RolloutState(desired_image="", serving_image="")
     desired_image = get_running_image(workload)
     if not rollout.get_progress(workload).is_complete:
         history = revisions.list_revisions(access, workload)
         state = releases.live_revision(access, workload, history)
         if state.stuck_reason:
             serving = revisions.resolve(state.reference, history)
-            return RolloutState(
-                desired_image, images.get_main_image(serving.template, workload.ref.name), state.stuck_reason
-            )
-    return RolloutState(desired_image, desired_image)
+            serving_image = images.get_main_image(serving.template, workload.ref.name)
+            return RolloutState(desired_image, serving_image, state.stuck_reason)
+    return RolloutState(desired_image, serving_image=desired_image)
 
 
 def fetch_main_workload(
@@ -222,12 +246,7 @@ def fetch_main_workload(
     """Fetch the workload that runs a revision's main image, or return None if it has none. Raises ProviderError."""
     if release is None:
         return None
-    main = next(
-        (candidate for candidate in list_workload_refs(access, ref, release) if str(candidate) == release.workload),
-        None,
-    )
-    return resources.fetch_by_ref(access, main) if main else None
-
-
-def _get_number(revision: HelmRevision) -> int:
-    return revision.number
+    for workload_ref in list_workload_refs(access, ref, release):
+        if str(workload_ref) == release.workload:
+            return resources.fetch_by_ref(access, workload_ref)
+    return None

@@ -62,67 +62,77 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
     target = _resolve_target(ref, call, history)
-    findings = [
+    notes = _describe_target(access, ref, target)
+
+    current_objects = list_current_objects(access, ref, history)
+    target_objects = list_objects(access, ref, target)
+    cluster = manifests.ObjectReader(access, ref)
+    deletions = helm_deletions.plan(cluster, current_objects, target_objects)
+    main_workload = fetch_main_workload(access, ref, find_deployed(history))
+    digest_plan = digests.plan(access, call, target.image, main_workload)
+    planned_call = replace(call, parameters={**call.parameters, **digest_plan.parameters})
+
+    pinned_digest = digests.get_pin(planned_call)
+    objects_to_apply = [_pin_image(resource, target.image, pinned_digest) for resource in target_objects]
+    removed = helm_deletions.removed_objects(cluster, current_objects, target_objects)
+    objects_to_delete = helm_deletions.select_listed(cluster, removed, deletions.parameters)
+    dry_run = helm_dry_run.run(cluster, objects_to_apply, objects_to_delete)
+    if refusals := [*dry_run.invalid, *dry_run.forbidden]:
+        return ResolvedParameters(refusals=refusals)
+
+    notes.append(("ok", dry_run.summary))
+    notes += [("warning", warning) for warning in dry_run.warnings]
+    notes += digest_plan.notes
+    templates = [dig(resource, "spec", "template") for resource in target_objects if manifests.is_workload(resource)]
+    notes += digests.warn_about_other_images(templates, target.image)
+    notes += deletions.notes
+    parameters = {"template": target.fingerprint, **digest_plan.parameters, **deletions.parameters}
+    return ResolvedParameters(parameters, tuple(notes), deletions.losses)
+
+
+def _describe_target(access: ConnectionConfig, ref: WorkloadRef, target: HelmRevision) -> list[tuple[str, str]]:
+    """Return plan notes that name the target's chart and image, and warn about its rollback hooks."""
+    notes = [
         ("ok", f"Revision {target.number} of release {ref.name} uses chart {target.chart} and image {target.image}.")
     ]
-    if hooks := helm_records.list_hooks(helm_records.get_record(access, ref, target.number), ROLLBACK_HOOKS):
+    record = helm_records.get_record(access, ref, target.number)
+    if hooks := helm_records.list_hooks(record, ROLLBACK_HOOKS):
         message = (
             f"This step does not run the chart's rollback hooks ({', '.join(hooks)}). If you need them, run "
             f"`helm rollback {ref.name} {target.number} --namespace {ref.namespace}` instead."
         )
-        findings.append(("warning", message))
-    current_objects, target_objects = list_current_objects(access, ref, history), list_objects(access, ref, target)
-    cluster = manifests.ObjectReader(access, ref)
-    deletions = helm_deletions.plan(cluster, current_objects, target_objects)
-    digest_plan = digests.plan(access, call, target.image, fetch_main_workload(access, ref, find_deployed(history)))
-    pin = digests.get_pin(replace(call, parameters={**call.parameters, **digest_plan.parameters}))
-    dry_run = helm_dry_run.run(
-        cluster,
-        [_pin_image(item, target.image, pin) for item in target_objects],
-        helm_deletions.select_listed(
-            cluster, helm_deletions.removed_objects(cluster, current_objects, target_objects), deletions.parameters
-        ),
-    )
-    if refusals := [*dry_run.invalid, *dry_run.forbidden]:
-        return ResolvedParameters(refusals=refusals)
-    findings += [("ok", dry_run.summary), *(("warning", warning) for warning in dry_run.warnings)]
-    templates = [dig(resource, "spec", "template") for resource in target_objects if manifests.is_workload(resource)]
-    findings += [*digest_plan.notes, *digests.warn_about_other_images(templates, target.image)]
-    return ResolvedParameters(
-        {"template": target.fingerprint, **digest_plan.parameters, **deletions.parameters},
-        (*findings, *deletions.notes),
-        deletions.losses,
-    )
+        notes.append(("warning", message))
+    return notes
 
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
     """Report which revision Helm has deployed, and whether the workload still runs it."""
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
-    target, deployed = _resolve_target(ref, call, history), find_deployed(history)
+    target = _resolve_target(ref, call, history)
+    deployed = find_deployed(history)
     workload = fetch_main_workload(access, ref, deployed)
     running_image = get_running_image(workload)
     has_drifted = deployed is not None and running_image not in ("", deployed.image)
     latest = history[0]
+
     revision_text = f"revision {deployed.number} ({deployed.version})" if deployed else "no revision"
     summary = f"Helm has deployed {revision_text} of {ref.name}."
     if deployed and has_drifted:
         summary += f" However, {deployed.workload} is running {running_image}."
     if latest is not deployed:
         summary += f" Revision {latest.number} is {latest.status}."
+
     is_target_deployed = latest is deployed and latest.fingerprint == target.fingerprint
     is_pin_applied = workload is None or digests.is_pin_applied(call, workload)
     reached = is_target_deployed and is_pin_applied and not has_drifted
-    return Observation(
-        ObservedState.DESIRED if reached else ObservedState.OTHER,
-        summary,
-        {"template": deployed.fingerprint if deployed else "", **digests.get_identity(workload)},
-        {
-            "revision": get_stable_reference(deployed, history) if deployed else "",
-            **digests.get_readings(access, workload),
-        },
-        datetime.now(UTC),
-    )
+    state = ObservedState.DESIRED if reached else ObservedState.OTHER
+
+    fingerprint = deployed.fingerprint if deployed else ""
+    reference = get_stable_reference(deployed, history) if deployed else ""
+    identity = {"template": fingerprint, **digests.get_identity(workload)}
+    readings = {"revision": reference, **digests.get_readings(access, workload)}
+    return Observation(state, summary, identity, readings, as_of=datetime.now(UTC))
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -139,18 +149,21 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     cluster = manifests.ReleaseObjects(access, attempt, ref)
     for item in target_objects:
         cluster.path_of(item)  # fail on an unknown kind before anything changes
+
     removed = helm_deletions.removed_objects(cluster, current_objects, target_objects)
     approved_deletions = call.parameters.get(DELETES.name) or ()
     pinned_objects = [_pin_image(item, target_record.image, digests.get_pin(call)) for item in target_objects]
-    apply_object = partial(cluster.apply, manager=cluster.find_field_manager([*target_objects, *removed]))
+    manager = cluster.find_field_manager([*target_objects, *removed])
+    apply_object = partial(cluster.apply, manager=manager)
     operations: list[ObjectOperation] = [(apply_object, item) for item in pinned_objects]
     operations += [(cluster.delete, item) for item in helm_deletions.select_listed(cluster, removed, call.parameters)]
-    not_deleted = helm_deletions.unapproved(cluster, removed, approved_deletions)
+    skipped_deletions = helm_deletions.unapproved(cluster, removed, approved_deletions)
+
     outcome = _deploy(access, attempt, ref, history, target_record, operations)
-    if outcome.kind is not OutcomeKind.SUCCEEDED or not not_deleted:
-        return outcome
-    message = f"{outcome.message} Not deleted (not in the approved plan): {', '.join(not_deleted)}."
-    return replace(outcome, message=message, evidence={**outcome.evidence, "not_deleted": not_deleted})
+    if outcome.kind is OutcomeKind.SUCCEEDED and skipped_deletions:
+        message = f"{outcome.message} Not deleted (not in the approved plan): {', '.join(skipped_deletions)}."
+        return replace(outcome, message=message, evidence={**outcome.evidence, "not_deleted": skipped_deletions})
+    return outcome
 
 
 def _pin_image(resource: manifests.Resource, image: str, digest: str) -> manifests.Resource:
@@ -172,59 +185,79 @@ def _deploy(
     """Write the next revision's record, apply and delete the objects, and mark that revision as deployed."""
     latest = history[0]
     if latest.status == PENDING and latest.fingerprint == target.fingerprint:
-        number = latest.number
+        number = latest.number  # continue the revision of an earlier attempt
     else:
         number = latest.number + 1
-        try:
-            target_record = helm_records.get_record(access, ref, target.number)
-            record = helm_records.build_rollback_record(
-                target_record, helm_records.get_record(access, ref, latest.number), number
-            )
-            labels = helm_records.get_custom_labels(access, ref, target.number)
-        except ProviderError as error:  # a controller may be suspended by now, so this is not "nothing was sent"
-            return Outcome(OutcomeKind.REJECTED, str(error), retryable=True, cause=error.cause)
-        creation = helm_records.create_record(access, attempt, ref, record, labels)
+        creation = _create_pending_revision(access, attempt, ref, target, latest)
         if creation.kind is not OutcomeKind.SUCCEEDED:
             return creation
+
     try:
-        failed = _run_operations(attempt, operations)
-        if failed and failed.kind is OutcomeKind.REJECTED and not failed.retryable:
-            helm_records.set_status(access, attempt, ref, number, FAILED, f"Rollback failed: {failed.message}")
-        status_changes = [(revision.number, SUPERSEDED) for revision in history if revision.status == DEPLOYED]
-        status_changes.append((number, DEPLOYED))
-        outcome = failed or outcomes.run_in_sequence(
-            *(_build_status_update(access, attempt, ref, *change) for change in status_changes)
-        )
+        failure = _run_operations(attempt, operations)
+        if failure is None:
+            outcome = _mark_deployed(access, attempt, ref, history, number)
+        else:
+            outcome = failure
+            if failure.kind is OutcomeKind.REJECTED and not failure.retryable:
+                helm_records.set_status(access, attempt, ref, number, FAILED, f"Rollback failed: {failure.message}")
         return replace(outcome, partial=outcome.kind is not OutcomeKind.SUCCEEDED)  # the new revision's record exists
     except (ResponseLostError, InvalidResponseError):
-        raise
+        raise  # the request's effect is unknown, so it must not be reported as rejected
     except ProviderError as error:
         message = f"Release {ref.name} is only partly updated: {error} The next attempt continues from this point."
         return Outcome(OutcomeKind.REJECTED, message, retryable=True, cause=error.cause, partial=True)
+
+
+def _create_pending_revision(
+    access: ConnectionConfig, attempt: AttemptContext, ref: WorkloadRef, target: HelmRevision, latest: HelmRevision
+) -> Outcome:
+    """Create the Helm record that follows `latest`, with the content of `target`."""
+    try:
+        target_record = helm_records.get_record(access, ref, target.number)
+        latest_record = helm_records.get_record(access, ref, latest.number)
+        labels = helm_records.get_custom_labels(access, ref, target.number)
+    except ProviderError as error:  # a controller may be suspended by now, so this is not "nothing was sent"
+        return Outcome(OutcomeKind.REJECTED, str(error), retryable=True, cause=error.cause)
+    record = helm_records.build_rollback_record(target_record, latest_record, latest.number + 1)
+    return helm_records.create_record(access, attempt, ref, record, labels)
+
+
+def _mark_deployed(
+    access: ConnectionConfig, attempt: AttemptContext, ref: WorkloadRef, history: Sequence[HelmRevision], number: int
+) -> Outcome:
+    """Mark the deployed revisions as superseded, and then revision `number` as deployed."""
+    set_status = partial(helm_records.set_status, access, attempt, ref)
+    updates = [partial(set_status, revision.number, SUPERSEDED) for revision in history if revision.status == DEPLOYED]
+    updates.append(partial(set_status, number, DEPLOYED))
+    return outcomes.run_in_sequence(*updates)
+
+
+def _fetch_workloads(access: ConnectionConfig, ref: WorkloadRef, revision: HelmRevision) -> list[resources.Workload]:
+    return [resources.fetch_by_ref(access, workload_ref) for workload_ref in list_workload_refs(access, ref, revision)]
 
 
 def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
     """Verify that the pods of every workload in the revision are ready. Raises ProviderError."""
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
-    target, deployed = _resolve_target(ref, call, history), find_deployed(history)
+    target = _resolve_target(ref, call, history)
+    deployed = find_deployed(history)
     if deployed is None or deployed.fingerprint != target.fingerprint:
-        message = (
-            f"The deployed revision of {ref.name} has changed since this step ran. Current revision: "
-            f"{deployed.number if deployed else 'none'}."
-        )
+        current = deployed.number if deployed else "none"
+        message = f"The deployed revision of {ref.name} has changed since this step ran. Current revision: {current}."
         return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
-    target_workloads = [
-        resources.fetch_by_ref(access, workload_ref) for workload_ref in list_workload_refs(access, ref, target)
-    ]
+
+    target_workloads = _fetch_workloads(access, ref, target)
     results = [
         rollout.verify_pods(access, workload, f"revision {target.number} of {ref.name}")
         for workload in target_workloads
     ]
     readings = tuple(reading for result in results for reading in result.readings)
-    for status in (VerificationStatus.VIOLATED, VerificationStatus.NOT_YET):
-        if worst := next((result for result in results if result.status is status), None):
-            return Verification(status, worst.message, readings)
+    for status in (VerificationStatus.VIOLATED, VerificationStatus.NOT_YET):  # worst first
+        for result in results:
+            if result.status is status:
+                return Verification(status, result.message, readings)
+
     message = f"Revision {target.number} of {ref.name} is deployed and its pods are ready."
     verification = Verification(VerificationStatus.SATISFIED, message, readings or (("done", message),))
     return digests.verify(access, call, target.image, target_workloads, verification)
@@ -236,19 +269,11 @@ def _observe_stale_pods(
     """Report how many pods of earlier revisions remain."""
     ref = get_workload_ref(access)
     deployed = find_deployed(helm_records.list_revisions(access, ref))
-    deployed_workloads = (
-        [resources.fetch_by_ref(access, workload_ref) for workload_ref in list_workload_refs(access, ref, deployed)]
-        if deployed
-        else []
-    )
+    deployed_workloads = _fetch_workloads(access, ref, deployed) if deployed else []
     stale_count = sum(rollout.get_progress(workload).outdated for workload in deployed_workloads)
     summary = f"{stale_count or 'No'} pods remain from earlier revisions of {ref.name}."
-    return Observation(
-        ObservedState.OTHER if stale_count else ObservedState.DESIRED,
-        summary,
-        {"left": stale_count > 0},
-        {"pods": stale_count},
-    )
+    state = ObservedState.OTHER if stale_count else ObservedState.DESIRED
+    return Observation(state, summary, identity={"left": stale_count > 0}, readings={"pods": stale_count})
 
 
 def _wait_for_stale_pods(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -263,18 +288,13 @@ def _verify_no_stale_pods(access: ConnectionConfig, call: ActionCall, attempt: A
     return Verification(VerificationStatus.SATISFIED if done else VerificationStatus.NOT_YET, observation.summary)
 
 
-def _build_status_update(
-    access: ConnectionConfig, attempt: AttemptContext, ref: WorkloadRef, number: int, status: str
-) -> Callable[[], Outcome]:
-    return lambda: helm_records.set_status(access, attempt, ref, number, status)
-
-
 def _run_operations(attempt: AttemptContext, operations: Sequence[ObjectOperation]) -> Outcome | None:
     """Run the operations in order. Return the first failure with the progress so far, or None on success."""
     for index, (operation, resource) in enumerate(operations):
         if stop_reason := attempt.progress.get_stop_reason():
             return Outcome(OutcomeKind.REJECTED, f"{stop_reason} Objects restored so far: {index}.", retryable=True)
-        if failure := operation(resource):
+        failure = operation(resource)
+        if failure:
             message = f"{failure.message} {index} of {len(operations)} objects were restored before the failure."
             return replace(failure, message=message)
         attempt.progress.report(f"{manifests.get_kind(resource)} {manifests.get_name(resource)}")
@@ -284,12 +304,15 @@ def _run_operations(attempt: AttemptContext, operations: Sequence[ObjectOperatio
 def _resolve_target(ref: WorkloadRef, call: ActionCall, history: Sequence[HelmRevision]) -> HelmRevision:
     """Return the approved revision, by identity or fingerprint if the call has one. Raises ProviderError if gone."""
     requested = str(call.parameters["deployment"]).strip()
-    if immutable_id := call.parameters.get(IMMUTABLE_ID.name):
-        history = [revision for revision in history if get_immutable_id(ref, revision, history) == immutable_id]
-        if not history:
-            raise revisions.RevisionGoneError(requested, ref)
-        return next((revision for revision in history if str(revision.number) == requested), history[0])
     target = next((revision for revision in history if str(revision.number) == requested), None)
+    if immutable_id := call.parameters.get(IMMUTABLE_ID.name):
+        matches = [revision for revision in history if get_immutable_id(ref, revision, history) == immutable_id]
+        if not matches:
+            raise revisions.RevisionGoneError(requested, ref)
+        if target is not None and target in matches:
+            return target
+        return matches[0]  # the latest revision with the approved content
+
     approved_fingerprint = call.parameters.get("template")
     if approved_fingerprint and (target is None or target.fingerprint != approved_fingerprint):
         # The approved content may have a new revision number.
@@ -319,13 +342,17 @@ def _apply_with_pods(access: ConnectionConfig, call: ActionCall, attempt: Attemp
 
     That takes a second attempt: a pod deleted before the controller sees the new template is recreated as it was.
     """
-    if observe(access, call).state is ObservedState.DESIRED and (blocked := _list_blocked_statefulsets(access, call)):
-        return outcomes.run_in_sequence(
-            *(partial(stale_pods.delete_pods, access, attempt, *statefulset) for statefulset in blocked)
-        )
+    if observe(access, call).state is ObservedState.DESIRED:
+        blocked = _list_blocked_statefulsets(access, call)
+        if blocked:
+            deletions = [partial(stale_pods.delete_pods, access, attempt, workload, pods) for workload, pods in blocked]
+            return outcomes.run_in_sequence(*deletions)
+
     outcome = apply(access, call, attempt)
+    if outcome.kind is not OutcomeKind.SUCCEEDED:
+        return outcome
     try:
-        if outcome.kind is not OutcomeKind.SUCCEEDED or not _list_blocked_statefulsets(access, call):
+        if not _list_blocked_statefulsets(access, call):
             return outcome
         message = f"{outcome.message} A StatefulSet is blocked by a failing pod. The next attempt will delete the pod."
     except ProviderError as error:  # the release has changed by now, so this must not count as "nothing was sent"
@@ -346,12 +373,14 @@ def _list_blocked_statefulsets(
     ref = get_workload_ref(access)
     target = _resolve_target(ref, call, helm_records.list_revisions(access, ref))
     blocked = []
-    for statefulset in (
-        candidate for candidate in list_workload_refs(access, ref, target) if candidate.kind is STATEFUL_SET
-    ):
-        workload = resources.fetch_by_ref(access, statefulset)
+    for workload_ref in list_workload_refs(access, ref, target):
+        if workload_ref.kind is not STATEFUL_SET:
+            continue
+        workload = resources.fetch_by_ref(access, workload_ref)
         desired = revisions.find_current(workload, revisions.list_revisions(access, workload))
-        if desired and (pods := stale_pods.list_blocking_pods(access, workload, desired)):
+        if not desired:
+            continue
+        if pods := stale_pods.list_blocking_pods(access, workload, desired):
             blocked.append((workload, pods))
     return blocked
 

@@ -65,18 +65,19 @@ def get_traffic_weights(rollout: Workload) -> Mapping[str, int]:
 def is_idle(rollout: Workload, replica_set_names: Iterable[str]) -> bool:
     """Return True if traffic is routed by weight and these ReplicaSets receive none."""
     weights = get_traffic_weights(rollout)
-    return bool(weights) and not any(name.rpartition("-")[2] in weights for name in replica_set_names)
+    pod_hashes = (name.split("-")[-1] for name in replica_set_names)  # a name ends with its pod template hash
+    return bool(weights) and not any(pod_hash in weights for pod_hash in pod_hashes)
 
 
 def get_stall_reasons(rollout: Workload) -> dict[str, str]:
     """Return the controller's message, keyed by phase, if the release is paused or degraded."""
-    phase, message = (
-        str(_get_status_field(rollout, "phase") or ""),
-        sanitise_text(_get_status_field(rollout, "message") or "no reason given"),
-    )
+    phase = str(_get_status_field(rollout, "phase") or "")
+    if not rollout.is_observed or phase not in ("Paused", "Degraded"):
+        return {}
+    message = sanitise_text(_get_status_field(rollout, "message") or "no reason given")
     if phase == "Paused":
         message += f". Run `kubectl argo rollouts promote {rollout.ref.name}` to continue"
-    return {phase: f"{phase}: {message}."} if rollout.is_observed and phase in ("Paused", "Degraded") else {}
+    return {phase: f"{phase}: {message}."}
 
 
 def get_hold_reason(rollout: Workload) -> str:
@@ -87,11 +88,9 @@ def get_hold_reason(rollout: Workload) -> str:
         return "The rollout is paused."
     if is_aborted(rollout):
         return "The rollout was aborted."
-    return (
-        "The rollout is still progressing through its steps."
-        if is_in_progress(rollout) and not _get_status_field(rollout, "promoteFull")
-        else ""
-    )
+    if is_in_progress(rollout) and not _get_status_field(rollout, "promoteFull"):
+        return "The rollout is still progressing through its steps."
+    return ""
 
 
 def abort(access: ConnectionConfig, attempt: AttemptContext, rollout: Workload) -> Outcome | None:
@@ -112,6 +111,7 @@ def promote_fully(access: ConnectionConfig, attempt: AttemptContext, rollout: Wo
         response, warning = field_ownership.patch(access, attempt, rollout.ref.path, rollout.body, operations)
         if not response.ok:
             return outcomes.build_failure(access, response, f"resume {rollout.ref}")
+
     status_updates = {}
     if is_aborted(rollout):
         status_updates["abort"] = False
@@ -121,7 +121,9 @@ def promote_fully(access: ConnectionConfig, attempt: AttemptContext, rollout: Wo
     if not status_updates:
         return Outcome(OutcomeKind.SUCCEEDED, message)
     promote = partial(_patch_status, access, attempt, rollout, status_updates, message)
-    return continue_after_change(f"Resumed {rollout.ref}.", promote) if rollout.paused else promote()
+    if rollout.paused:  # the request above resumed it, so a failure now is a partial change
+        return continue_after_change(f"Resumed {rollout.ref}.", promote)
+    return promote()
 
 
 def get_original_template(replica_set: Mapping[str, object]) -> Any:
@@ -129,18 +131,29 @@ def get_original_template(replica_set: Mapping[str, object]) -> Any:
     template = deepcopy(dig(replica_set, "spec", "template"))
     ephemeral_metadata = json.loads(dig(replica_set, "metadata", "annotations", EPHEMERAL_METADATA_ANNOTATION) or "{}")
     for section, entries in ephemeral_metadata.items():
+        section_values = dig(template, "metadata", section) or {}
         for name in entries or {}:
-            (dig(template, "metadata", section) or {}).pop(name, None)
-    affinity = dig(template, "spec", "affinity")
-    anti_affinity = dig(affinity, "podAntiAffinity") or {}
-    if TEMPLATE_HASH_LABEL in json.dumps(anti_affinity):
-        remaining = {
-            name: [term for term in terms if TEMPLATE_HASH_LABEL not in json.dumps(term)]
-            for name, terms in anti_affinity.items()
-        }
-        affinity["podAntiAffinity"] = {name: terms for name, terms in remaining.items() if terms} or None
-        template["spec"]["affinity"] = affinity if any(affinity.values()) else None
+            section_values.pop(name, None)
+    _remove_injected_anti_affinity(template)
     return template
+
+
+def _remove_injected_anti_affinity(template: object) -> None:
+    """Remove the anti-affinity terms that mention Argo Rollouts' hash label. Emptied sections become None."""
+    spec = dig(template, "spec")
+    affinity = dig(spec, "affinity")
+    anti_affinity = dig(affinity, "podAntiAffinity") or {}
+    if TEMPLATE_HASH_LABEL not in json.dumps(anti_affinity):
+        return
+
+    remaining = {}
+    for name, terms in anti_affinity.items():
+        original_terms = [term for term in terms if TEMPLATE_HASH_LABEL not in json.dumps(term)]
+        if original_terms:
+            remaining[name] = original_terms
+    affinity["podAntiAffinity"] = remaining or None
+    if not any(affinity.values()):
+        spec["affinity"] = None
 
 
 def _patch_status(

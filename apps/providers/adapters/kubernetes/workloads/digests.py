@@ -40,8 +40,12 @@ def list_pods_if_readable(access: ConnectionConfig, workload: Workload) -> Seque
 
 def get_serving_digest(pods: Iterable[Mapping[str, object]], image: str) -> str:
     """Return the digest in `image` or the one that all its ready pods run. Return "" if unknown or mixed."""
-    serving = {digest for pod in pods if revisions.is_ready(pod) for digest in images.list_pod_digests(pod, image)}
-    return images.get_digest(image) or (serving.pop() if len(serving) == 1 else "")
+    if digest := images.get_digest(image):
+        return digest
+    serving: set[str] = set()
+    for pod in filter(revisions.is_ready, pods):
+        serving.update(images.list_pod_digests(pod, image))
+    return serving.pop() if len(serving) == 1 else ""
 
 
 def get_revision_digest(workload: Workload, revision: Revision, pods: Iterable[Mapping[str, object]]) -> str:
@@ -57,7 +61,9 @@ def get_pin(call: ActionCall) -> str:
 
 def is_pin_applied(call: ActionCall, workload: Workload) -> bool:
     """Return True if the call pins no digest, or the workload's spec has that digest."""
-    return get_pin(call) in ("", images.get_digest(images.get_main_image(workload.template, workload.ref.name)))
+    pin = get_pin(call)
+    image = images.get_main_image(workload.template, workload.ref.name)
+    return not pin or pin == images.get_digest(image)
 
 
 def get_identity(workload: Workload | None) -> dict[str, str]:
@@ -80,37 +86,50 @@ def plan(access: ConnectionConfig, call: ActionCall, image: str, workload: Workl
 
     `workload` is the main workload before the change, if it exists. Raises ProviderError.
     """
-    if not image or images.get_digest(image):
+    if not image or images.get_digest(image):  # there is nothing to pin, so cancel a requested pin
         return ResolvedParameters({PIN_DIGEST.name: False} if get_pin(call) else {})
-    current_image, running = _read_current_image(access, workload)
-    is_moving = images.has_moving_tag(image)
-    is_shared = image == current_image
-    risks = [f"{image} has a moving tag, which may point to other code by now."] if is_moving else []
-    if is_shared:
+
+    current_image, running_digests = _read_current_image(access, workload)
+    has_moving_tag = images.has_moving_tag(image)
+    is_same_reference = image == current_image
+    risks = []
+    if has_moving_tag:
+        risks.append(f"{image} has a moving tag, which may point to other code by now.")
+    if is_same_reference:
         risks.append(f"The current revision uses the same image reference, {image}.")
+
     digest = str(call.parameters.get(IMAGE_DIGEST.name) or "")
+    runs_target_digest = running_digests == {digest}
+    is_tag_reused = is_same_reference and not runs_target_digest
     parameters: dict[str, object] = {}
     if not digest:
         effect = "The target's image digest is unknown, so the portal cannot confirm that it runs the same code again."
-        may_have_moved = is_moving or (is_shared and not images.has_exact_tag(image))
-        if may_have_moved and running and call.action == ROLLBACK.name:
-            parameters[REJECTED_DIGESTS.name] = sorted(running)
+        is_shared_inexact_tag = is_same_reference and not images.has_exact_tag(image)
+        may_have_moved = has_moving_tag or is_shared_inexact_tag
+        if may_have_moved and running_digests and call.action == ROLLBACK.name:
+            parameters[REJECTED_DIGESTS.name] = sorted(running_digests)
             effect += " The step fails if the new pods run the same digest as the current ones."
-    elif is_moving or (is_shared and running != {digest}) or get_pin(call):
+    elif has_moving_tag or is_tag_reused or get_pin(call):
         parameters[PIN_DIGEST.name] = True
         effect = f"This step pins the target's recorded digest, {digest}, until a deployment sets the image again."
-    elif running == {digest}:
+    elif runs_target_digest:
         effect = f"The pods already run the target's digest, {digest}, so only the configuration changes."
     else:
         effect = f"The step fails unless the pods run the target's recorded digest, {digest}."
-    return ResolvedParameters(parameters, (("warning" if risks else "ok", " ".join([*risks, effect])),))
+
+    level = "warning" if risks else "ok"
+    message = " ".join([*risks, effect])
+    return ResolvedParameters(parameters, notes=((level, message),))
 
 
 def warn_about_other_images(templates: Iterable[object], main_image: str) -> list[tuple[str, str]]:
     """Return a warning for moving tags on other images than the main one, whose digests are not recorded."""
-    other_images = {
-        str(dig(container, "image") or "") for template in templates for container in images.list_containers(template)
-    } - {"", main_image}
+    other_images = set()
+    for template in templates:
+        for container in images.list_containers(template):
+            image = str(dig(container, "image") or "")
+            if image and image != main_image:
+                other_images.add(image)
     moving = sorted(image for image in other_images if images.has_moving_tag(image))
     message = f"These images have moving tags and unknown digests, and may not be rolled back: {', '.join(moving)}."
     return [("warning", message)] if moving else []
@@ -120,17 +139,23 @@ def verify(
     access: ConnectionConfig, call: ActionCall, image: str, workloads: Sequence[Workload], rollout: Verification
 ) -> Verification:
     """Add the digest check to the verification of a rollout, once that is satisfied. Raises ProviderError."""
-    if rollout.status is not VerificationStatus.SATISFIED or not image or images.get_digest(image):
+    is_referenced_by_tag = bool(image) and not images.get_digest(image)
+    if rollout.status is not VerificationStatus.SATISFIED or not is_referenced_by_tag:
         return rollout
     expected = str(call.parameters.get(IMAGE_DIGEST.name) or "")
     rejected = set(call.parameters.get(REJECTED_DIGESTS.name) or ())
     if not expected and not rejected:
         return _add_reading(rollout, "The target's image digest is unknown, so it was not verified.")
-    running = _list_ready_digests(access, workloads, image)
-    unexpected = sorted(running - {expected, ""} if expected else running & rejected)
+
+    running = _list_ready_digests(access, workloads, image)  # includes "" for a pod that reports no digest
+    if expected:
+        unexpected = sorted(digest for digest in running if digest and digest != expected)
+    else:
+        unexpected = sorted(digest for digest in running if digest in rejected)
     if unexpected:
         message = _describe_wrong_digest(image, unexpected[0], expected)
         return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
+
     if not running or "" in running:
         return _add_reading(rollout, "The image digest is unknown: the pods do not report it.")
     if expected:
@@ -165,7 +190,10 @@ def _read_current_image(access: ConnectionConfig, workload: Workload | None) -> 
         return "", set()
     image = images.get_main_image(images.unpin(workload.template), workload.ref.name)
     pods = _filter_current_pods(access, workload, list_pods_if_readable(access, workload))
-    return image, {digest for pod in pods for digest in images.list_pod_digests(pod, image) if digest}
+    pulled: set[str] = set()
+    for pod in pods:
+        pulled.update(digest for digest in images.list_pod_digests(pod, image) if digest)
+    return image, pulled
 
 
 def _filter_current_pods(
