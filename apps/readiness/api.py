@@ -114,9 +114,7 @@ def _build_response(request: Request, environment: Environment) -> ReadinessResp
 
 
 def _build_check(check: CheckResult) -> ReadinessCheck:
-    fix = (
-        ReadinessFix(instruction=check.fix.instruction, url=urljoin(settings.BASE_URL, check.fix.url))
-        if check.fix
-        else None
-    )
+    fix = None
+    if check.fix:
+        fix = ReadinessFix(instruction=check.fix.instruction, url=urljoin(settings.BASE_URL, check.fix.url))
     return ReadinessCheck(name=check.name, state=check.state, message=check.message, fix=fix)

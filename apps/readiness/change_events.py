@@ -137,35 +137,43 @@ def read_new_events() -> int:
 
 @transaction.atomic
 def _advance_cursor(organisation_id: UUID) -> bool:
-    """Return False if another worker holds the cursor. Events are numbered at commit, so none is skipped."""
+    """Request rechecks for the organisation's unread audit events, and move its cursor past them.
+
+    Return False if another worker holds the cursor. Events are numbered at commit, so none is skipped.
+    """
     AuditLogCursor.objects.bulk_create([AuditLogCursor(organisation_id=organisation_id)], ignore_conflicts=True)
     cursors = AuditLogCursor.objects.select_for_update(no_key=True, skip_locked=True)
     cursor = cursors.filter(organisation=organisation_id).first()
     if cursor is None:
         return False
+
     head = ChainHead.objects.get(organisation=organisation_id)
-    if head.seq - cursor.seq > MAX_EVENTS_PER_PASS:
-        _request(organisation_id, [], Environment.objects.all())
+    if head.seq - cursor.seq > MAX_EVENTS_PER_PASS:  # too many to read, so recheck everything
+        _request_rechecks(organisation_id, changed_ids=[], dependent=Environment.objects.all())
     else:
         new_events = Event.objects.filter(organisation=organisation_id, seq__gt=cursor.seq, seq__lte=head.seq)
         relevant_events = new_events.filter(kind__in=RELEVANT_KINDS).only("kind", "subject_kind", "subject_id")
         if events := list(relevant_events):
-            _request(organisation_id, _list_changed_environment_ids(events), _filter_dependent_environments(events))
+            changed_ids = _list_changed_environment_ids(events)
+            _request_rechecks(organisation_id, changed_ids, dependent=_filter_dependent_environments(events))
     cursor.seq = head.seq
     cursor.save(update_fields=["seq"])
     return True
 
 
-def _request(organisation_id: UUID, changed_ids: Sequence[UUID], dependent: QuerySet[Environment]) -> None:
-    """A dependent environment whose first check has not started needs no request, since that check sees the change."""
+def _request_rechecks(organisation_id: UUID, changed_ids: Sequence[UUID], dependent: QuerySet[Environment]) -> None:
+    """Request rechecks of changed and dependent environments. If there are many, only the changed ones are urgent."""
     rechecks.create_missing_rows(changed_ids)
-    is_affected = Q(environment__in=changed_ids) | (rechecks.HAS_STARTED & Q(environment__in=dependent))
+    is_changed = Q(environment__in=changed_ids)
+    # A dependent environment whose first check has not started needs no request, since that check sees the change.
+    is_dependent = rechecks.HAS_STARTED & Q(environment__in=dependent)
     rows = EnvironmentReadiness.objects.filter(organisation=organisation_id, environment__archived_at=None)
-    affected = rows.filter(is_affected)
+    affected = rows.filter(is_changed | is_dependent)
+
     is_bulk_change = affected.count() > MAX_URGENT_ENVIRONMENTS
     rechecks.mark_requested(affected, is_urgent=not is_bulk_change)
     if is_bulk_change:  # the rows are locked by now, so a second statement cannot deadlock
-        rechecks.mark_requested(rows.filter(environment__in=changed_ids))
+        rechecks.mark_requested(rows.filter(is_changed))
 
 
 def _list_changed_environment_ids(events: Sequence[Event]) -> list[UUID]:
@@ -177,26 +185,36 @@ def _list_changed_environment_ids(events: Sequence[Event]) -> list[UUID]:
 def _filter_dependent_environments(events: Sequence[Event]) -> QuerySet[Environment]:
     """Return the other environments that the events can affect. The caller restricts them to the organisation."""
     scoped_subject_kinds = {get_subject_kind(model) for model in SCOPED_MODELS}
-    if any(event.subject_kind not in scoped_subject_kinds for event in events):
+    has_organisation_wide_event = any(event.subject_kind not in scoped_subject_kinds for event in events)
+    if has_organisation_wide_event:
         return Environment.objects.all()
     connection_ids = _list_subject_ids(events, Connection)
-    if Connection.objects.filter(pk__in=connection_ids, uses=None).exists():  # it may serve the whole organisation
+    unassigned_connections = Connection.objects.filter(pk__in=connection_ids, uses=None)
+    if unassigned_connections.exists():  # such a connection may serve the whole organisation
         return Environment.objects.all()
+
+    runner_ids = _list_subject_ids(events, Runner)
     links = EnvironmentConnection.objects.filter(
-        Q(connection__in=connection_ids) | Q(connection__runner__in=_list_subject_ids(events, Runner))
+        Q(connection__in=connection_ids) | Q(connection__runner__in=runner_ids)
     )
-    return Environment.objects.filter(Q(pk__in=links.values("environment")) | Q(service__in=_list_service_ids(events)))
+    uses_changed_connection = Q(pk__in=links.values("environment"))
+    is_in_changed_service = Q(service__in=_list_service_ids(events))
+    return Environment.objects.filter(uses_changed_connection | is_in_changed_service)
 
 
 def _list_service_ids(events: Sequence[Event]) -> list[UUID]:
-    """A mark, a rollback, a drill or an incident's cause counts in every environment of its service."""
-    marks = [event for event in events if event.kind in MARK_KINDS]
+    """Return the services in which the events affect every environment.
+
+    That applies to service changes, releases marked as good or unfit, incidents, rollbacks and drills.
+    """
+    mark_events = [event for event in events if event.kind in MARK_KINDS]
+    marked_deployments = Deployment.objects.filter(pk__in=_list_subject_ids(mark_events, Deployment))
     incident_ids = _list_subject_ids(events, Incident)
     rollbacks = Rollback.objects.filter(pk__in=_list_subject_ids(events, Rollback))
     drills = Drill.objects.filter(pk__in=_list_subject_ids(events, Drill), environment__isnull=False)
     return [
         *_list_subject_ids(events, Service),
-        *Deployment.objects.filter(pk__in=_list_subject_ids(marks, Deployment)).values_list("service", flat=True),
+        *marked_deployments.values_list("service", flat=True),
         *Incident.objects.filter(pk__in=incident_ids).values_list("service", flat=True),
         *AffectedEnvironment.objects.filter(incident__in=incident_ids).values_list("environment__service", flat=True),
         *rollbacks.values_list("environment__service", flat=True),

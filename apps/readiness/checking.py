@@ -54,7 +54,8 @@ def check_now(environment: Environment, *, by: Actor) -> None:
     if environment.archived_at:
         raise ArchivedError(environment)
     _enforce_rate_limit(environment)
-    if not _manual_check_slots.acquire(blocking=False):
+    has_slot = _manual_check_slots.acquire(blocking=False)
+    if not has_slot:
         message = f"Too many checks are in progress. Retry in {BUSY_RETRY_SECONDS}s."
         raise RateLimitError(message, retry_after=BUSY_RETRY_SECONDS)
     try:
@@ -87,7 +88,8 @@ def _read_start(environment: Environment) -> CheckStart:
 def _enforce_rate_limit(environment: Environment) -> None:
     window_number, elapsed_seconds = divmod(int(database_now().timestamp()), MANUAL_CHECK_WINDOW_SECONDS)
     key = f"readiness:{environment.pk}:{window_number}"
-    if attempt_counter.increment(key, timedelta(seconds=MANUAL_CHECK_WINDOW_SECONDS)) > MAX_MANUAL_CHECKS_PER_WINDOW:
+    check_count = attempt_counter.increment(key, timedelta(seconds=MANUAL_CHECK_WINDOW_SECONDS))
+    if check_count > MAX_MANUAL_CHECKS_PER_WINDOW:
         retry_after = MANUAL_CHECK_WINDOW_SECONDS - elapsed_seconds
         raise RateLimitError(
             f"An environment can be checked {MAX_MANUAL_CHECKS_PER_WINDOW} times a minute. Retry in {retry_after}s.",
@@ -97,11 +99,15 @@ def _enforce_rate_limit(environment: Environment) -> None:
 
 @transaction.atomic
 def _store(environment: Environment, results: Sequence[CheckResult], start: CheckStart) -> None:
-    """Store the results, unless a check that started later has already stored its own."""
+    """Store the results and schedule the next check, unless a check that started later has already stored its own.
+
+    Empty `results` mean that the evaluation failed.
+    """
     row = EnvironmentReadiness.objects.select_for_update(no_key=True).get(environment=environment)
     now = database_now()
     if row.checked_at and start.started_at < row.checked_at <= now:
         return
+
     is_first = row.checked_at is None
     previous_results = parse_results(row.results)
     stored_results = merge_results(previous_results, results, start.started_at)
@@ -110,14 +116,19 @@ def _store(environment: Environment, results: Sequence[CheckResult], start: Chec
     row.checked_at = start.started_at
     row.inputs_hash = start.inputs_hash
     row.inputs_checked_at = now
-    if row.last_requested_at not in (None, start.last_requested_at):
+
+    was_requested_during_check = row.last_requested_at not in (None, start.last_requested_at)
+    if was_requested_during_check:  # that request stays pending
         row.first_requested_at = row.last_requested_at
     else:
-        row.first_requested_at = row.last_requested_at = None
+        row.first_requested_at = None
+        row.last_requested_at = None
         next_delay = _get_next_delay(stored_results, now)
         row.due_at = now + next_delay
-        row.is_urgent = row.is_urgent and bool(results) and next_delay <= MIN_RETRY_DELAY  # to confirm a new problem
+        has_new_problem = bool(results) and next_delay <= MIN_RETRY_DELAY
+        row.is_urgent = row.is_urgent and has_new_problem  # stays urgent only to confirm the problem
     row.save()
+
     if results:
         check = StoredCheck(environment, start.started_at, parse_results(row.results), previous_results, is_first)
         track_problems(check)
@@ -125,12 +136,17 @@ def _store(environment: Environment, results: Sequence[CheckResult], start: Chec
 
 
 def _get_next_delay(results: Sequence[StoredResult], now: datetime) -> timedelta:
-    """A new problem may be transient, so it is checked again soon, and less often the longer it lasts."""
-    if not results:
+    """Return the delay until the next check.
+
+    A new problem may be transient, so it is checked again soon, and less often the longer it lasts.
+    """
+    if not results:  # the evaluation failed
         return MIN_RETRY_DELAY
     jitter = random.uniform(MIN_JITTER, 1.0)  # noqa: S311 # nosec B311 # spreads load, protects nothing
     routine_delay = ROUTINE_INTERVAL * jitter
     problem_ages = [now - entry.since for entry in results if entry.result.state != ReadinessState.READY]
     if not problem_ages:
         return routine_delay
-    return min(max(RETRY_BACKOFF_FACTOR * min(problem_ages), MIN_RETRY_DELAY), routine_delay)
+    newest_problem_age = min(problem_ages)
+    retry_delay = max(RETRY_BACKOFF_FACTOR * newest_problem_age, MIN_RETRY_DELAY)
+    return min(retry_delay, routine_delay)

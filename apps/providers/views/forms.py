@@ -25,9 +25,6 @@ from rollback_portal.sdk.results import CheckResult
 T = TypeVar("T")
 
 
-CREDENTIAL_FIELD_PREFIXES = ("credentials", "remove")
-
-
 def call_with_form_errors(form: forms.BaseForm, action: Callable[[], T]) -> T | None:
     """Run `action` and return its result, or add its ApplicationError to the form and return None.
 
@@ -64,31 +61,26 @@ class ReplaceCredentialsForm(CredentialsForm):
         super().__init__(registry.get_provider(connection.provider), *args, **kwargs)
         self.connection = connection
         self.stored_names = frozenset(credentials.read_credentials_or_empty(connection))
+        field_order = []
         for field_spec in self.provider.credentials:
+            field_order += [f"credentials_{field_spec.name}", f"remove_{field_spec.name}"]
             if field_spec.name not in self.stored_names:
                 continue
+            # A stored credential may be left empty to keep it, and an optional one may also be removed.
             self.fields[f"credentials_{field_spec.name}"].required = False
             if not field_spec.required:
                 self.fields[f"remove_{field_spec.name}"] = forms.BooleanField(
                     label=f"Remove stored value: {field_spec.label}", required=False
                 )
-        self.order_fields(
-            [
-                f"{prefix}_{credential.name}"
-                for credential in self.provider.credentials
-                for prefix in CREDENTIAL_FIELD_PREFIXES
-            ]
-        )
+        self.order_fields(field_order)
 
     def clean(self) -> None:
         """Reject a submission that would change nothing."""
+        if self.errors or not self.stored_names:
+            return
         has_removals = any(self.cleaned_data.get(f"remove_{name}") for name in self.stored_names)
-        if (
-            self.stored_names
-            and not self.errors
-            and not has_removals
-            and not self.get_entered_values("credentials", self.provider.credentials)
-        ):
+        new_credentials = self.get_entered_values("credentials", self.provider.credentials)
+        if not has_removals and not new_credentials:
             raise forms.ValidationError("Enter at least one credential. Nothing was changed.")
 
     def replace(self, by: Person) -> Connection | None:
@@ -112,13 +104,14 @@ class ConnectionForm(CredentialsForm):
     def __init__(self, provider: Provider, *args: Any, runners: Sequence[Runner] = (), **kwargs: Any) -> None:
         super().__init__(provider, *args, **kwargs)
         self.runners = runners
+        # A pasted configuration file may supply these settings, so `connect` reports any that are missing.
+        file_settings = provider.config_file_settings if isinstance(provider, SupportsConfigFile) else ()
         for field_spec in provider.settings:
-            self.fields[f"settings_{field_spec.name}"] = build_connection_field(field_spec)
-        if isinstance(provider, SupportsConfigFile):  # the file may supply settings; `connect` reports missing ones
-            for field_spec in provider.settings:
-                self.fields[f"settings_{field_spec.name}"].required &= (
-                    field_spec.name not in provider.config_file_settings
-                )
+            field = build_connection_field(field_spec)
+            if field_spec.name in file_settings:
+                field.required = False
+            self.fields[f"settings_{field_spec.name}"] = field
+
         if provider.address_schemes:
             self.fields["base_url"] = forms.CharField(
                 label="Base URL",
@@ -126,13 +119,15 @@ class ConnectionForm(CredentialsForm):
                 max_length=500,
                 help_text=_get_url_help_text(provider),
             )
-        if provider.requires_runner or (provider.runner_kind and runners):
+        can_use_runner = bool(provider.runner_kind and runners)
+        if provider.requires_runner or can_use_runner:
             self.fields["runner"] = build_runner_field(
                 runners, required=provider.requires_runner, help_text=describe_runner_use(provider, runners)
             )
+
         leading_fields = ["name", "runner"] if provider.requires_runner else ["name"]
         setting_fields = [f"settings_{field_spec.name}" for field_spec in provider.settings]
-        self.order_fields([*leading_fields, *setting_fields, *self.fields])
+        self.order_fields([*leading_fields, *setting_fields])
 
     def connect(self, organisation: Organisation, by: Person) -> Connection | None:
         """Create the connection. On failure, add the errors to the form and return None."""
@@ -219,7 +214,8 @@ class SecretTextarea(forms.Textarea):
 def render_field_help(field_spec: Field) -> str:
     """Return a field's hint as HTML: its help text, where to get the value and the scope that it needs."""
     lines = (("", field_spec.help), ("Where to get it: ", field_spec.source), ("Scope: ", field_spec.scope))
-    return format_html_join(" ", '<span class="block"><b>{}</b>{}</span>', (line for line in lines if line[1]))
+    filled_lines = [(label, text) for label, text in lines if text]
+    return format_html_join(" ", '<span class="block"><b>{}</b>{}</span>', filled_lines)
 
 
 def build_connection_field(field_spec: Field, *, secret: bool = False) -> forms.Field:
@@ -227,20 +223,21 @@ def build_connection_field(field_spec: Field, *, secret: bool = False) -> forms.
     attributes = {"placeholder": field_spec.placeholder, "autocomplete": "off", "spellcheck": "false"}
     field_kwargs: dict[str, Any] = {
         "label": field_spec.label,
-        "required": field_spec.required and not field_spec.local_only,  # the lifecycle decides, by the runner
+        # A local-only field is not needed with a runner, so it is validated when the connection is saved.
+        "required": field_spec.required and not field_spec.local_only,
         "help_text": render_field_help(field_spec),
     }
     if field_spec.kind == "choice":
         blank_choice = ("", "Select an option" if field_spec.required else "Not set")
-        return forms.ChoiceField(
-            **field_kwargs, choices=[blank_choice, *((choice, choice) for choice in field_spec.choices)]
-        )
+        choices = [(choice, choice) for choice in field_spec.choices]
+        return forms.ChoiceField(**field_kwargs, choices=[blank_choice, *choices])
     field_class = JsonObjectField if field_spec.kind == "json" else forms.CharField
     return field_class(**field_kwargs, widget=_build_widget(field_spec.kind, attributes, secret=secret))
 
 
 def _build_widget(kind: str, attributes: dict[str, str], *, secret: bool) -> forms.Widget:
-    if kind in ("lines", "json") and not (secret and kind == "json"):
+    is_visible_json = kind == "json" and not secret  # secret JSON gets a password input
+    if kind == "lines" or is_visible_json:
         textarea_class = SecretTextarea if secret else forms.Textarea
         return textarea_class({**attributes, "rows": "4"})
     if secret:  # "new-password" stops browsers autofilling the user's password
@@ -248,7 +245,8 @@ def _build_widget(kind: str, attributes: dict[str, str], *, secret: bool) -> for
     if kind == "number":
         return forms.NumberInput({**attributes, "step": "any"})
     input_classes = {"email": forms.EmailInput, "url": forms.URLInput}
-    return input_classes.get(kind, forms.TextInput)(attributes)
+    input_class = input_classes.get(kind, forms.TextInput)
+    return input_class(attributes)
 
 
 class CheckForm(forms.Form):
@@ -256,7 +254,8 @@ class CheckForm(forms.Form):
 
     def __init__(self, check: Check, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self.prefix, self.check = check.name, check
+        self.prefix = check.name
+        self.check = check
         self.result: CheckResult | None = None
         for parameter in check.list_parameters():
             self.fields[parameter.name] = build_parameter_field(parameter)
@@ -264,10 +263,13 @@ class CheckForm(forms.Form):
 
 def build_check_forms(provider: Provider, submitted_form: CheckForm | None = None) -> list[CheckForm]:
     """Return a form for each of the provider's checks, using `submitted_form` for its check."""
-    return [
-        submitted_form if submitted_form is not None and submitted_form.check.name == check.name else CheckForm(check)
-        for check in provider.checks
-    ]
+    check_forms = []
+    for check in provider.checks:
+        if submitted_form is not None and submitted_form.check.name == check.name:
+            check_forms.append(submitted_form)
+        else:
+            check_forms.append(CheckForm(check))
+    return check_forms
 
 
 def bind_check_form(provider: Provider, post_data: QueryDict) -> CheckForm:
@@ -331,14 +333,14 @@ def build_parameter_field(parameter: Parameter, initial: object = None) -> forms
     if parameter.kind == "number":
         return NumberField(**field_kwargs, widget=forms.NumberInput(attrs={"step": "any"}))
     if parameter.kind == "yes_no":
-        field_kwargs["initial"] = "" if initial is None else str(bool(initial)).lower()
+        initial_choice = "true" if initial else "false"
+        field_kwargs["initial"] = "" if initial is None else initial_choice
         return forms.TypedChoiceField(
             **field_kwargs, choices=YES_NO_CHOICES, coerce=lambda text: text == "true", empty_value=None
         )
     if parameter.kind == "choice":
-        return forms.ChoiceField(
-            **field_kwargs, choices=[("", "Select an option"), *((choice, choice) for choice in parameter.choices)]
-        )
+        choices = [(choice, choice) for choice in parameter.choices]
+        return forms.ChoiceField(**field_kwargs, choices=[("", "Select an option"), *choices])
     if parameter.kind == "list":
         return LinesField(**field_kwargs, widget=forms.Textarea(attrs={"rows": 3}))
     if parameter.kind == "json":

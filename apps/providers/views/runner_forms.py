@@ -39,11 +39,13 @@ def list_selectable_runners(organisation_id: UUID, current_id: UUID | None = Non
 
 def build_runner_field(runners: Sequence[Runner], *, required: bool, help_text: str) -> forms.ChoiceField:
     """Return a field that cleans to a runner's ID, or "". If one is required, the only runner is preselected."""
+    blank_choice = ("", "Select a runner" if required else "No runner")
+    runner_choices = [_build_choice(runner) for runner in runners]
     return forms.ChoiceField(
         label="Runner",
         required=required,
         help_text=help_text,
-        choices=[("", "Select a runner" if required else "No runner"), *map(_build_choice, runners)],
+        choices=[blank_choice, *runner_choices],
         initial=runners[0].pk if required and len(runners) == 1 else None,
         error_messages={
             "required": "Select a runner.",
@@ -56,11 +58,18 @@ def describe_runner_use(provider: Provider, runners: Sequence[Runner]) -> str:
     """Return the hint of a connection's runner field, with the targets that the runners report for the provider."""
     if provider.runner_kind == JobKind.HTTP:
         return "Only needed if the portal cannot reach the URL, such as in a private network."
-    targets = [f"{name} on {runner}" for runner in runners for name in runner.inventory.get(provider.runner_kind, {})]
-    listing = f" Reported targets: {', '.join(targets[:MAX_LISTED_TARGETS])}." if targets else ""
-    return f"The agent that runs this connection's jobs on your server.{listing}"
+    targets = []
+    for runner in runners:
+        target_names = runner.inventory.get(provider.runner_kind, {})
+        targets += [f"{name} on {runner}" for name in target_names]
+    hint = "The agent that runs this connection's jobs on your server."
+    if targets:
+        listed_targets = ", ".join(targets[:MAX_LISTED_TARGETS])
+        hint += f" Reported targets: {listed_targets}."
+    return hint
 
 
 def _build_choice(runner: Runner) -> tuple[str, str]:
     state = runner.state
-    return str(runner.pk), runner.name if state == RunnerState.ONLINE else f"{runner} ({state.label.lower()})"
+    label = runner.name if state == RunnerState.ONLINE else f"{runner} ({state.label.lower()})"
+    return str(runner.pk), label

@@ -91,7 +91,9 @@ def start_job(request: HttpRequest, job_id: UUID) -> HttpResponseBase:
 def receive_output(request: HttpRequest, job_id: UUID) -> HttpResponseBase:
     """Append to a running job's output, and tell the runner whether to stop it."""
     job = exchange.get_job(_authenticate(request), job_id)
-    return JsonResponse(exchange.append_output(job, _parse(request, messages.Output)))
+    chunk = _parse(request, messages.Output)
+    acknowledgement = exchange.append_output(job, chunk)
+    return JsonResponse(acknowledgement)
 
 
 @runner_endpoint

@@ -55,7 +55,7 @@ def create_runner(request: Request) -> HttpResponse:
             form, lambda: lifecycle.create_runner(request.organisation, by=request.person, **form.cleaned_data)
         )
         if created:
-            return _render_enrolment(request, *created)
+            return _render_enrolment(request, created.runner, created.token)
     return render(request, "providers/runners/form.html", {"form": form}, status=422 if form.is_bound else 200)
 
 
@@ -78,7 +78,7 @@ def show_runner(request: Request, runner_id: UUID) -> HttpResponse:
 
 @require_GET
 def enrolment_fragment(request: Request, runner_id: UUID) -> HttpResponse:
-    """Whether the machine with the latest enrolment token has connected."""
+    """Render the fragment that shows whether the machine with the latest enrolment token has connected."""
     permissions.may_connect(request.person).raise_if_denied()
     runner = get_object_or_404(_get_runners(request), pk=runner_id)
     return render(request, "providers/runners/_enrolment_status.html", _build_status_context(request, runner))
@@ -109,7 +109,8 @@ def create_enrolment_token(request: Request, runner_id: UUID) -> HttpResponse:
     permissions.may_connect(request.person).raise_if_denied()
     runner = get_object_or_404(_get_runners(request), pk=runner_id)
     require_recent_sign_in(request, next_url=reverse("providers:runner", args=[runner.pk]))
-    return _render_enrolment(request, *lifecycle.renew_enrolment_token(runner, by=request.person))
+    enrolment = lifecycle.renew_enrolment_token(runner, by=request.person)
+    return _render_enrolment(request, enrolment.runner, enrolment.token)
 
 
 @require_http_methods(["GET", "POST"])
@@ -132,8 +133,9 @@ def _get_runners(request: Request) -> QuerySet[Runner]:
 
 
 def _render_enrolment(request: Request, runner: Runner, token: str) -> HttpResponse:
+    """Render the installation steps, with an example for the selected provider or the runner's existing targets."""
     slug = _get_provider_slug(request)
-    kind = registry.get_provider(slug).runner_kind if slug else next(iter(_list_reported_kinds(runner)), None)
+    kind = registry.get_provider(slug).runner_kind if slug else _get_first_reported_kind(runner)
     context = {
         **_build_status_context(request, runner),
         "token": token,
@@ -143,13 +145,13 @@ def _render_enrolment(request: Request, runner: Runner, token: str) -> HttpRespo
     return render(request, "providers/runners/enrolment.html", context)
 
 
-def _list_reported_kinds(runner: Runner) -> list[JobKind]:
-    return [kind for kind in summaries.KIND_LABELS if runner.inventory.get(kind)]
+def _get_first_reported_kind(runner: Runner) -> JobKind | None:
+    return next((kind for kind in summaries.KIND_LABELS if runner.inventory.get(kind)), None)
 
 
 def _build_status_context(request: Request, runner: Runner) -> dict[str, object]:
     sees_all = permissions.sees_all_services(request.person)
-    expires_at = runner.enrolment_expires_at
+    expires_at = runner.enrolment_expires_at  # None once the latest enrolment token has been used
     return {
         "runner": runner,
         "sees_all_services": sees_all,
@@ -167,8 +169,9 @@ def _get_provider_slug(request: Request) -> str:
 
 
 def _build_continue_url(request: Request, runner: Runner) -> str:
-    """Return the form that the user came from, with the runner selected, or ""."""
-    origin, slug = request.GET.get("from"), _get_provider_slug(request)
+    """Return the URL of the form that the user came from, with the runner selected, or ""."""
+    origin = request.GET.get("from")
+    slug = _get_provider_slug(request)
     if origin == SETUP_ORIGIN:
         return reverse("getting_started:start", query={"provider": slug, "runner": str(runner.pk)})
     if origin == CONNECTION_ORIGIN and slug:

@@ -48,7 +48,7 @@ class ProviderTile:
 
     @property
     def is_general_purpose(self) -> bool:
-        return not 0 < len(self.provider.roles) <= MAX_SPECIALISED_ROLES
+        return not self.provider.roles or len(self.provider.roles) > MAX_SPECIALISED_ROLES
 
     @property
     def purpose(self) -> str:
@@ -65,7 +65,8 @@ class ProviderTile:
     @property
     def monogram(self) -> str:
         """The first two capitals of the name, or else its first letter."""
-        capitals = "".join(filter(str.isupper, self.provider.name.partition("(")[0]))
+        base_name, _, _qualifier = self.provider.name.partition("(")
+        capitals = "".join(letter for letter in base_name if letter.isupper())
         return capitals[:2] or self.provider.name[:1].upper()
 
 
@@ -76,8 +77,12 @@ def get_query(request: HttpRequest) -> str:
 def search_tiles(query: str) -> list[ProviderTile]:
     """Return the tiles that match every term in `query`, ordered by purpose and name."""
     terms = query.casefold().split()
-    tiles = (ProviderTile(provider) for provider in registry.list_providers())
-    return sorted((tile for tile in tiles if all(term in _get_search_text(tile) for term in terms)), key=_get_sort_key)
+    matches = []
+    for provider in registry.list_providers():
+        tile = ProviderTile(provider)
+        if all(term in _get_search_text(tile) for term in terms):
+            matches.append(tile)
+    return sorted(matches, key=_get_sort_key)
 
 
 def _get_search_text(tile: ProviderTile) -> str:
@@ -87,6 +92,7 @@ def _get_search_text(tile: ProviderTile) -> str:
 
 
 def _get_sort_key(tile: ProviderTile) -> tuple[int, str]:
+    """Order by the provider's first role, with general-purpose providers last, and then by name."""
     role = "" if tile.is_general_purpose else tile.provider.roles[0]
     position = list(ROLE_LABELS).index(role) if role in ROLE_LABELS else len(ROLE_LABELS)
     return position, tile.provider.name.casefold()

@@ -43,10 +43,10 @@ class Requirement:
 
     def find_blocked(self, requester_ids: Collection[UUID], voter_ids: Collection[UUID] | None = None) -> set[UUID]:
         """Return the requesters who could not get these approvals, optionally counting only `voter_ids`."""
-        eligible_ids = [
-            [person_id for person_id in slot_ids if voter_ids is None or person_id in voter_ids]
-            for slot_ids in self.eligible_ids
-        ]
+        eligible_ids = []
+        for slot_ids in self.eligible_ids:  # one list of people per required vote
+            counted_ids = [person_id for person_id in slot_ids if voter_ids is None or person_id in voter_ids]
+            eligible_ids.append(counted_ids)
         return satisfiability.find_blocked_requesters(self.approval_request, eligible_ids, requester_ids)
 
     def explain_gap(self) -> str:
@@ -57,9 +57,9 @@ class Requirement:
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
-    """Yield the most serious problem, or one ready result.
+    """Check that the default rollback could be proposed and approved. Yield its worst problem, or a ready result.
 
-    A proposal is refused if its requester cannot get the approvals. It is enough that one person could propose it.
+    A proposal is refused if its requester cannot get the approvals, so at least one proposer must be able to.
     """
     if context.definition is None:
         return
@@ -71,6 +71,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
             CheckName.APPROVERS, ReadinessState.NOT_READY, message, _get_cause(context, "no_proposer"), fix
         )
         return
+
     start_policy = _get_start_policy(context)
     step_requirements = [
         _load_requirement(context, terms, position) for position, terms in _get_step_terms(context).items()
@@ -97,14 +98,17 @@ def _get_start_policy(context: CheckContext) -> PolicyDecision:
 
 
 def _predict_start_policy(context: CheckContext, incident: Incident) -> PolicyDecision:
+    """Predict which approvals starting the default playbook would need in this incident."""
     assert context.definition is not None
     assert context.revision is not None
     inputs = context.plan.inputs if context.plan else {}
-    reverted = get_reverted_changes(context.environment.rollback_source(context.target), context.target)
+    source = context.environment.rollback_source(context.target)
+    reverted = get_reverted_changes(source, context.target)
     return approval_rules.predict_start_policy(incident, context.definition, context.revision.number, inputs, reverted)
 
 
 def _get_step_terms(context: CheckContext) -> dict[int, ApprovalTerms]:
+    """Return the approval terms by step position: from the draft plan if there is one, otherwise predicted."""
     if context.plan is None:
         return {}
     if draft := context.plan.draft:
@@ -114,7 +118,9 @@ def _get_step_terms(context: CheckContext) -> dict[int, ApprovalTerms]:
 
 
 def _load_requirement(context: CheckContext, terms: ApprovalTerms, position: int | None = None) -> Requirement:
-    request = approval_rules.build_unsaved_request(context.environment, context.requester, terms["right"])
+    """Look up who could give the approvals for the step at `position` or, without one, for the start."""
+    permission = terms["right"]
+    request = approval_rules.build_unsaved_request(context.environment, context.requester, permission)
     request.incident = context.incident
     slot_roles = expand_slots(terms)
     eligible_ids = satisfiability.list_eligible_ids(request, slot_roles) if slot_roles else []
@@ -125,9 +131,11 @@ def _find_unmet(
     requirements: Sequence[Requirement], proposer_ids: set[UUID], voter_ids: Collection[UUID] | None = None
 ) -> Requirement | None:
     """Return the first requirement that, together with the earlier ones, leaves no one who could propose."""
+    remaining_ids = proposer_ids
     for requirement in requirements:
-        proposer_ids = proposer_ids - requirement.find_blocked(proposer_ids, voter_ids)
-        if not proposer_ids:
+        blocked_ids = requirement.find_blocked(remaining_ids, voter_ids)
+        remaining_ids = remaining_ids - blocked_ids
+        if not remaining_ids:
             return requirement
     return None
 
@@ -135,14 +143,19 @@ def _find_unmet(
 def _check_eligibility(
     context: CheckContext, requirements: Sequence[Requirement], proposer_ids: set[UUID]
 ) -> CheckResult | None:
+    """Return a problem if no proposer could get all the required approvals, otherwise None."""
     unmet = _find_unmet(requirements, proposer_ids)
     if unmet is None:
         return None
     organisation = context.environment.organisation
-    if organisation.break_glass_allowed and unmet.position is None:
-        state, summary = ReadinessState.AT_RISK, "A rollback could start only with break-glass."
+    is_start_approval = unmet.position is None
+    if organisation.break_glass_allowed and is_start_approval:
+        state = ReadinessState.AT_RISK
+        summary = "A rollback could start only with break-glass."
     else:
-        state, summary = ReadinessState.NOT_READY, "No one could approve a rollback."
+        state = ReadinessState.NOT_READY
+        summary = "No one could approve a rollback."
+
     if get_participants(organisation.pk).count() == 1:
         fix = Fix("Add a second approver or, if you work alone, enable self-approval.", reverse("rules:rules"))
     else:
@@ -155,13 +168,19 @@ def _check_eligibility(
 def _check_sign_in(
     context: CheckContext, requirements: Sequence[Requirement], proposer_ids: set[UUID]
 ) -> CheckResult | None:
-    """The planner counts a user who was invited but never joined."""
-    eligible_ids = {pk for requirement in requirements for slot_ids in requirement.eligible_ids for pk in slot_ids}
+    """Return a problem if the rollback depends on invited users who never joined, whom the planner still counts."""
     voter_ids = _get_ids_with_access(context, rest_api.APPROVE)
     joined_proposer_ids = proposer_ids & _get_ids_with_access(context, rest_api.WRITE)
     if _find_unmet(requirements, joined_proposer_ids, voter_ids) is None:
         return None
-    absent_ids = (eligible_ids - voter_ids) | (proposer_ids - joined_proposer_ids)
+
+    eligible_ids: set[UUID] = set()
+    for requirement in requirements:
+        for slot_ids in requirement.eligible_ids:
+            eligible_ids.update(slot_ids)
+    absent_approver_ids = eligible_ids - voter_ids
+    absent_proposer_ids = proposer_ids - joined_proposer_ids
+    absent_ids = absent_approver_ids | absent_proposer_ids
     message = f"Too few users can sign in to propose and approve it. Not joined yet: {_format_names(absent_ids)}."
     fix = Fix("Send their invitations again, or give the role to someone else.", reverse("accounts:people"))
     return CheckResult(
@@ -185,7 +204,7 @@ def _get_ids_with_access(context: CheckContext, scope: str) -> set[UUID]:
 def _check_other_severities(
     context: CheckContext, start_policy: PolicyDecision, proposer_ids: set[UUID]
 ) -> CheckResult | None:
-    """Rules can require other approvers at each severity."""
+    """Return a problem if no one could approve at another severity, for which rules can require other approvers."""
     checked_approvers = [start_policy.required_approvers]
     for severity in SEVERITIES:
         if severity == context.incident.severity:
@@ -195,7 +214,9 @@ def _check_other_severities(
         if policy.required_approvers in checked_approvers:
             continue
         checked_approvers.append(policy.required_approvers)
-        if unmet := _find_unmet([_load_requirement(context, policy.as_plan())], proposer_ids):
+
+        requirement = _load_requirement(context, policy.as_plan())
+        if unmet := _find_unmet([requirement], proposer_ids):
             message = f"No one could approve a rollback in a {severity} incident. {unmet.explain_gap()}"
             fix = _build_roles_fix(context, severity)
             return CheckResult(
@@ -205,10 +226,12 @@ def _check_other_severities(
 
 
 def _check_notifications(context: CheckContext, requirements: Sequence[Requirement]) -> CheckResult | None:
+    """Return a problem if required approvers could not be notified, otherwise None."""
     for requirement in requirements:
-        if requirement.slot_roles and (
-            warning := find_unreachable_approvers(requirement.approval_request, requirement.slot_roles)
-        ):
+        if not requirement.slot_roles:
+            continue
+        warning = find_unreachable_approvers(requirement.approval_request, requirement.slot_roles)
+        if warning:
             fix = Fix(
                 "Add a chat or mail connection to the environment, or have the approvers enable notifications.",
                 context.settings_url,
@@ -228,7 +251,11 @@ def _build_ready_result(
         message = (
             f"Enough approvers are available. {describe_requirement(start_policy.required_approvers, role_names)}."
         )
-    if blocked_ids := {pk for requirement in requirements for pk in requirement.find_blocked(proposer_ids)}:
+
+    blocked_ids: set[UUID] = set()  # people who cannot propose because their own approval is needed
+    for requirement in requirements:
+        blocked_ids.update(requirement.find_blocked(proposer_ids))
+    if blocked_ids:
         message += f" {_format_names(blocked_ids)} must approve it, so someone else has to propose it."
     return CheckResult(CheckName.APPROVERS, ReadinessState.READY, message)
 
@@ -241,7 +268,7 @@ def _build_roles_fix(context: CheckContext, severity: str) -> Fix:
 
 
 def _get_cause(context: CheckContext, code: str) -> str:
-    """Roles belong to the organisation, so one gap usually affects many environments."""
+    """Return an organisation-wide cause, because one gap in its roles usually affects many environments."""
     return f"{code}:{context.environment.organisation_id}"
 
 

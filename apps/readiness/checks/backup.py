@@ -18,7 +18,8 @@ MAX_BACKUP_AGE = timedelta(hours=36)  # a daily backup was missed
 def run(context: CheckContext) -> Iterator[CheckResult]:
     """Yield a result for each database that the plan restores from a backup."""
     listings = context.plan.backups if context.plan else ()
-    for listing in {listing.connection: listing for listing in listings}.values():
+    listing_by_connection = {listing.connection: listing for listing in listings}  # one result per database
+    for listing in listing_by_connection.values():
         yield _check_listing(context, listing)
 
 

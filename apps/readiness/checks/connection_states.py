@@ -55,9 +55,11 @@ class ConnectionState:
         return _select_error([error for error in self._list_errors() if not self._concerns_runner(error)])
 
     def _list_errors(self) -> list[Finding]:
-        """A connection that is only read needs no permission to write."""
+        """Return the errors, ignoring a missing write permission if the playbook only reads the connection."""
         errors = [finding for finding in self.findings if finding.level == "error"]
-        return [error for error in errors if self.is_changed or error.may_write is not False]
+        if self.is_changed:
+            return errors
+        return [error for error in errors if error.may_write is not False]
 
     def _concerns_runner(self, error: Finding) -> bool:
         if error.code in (UNDECRYPTABLE_CODE, WITHHELD_CODE):
@@ -67,21 +69,26 @@ class ConnectionState:
 
 def list_connection_states(context: CheckContext, *, only_with_runner: bool = False) -> list[ConnectionState]:
     """Return the state of each connection that the playbook uses, checking those without a recent result."""
-    changed_roles, read_roles = _list_changed_roles(context), _list_read_roles(context)
+    changed_roles = _list_changed_roles(context)
+    read_roles = _list_read_roles(context)
     links = EnvironmentConnection.objects.filter(environment=context.environment, role__in=changed_roles | read_roles)
     if only_with_runner:
         links = links.filter(connection__runner__isnull=False)
     ordered_links = list(links.select_related("connection__runner").order_by("connection__name"))
     changed_ids = {link.connection_id for link in ordered_links if link.role in changed_roles}
     hosting_ids = {link.connection_id for link in ordered_links if link.role == "hosting"}
+    unique_connections = dict.fromkeys(link.connection for link in ordered_links)  # one can have several roles
     return [
         _build_state(context, connection, is_changed=connection.pk in changed_ids, is_host=connection.pk in hosting_ids)
-        for connection in dict.fromkeys(link.connection for link in ordered_links)
+        for connection in unique_connections
     ]
 
 
 def _list_changed_roles(context: CheckContext) -> set[str]:
-    """Conditional steps count too, because the next release may need them."""
+    """Return the connection roles that the playbook makes changes through, or only hosting without a playbook.
+
+    Conditional steps count too, because the next release may need them.
+    """
     if context.definition is None:
         return {"hosting"}
     planned_steps = context.plan.steps if context.plan else ()
@@ -90,7 +97,7 @@ def _list_changed_roles(context: CheckContext) -> set[str]:
 
 
 def _list_read_roles(context: CheckContext) -> set[str]:
-    """Every rollback reads the live release from the hosting connection."""
+    """Return the connection roles that the playbook's checks read, plus hosting, which has the live release."""
     if context.definition is None:
         return set()
     follow_up_checks = [check for stage in context.definition.verification for check in stage.checks]
@@ -99,6 +106,7 @@ def _list_read_roles(context: CheckContext) -> set[str]:
 
 
 def _build_state(context: CheckContext, connection: Connection, *, is_changed: bool, is_host: bool) -> ConnectionState:
+    """Return the connection's state, running its check if that is possible and no recent result exists."""
     provider = registry.get_provider(connection.provider)
     try:
         config = credentials.load_config(connection)
@@ -108,14 +116,17 @@ def _build_state(context: CheckContext, connection: Connection, *, is_changed: b
         return ConnectionState(connection, provider, is_changed, [Finding("error", str(error), UNDECRYPTABLE_CODE)])
     if not _is_runner_usable(context, connection) or not provider.may_check_unattended(config):
         return ConnectionState(connection, provider, is_changed)
-    connection = checking.ensure_checked(connection, since=_get_oldest_usable_time(context, connection, is_host))
+
+    oldest_usable_time = _get_oldest_usable_time(context, connection, is_host)
+    connection = checking.ensure_checked(connection, since=oldest_usable_time)
     findings = parse_findings(connection.findings)
+    host_report = context.host_report if is_host else None
     if connection.checked_at is None:
         message = "The connection was changed during its check."
         findings = [Finding("error", message, "changed", category=ErrorCategory.NO_RESPONSE)]
-    elif is_host and context.host_report and context.host_report.problem:
-        category = context.host_report.error_category or ErrorCategory.NO_RESPONSE
-        findings.append(Finding("error", context.host_report.problem, "polling", category=category))
+    elif host_report and host_report.problem:
+        category = host_report.error_category or ErrorCategory.NO_RESPONSE
+        findings.append(Finding("error", host_report.problem, "polling", category=category))
     return ConnectionState(connection, provider, is_changed, findings)
 
 
@@ -127,22 +138,33 @@ def _is_runner_usable(context: CheckContext, connection: Connection) -> bool:
 
 
 def _get_oldest_usable_time(context: CheckContext, connection: Connection, is_host: bool) -> datetime:
-    """Return the time before which a stored check is too old. One that newer evidence contradicts always is."""
+    """Return the time before which a stored check is too old.
+
+    Returning `context.now` forces a new check, for example when newer evidence contradicts the stored one.
+    """
     findings = parse_findings(connection.findings)
     if context.is_requested or _is_runner_upgraded(connection, findings):
         return context.now
+
     host_report = context.host_report if is_host else None
     if connection.check_ok:
-        has_failed = bool(host_report and host_report.problem) or str(connection.pk) in _list_failed_ids(context)
-        return context.now if has_failed else context.now - MAX_PASSED_AGE
+        has_poll_failed = bool(host_report and host_report.problem)
+        if has_poll_failed or str(connection.pk) in _list_failed_ids(context):
+            return context.now
+        return context.now - MAX_PASSED_AGE
+
+    # The stored check failed, but a successful poll of the host disproves some kinds of error.
     is_disprovable = any(
         finding.level == "error" and finding.category in DISPROVABLE_CATEGORIES for finding in findings
     )
-    has_recovered = is_disprovable and host_report is not None and not host_report.problem
-    return context.now if has_recovered else context.now - MAX_FAILED_AGE
+    has_poll_succeeded = host_report is not None and not host_report.problem
+    if is_disprovable and has_poll_succeeded:
+        return context.now
+    return context.now - MAX_FAILED_AGE
 
 
 def _is_runner_upgraded(connection: Connection, findings: Sequence[Finding]) -> bool:
+    """Return whether the findings report an outdated runner that is now up to date."""
     if connection.runner is None or access_check.is_outdated(connection.runner.inventory):
         return False
     return any(finding.code == access_check.OUTDATED_CODE for finding in findings)
@@ -160,4 +182,7 @@ def _list_failed_ids(context: CheckContext) -> set[str]:
 
 def _select_error(errors: Sequence[Finding]) -> Finding | None:
     """Return the first error that is conclusive, else the first one."""
-    return min(errors, key=lambda error: error.category in INCONCLUSIVE_CATEGORIES, default=None)
+    for error in errors:
+        if error.category not in INCONCLUSIVE_CATEGORIES:
+            return error
+    return errors[0] if errors else None
