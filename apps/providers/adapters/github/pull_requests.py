@@ -66,7 +66,8 @@ def _open_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
     """Open the reverting pull request without merging it."""
     number = _get_pull_number(call, "pull_request")
     original = read_prerequisite(partial(_get_pull, access, number))
-    title = shorten_title(escape_code_host_text(f"Revert “{sanitise_text(dig(original, 'title'))}”"), MAX_TITLE_LENGTH)
+    original_title = sanitise_text(dig(original, "title"))
+    title = shorten_title(escape_code_host_text(f"Revert “{original_title}”"), MAX_TITLE_LENGTH)
     body = f"{_format_revert_reference(access, number)}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}"
     variables = {"id": dig(original, "node_id"), "title": title, "body": body}
     graphql_config = get_graphql_config(access)
@@ -119,9 +120,12 @@ def _open_pull_request(access: ConnectionConfig, call: ActionCall, attempt: Atte
     body = {"title": title, "head": branch, "base": base, "body": f"{text}\n\n{attempt.marker}"}
     response = API.mutate(access, attempt, "POST", f"{get_repository_path(access)}/pulls", body=body)
     already_exists = response.status == 422 and "already exists" in extract_error_text(access, response).lower()
-    if already_exists and (pull := read_prerequisite(partial(_find_by_branch, access, branch))):
-        message = f"Pull request #{dig(pull, 'number')} for {branch} is already open."
-        return outcomes.already_applied(message, {"pull_request": dig(pull, "number")})
+    existing_pull = read_prerequisite(partial(_find_by_branch, access, branch)) if already_exists else None
+    if existing_pull:
+        number = dig(existing_pull, "number")
+        return outcomes.already_applied(
+            f"Pull request #{number} for {branch} is already open.", {"pull_request": number}
+        )
     new_pull = response.json() if response.ok else None
     return outcomes.classify_pull_response(access, response, new_pull, f"open a pull request for {branch}")
 
@@ -131,14 +135,17 @@ def _observe_merged(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     if pull is None:
         message = f"No pull request found for {_describe_target(call)} yet. The step will check again when it runs."
         return Observation(ObservedState.UNREADABLE, message)
-    number, title = dig(pull, "number"), sanitise_text(dig(pull, "title"))
+    number = dig(pull, "number")
+    title = sanitise_text(dig(pull, "title"))
     if dig(pull, "merged") or dig(pull, "merged_at"):
         return Observation(ObservedState.DESIRED, f"Pull request #{number} ({title}) is merged.", {"merged": "yes"})
     if dig(pull, "state") == "closed":
         message = f"Pull request #{number} ({title}) was closed without merging."
         return Observation(ObservedState.OTHER, message, {"merged": "closed"})
+
     identity = {"merged": "no", "head": refs.require_text(pull, "head", "sha", expected="a pull request")}
-    message, readings = f"Pull request #{number} ({title}) is open.", {}
+    message = f"Pull request #{number} ({title}) is open."
+    readings = {}
     queue_status = merge_queue.get_queue_status(access, number)
     if queue_status.state:
         message = f"Pull request #{number} ({title}) is in the merge queue: {queue_status.state}."
@@ -168,25 +175,35 @@ def _merge_pull_request(access: ConnectionConfig, call: ActionCall, attempt: Att
         return rejected_outcome(
             f"No pull request found for {_describe_target(call)}. Nothing was changed. Open a pull request first."
         )
-    number, sha = dig(pull, "number"), dig(pull, "head", "sha")
+    number = dig(pull, "number")
     rules = merge_queue.list_branch_rules(access, str(dig(pull, "base", "ref") or ""))
     if merge_queue.is_required(rules):
         return merge_queue.enqueue(access, attempt, pull)
+
     body = {
-        "sha": sha,
+        "sha": dig(pull, "head", "sha"),
         "merge_method": call.parameters.get("method") or merge_queue.choose_merge_method(rules),
         "commit_message": escape_code_host_text(attempt.reason),
     }
     response = API.mutate(access, attempt, "PUT", f"{get_repository_path(access)}/pulls/{number}/merge", body=body)
+    if not response.ok:
+        return _handle_merge_failure(access, attempt, pull, response)
+    result = response.json()
+    if dig(result, "merged") is not True:
+        return outcomes.unconfirmed(response, "a merge confirmation")
+    message = f"Merged pull request #{number}."
+    return outcomes.confirmed(response, message, evidence={"sha": dig(result, "sha")}, html_url=dig(pull, "html_url"))
+
+
+def _handle_merge_failure(
+    access: ConnectionConfig, attempt: AttemptContext, pull: object, response: Response
+) -> Outcome:
+    """Classify a rejected merge, or enqueue the pull request if its base branch requires the merge queue."""
+    number = dig(pull, "number")
     error_text = extract_error_text(access, response)
-    if response.ok:
-        if dig(response.json(), "merged") is not True:
-            return outcomes.unconfirmed(response, "a merge confirmation")
-        success_message = f"Merged pull request #{number}."
-        return outcomes.confirmed(
-            response, success_message, evidence={"sha": dig(response.json(), "sha")}, html_url=dig(pull, "html_url")
-        )
-    if response.status == 409 or (response.status == 405 and "modified" in error_text.lower()):
+    is_head_modified = response.status == 409
+    is_base_modified = response.status == 405 and "modified" in error_text.lower()
+    if is_head_modified or is_base_modified:
         message = (
             f"Pull request #{number} was not merged because it or its base branch was just modified: “{error_text}”."
         )
@@ -229,16 +246,16 @@ def _find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext 
     for pull in paginate(access, "/pulls", query, subject="The pull request list"):
         description = str(dig(pull, "body") or "")
         has_marker = attempt is not None and attempt.marker in description
-        if (has_marker or reference_re.search(description)) and (
-            dig(pull, "state") == "open" or dig(pull, "merged_at")
-        ):
+        is_revert = has_marker or reference_re.search(description)
+        is_open_or_merged = dig(pull, "state") == "open" or dig(pull, "merged_at")
+        if is_revert and is_open_or_merged:
             return pull
     return None
 
 
 def _find_by_branch(access: ConnectionConfig, branch: str, state: str = "open") -> object:
     """Return the latest pull request from a branch of this repository, or None."""
-    owner = get_repository_path(access).split("/")[2]
+    owner, _ = get_repository_path(access).removeprefix("/repos/").split("/")
     query = {"state": state, "head": f"{owner}:{branch}", "sort": "created", "direction": "desc"}
     pulls = paginate(access, "/pulls", query, subject="The pull request list")
     # Filter again, because GitHub ignores a `head` it cannot parse and lists everything.

@@ -111,7 +111,8 @@ def compare(access: ConnectionConfig, base: str, tip: str) -> Comparison:
         return Comparison(status="identical", ahead=0, behind=0, first_commit_at=None)
     body = get_json(access, f"/compare/{base}...{tip}", {"per_page": 1}, "The commit comparison")
     status = require_text(body, "status", expected="a comparison")
-    ahead, behind = dig(body, "ahead_by"), dig(body, "behind_by")
+    ahead = dig(body, "ahead_by")
+    behind = dig(body, "behind_by")
     if not isinstance(ahead, int) or not isinstance(behind, int):
         raise ProviderError("GitHub returned a comparison without commit counts.")
     first_date = dig(body, "commits", 0, "commit", "committer", "date")

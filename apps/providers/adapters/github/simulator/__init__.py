@@ -56,8 +56,9 @@ def build_error_response(error: ErrorDetails) -> Response:
 
 def authenticate(world: World, request: Request) -> Response | None:
     """Authenticate the app by JWT and other callers by token, then redirect renamed repositories."""
-    error_response = (apps.authenticate_app if apps.is_app_request(request) else authenticate_by_token)(world, request)
-    return error_response or repositories.redirect_if_renamed(world, request)
+    authenticator = apps.authenticate_app if apps.is_app_request(request) else authenticate_by_token
+    rejection = authenticator(world, request)
+    return rejection or repositories.redirect_if_renamed(world, request)
 
 
 def is_mutation(request: Request) -> bool:

@@ -1,5 +1,6 @@
 """Authentication, repository lookup, errors and pagination of the GitHub simulator."""
 
+import math
 import time
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -11,6 +12,7 @@ from apps.providers.simulation.world import World
 
 Repository = dict[str, Any]
 HOUR_SECONDS = 3600
+HOURLY_REQUEST_LIMIT = 5000
 DOCUMENTATION_URL = "https://docs.github.com/rest"
 
 
@@ -27,6 +29,12 @@ def error_response(status: int, message: str, errors: Sequence[object] | None = 
     return json_response(status, {**body, "errors": errors} if errors else body, **headers)
 
 
+def get_token(request: Request) -> str:
+    """Return the token from the Authorization header, whatever its scheme."""
+    _, _, token = request.headers.get("authorization", "").partition(" ")
+    return token
+
+
 def authenticate_token(world: World, request: Request) -> Response | None:
     """Reject a missing, unknown or expired token, one without SSO authorisation, or an exhausted rate limit."""
     settings = world.settings("github")
@@ -34,11 +42,8 @@ def authenticate_token(world: World, request: Request) -> Response | None:
         return None
     scheme, _, token = request.headers.get("authorization", "").partition(" ")
     token_info = world.state("github")["tokens"].get(token)
-    if (
-        scheme.lower() not in ("bearer", "token")
-        or token_info is None
-        or token_info.get("ends", world.now() + 1) < world.now()
-    ):
+    is_valid_token = token_info is not None and world.now() <= token_info.get("ends", math.inf)
+    if scheme.lower() not in ("bearer", "token") or not is_valid_token:
         return error_response(401, "Bad credentials" if token else "Requires authentication")
     if settings["requests_left"] <= 0:
         return error_response(403, "API rate limit exceeded for user ID 1.")
@@ -51,23 +56,12 @@ def authenticate_token(world: World, request: Request) -> Response | None:
 def add_standard_headers(world: World, request: Request, response: Response) -> Response:
     """Add the rate limit, token expiry and scope headers to a response."""
     settings = world.settings("github")
-    remaining = 0 if response.status == 429 or settings["requests_left"] <= 0 else settings["requests_left"]
-    if "retry-after" in response.headers:
-        remaining = settings["requests_left"]  # a secondary limit does not affect the primary one
-    rate_limit = {
-        "limit": 5000,
-        "remaining": remaining,
-        "used": 5000 - remaining,
-        "reset": int(time.time()) // HOUR_SECONDS * HOUR_SECONDS + HOUR_SECONDS,
-    }
-    resource = "graphql" if request.path == "/graphql" else "core"
-    version = request.headers.get("x-github-api-version", "2022-11-28")
-    headers = {f"x-ratelimit-{name}": str(value) for name, value in rate_limit.items()}
-    headers |= {"x-ratelimit-resource": resource, "x-github-api-version-selected": version}
+    headers = _build_rate_limit_headers(request, response, settings["requests_left"])
+    headers["x-github-api-version-selected"] = request.headers.get("x-github-api-version", "2022-11-28")
     headers["x-github-media-type"] = "github.v3; format=json"
     if settings["signs_in_with"] == "classic":
         headers["x-oauth-scopes"] = "repo, workflow" if settings["rights"] != "read" else "read:org"
-    is_app_token = request.headers.get("authorization", "").partition(" ")[2].startswith("ghs_")
+    is_app_token = get_token(request).startswith("ghs_")
     if settings["expires_in_days"] is not None and not is_app_token:
         expires_at = datetime.fromtimestamp(world.now() + settings["expires_in_days"] * 24 * HOUR_SECONDS, UTC)
         headers["github-authentication-token-expiration"] = f"{expires_at:%Y-%m-%d %H:%M:%S} UTC"
@@ -75,18 +69,33 @@ def add_standard_headers(world: World, request: Request, response: Response) -> 
     return response
 
 
+def _build_rate_limit_headers(request: Request, response: Response, requests_left: int) -> dict[str, str]:
+    is_secondary_limit = "retry-after" in response.headers  # does not affect the primary limit
+    is_exhausted = response.status == 429 or requests_left <= 0
+    remaining = 0 if is_exhausted and not is_secondary_limit else requests_left
+    hour_start = int(time.time()) // HOUR_SECONDS * HOUR_SECONDS
+    return {
+        "x-ratelimit-limit": str(HOURLY_REQUEST_LIMIT),
+        "x-ratelimit-remaining": str(remaining),
+        "x-ratelimit-used": str(HOURLY_REQUEST_LIMIT - remaining),
+        "x-ratelimit-reset": str(hour_start + HOUR_SECONDS),
+        "x-ratelimit-resource": "graphql" if request.path == "/graphql" else "core",
+    }
+
+
 def require_repository(world: World, request: Request, owner: str, repo: str, permission: str = "") -> Repository:
     """Return the repository if the token's organisation owns it and has `permission` (write or admin).
 
     Raises GitHubApiError: 404 if the token may not see it, 403 if it lacks the permission.
     """
-    token = request.headers.get("authorization", "").partition(" ")[2]
+    token = get_token(request)
     organisation_slug = world.state("github")["tokens"][token]["organisation"]
     repository: Repository | None = world.state("github")["repositories"].get(f"{owner}/{repo}".lower())
     if repository is None or repository["organisation"] != organisation_slug:
         raise GitHubApiError(404, "Not Found")
     levels = ("read", "write", "admin")
-    if permission and levels.index(world.settings("github")["rights"]) < levels.index(permission):
+    granted_level = world.settings("github")["rights"]
+    if permission and levels.index(granted_level) < levels.index(permission):
         accepted_permissions = "administration=write" if permission == "admin" else "contents=write"
         message = "Resource not accessible by personal access token"
         raise GitHubApiError(403, message, x_accepted_github_permissions=accepted_permissions)
@@ -95,25 +104,31 @@ def require_repository(world: World, request: Request, owner: str, repo: str, pe
 
 def get_app_id(world: World, request: Request) -> int | None:
     """Return the ID of the GitHub App that the request's token belongs to, if any."""
-    token = request.headers.get("authorization", "").partition(" ")[2]
+    token = get_token(request)
     return world.state("github")["tokens"][token].get("app_id")
 
 
 def paginated_response(request: Request, entries: Sequence[object], key: str = "") -> Response:
-    """Return one page of a list, with the other pages' URLs in the `Link` header."""
+    """Return one page of a list, with the other pages' URLs in the `Link` header. With `key`, wrap it in an object."""
     page_size = max(1, min(request.int_query_param("per_page", 30), 100))
     page = max(1, request.int_query_param("page", 1))
-    last_page = max(1, -(-len(entries) // page_size))
+    last_page = math.ceil(len(entries) / page_size)
     page_entries = entries[(page - 1) * page_size : page * page_size]
-    links = {"prev": page - 1, "first": 1} if page > 1 else {}
-    links |= {"next": page + 1, "last": last_page} if page < last_page else {}
+    body = {"total_count": len(entries), key: page_entries} if key else page_entries
+
+    links: dict[str, int] = {}
+    if page > 1:
+        links.update(prev=page - 1, first=1)
+    if page < last_page:
+        links.update(next=page + 1, last=last_page)
+    if not links:
+        return json_response(200, body)
     other_params = "".join(
         f"&{name}={values[0]}" for name, values in request.query.items() if name not in ("page", "per_page")
     )
     url = f"{request.base_url}{request.path}?per_page={page_size}{other_params}"
-    body = {"total_count": len(entries), key: page_entries} if key else page_entries
-    link_header = {"link": ", ".join(f'<{url}&page={page_number}>; rel="{rel}"' for rel, page_number in links.items())}
-    return json_response(200, body, **(link_header if links else {}))
+    link_header = ", ".join(f'<{url}&page={page_number}>; rel="{rel}"' for rel, page_number in links.items())
+    return json_response(200, body, link=link_header)
 
 
 def format_timestamp(epoch: float | None) -> str | None:

@@ -1,5 +1,6 @@
 """GitHub simulator endpoints for Actions: workflows, dispatches, runs and run controls."""
 
+from collections.abc import Mapping
 from typing import Any
 
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
@@ -40,25 +41,22 @@ def get_workflow(world: World, request: Request, owner: str, repo: str, name: st
 def dispatch_workflow(world: World, request: Request, owner: str, repo: str, name: str) -> Response:
     """Start a new run on every call. The response identifies the run only if requested and supported."""
     repository = require_repository(world, request, owner, repo, "write")
-    workflow, body = _get_workflow_or_404(repository, name), request.json_object()
+    workflow = _get_workflow_or_404(repository, name)
+    body = request.json_object()
     settings = world.settings("github")
-    is_new_api = request.headers.get("x-github-api-version") == RUN_DETAILS_API_VERSION
     if "return_run_details" in body and not settings["knows_return_run_details"]:
         raise GitHubApiError(400, 'Invalid request.\n\n"return_run_details" is not a permitted key.')
-    ref, inputs = str(body.get("ref") or ""), body.get("inputs") or {}
+    ref = str(body.get("ref") or "")
     branch = ref.removeprefix("refs/heads/").removeprefix("refs/tags/")
     sha = repository["refs"].get(f"heads/{branch}") or repository["refs"].get(f"tags/{branch}")
     if sha is None:
         raise GitHubApiError(422, f"No ref found for: {ref}")
+    inputs = body.get("inputs") or {}
     _validate_inputs(workflow, inputs)
-    resolved_inputs = {
-        **{key: input_spec.get("default", "") for key, input_spec in workflow["inputs"].items()},
-        **inputs,
-    }
-    title = workflow["name"]
-    for key, value in resolved_inputs.items():
-        title = (workflow["run_name"] or title) if title == workflow["name"] else title
-        title = title.replace(f"${{{{ inputs.{key} }}}}", str(value))
+
+    default_inputs = {key: input_spec.get("default", "") for key, input_spec in workflow["inputs"].items()}
+    resolved_inputs = {**default_inputs, **inputs}
+    title = _render_run_title(workflow, resolved_inputs)
     commit = peel_tag(repository, sha)
     run = workflow_runs.start_run(
         world,
@@ -71,28 +69,57 @@ def dispatch_workflow(world: World, request: Request, owner: str, repo: str, nam
         inputs=resolved_inputs,
     )
     request.record_effect("dispatch", repository=repository["full_name"], workflow=workflow["path"], run=run["id"])
-    if not (body.get("return_run_details") or is_new_api) or not settings["tells_run"]:
+
+    is_new_api = request.headers.get("x-github-api-version") == RUN_DETAILS_API_VERSION
+    wants_run_details = body.get("return_run_details") or is_new_api
+    supports_run_details = settings["tells_run"]
+    if not wants_run_details or not supports_run_details:
         return empty_response(204)
     url = f"{get_repo_url(request.base_url, repository)}/actions/runs/{run['id']}"
     html_url = url.replace("/repos/", "/", 1)
     return json_response(200, {"workflow_run_id": run["id"], "run_url": url, "html_url": html_url})
 
 
+def _render_run_title(workflow: Mapping[str, str], inputs: Mapping[str, object]) -> str:
+    """Fill the inputs into the workflow's `run-name`. A run without inputs is named after the workflow."""
+    if not inputs:
+        return workflow["name"]
+    title = workflow["run_name"] or workflow["name"]
+    for key, value in inputs.items():
+        title = title.replace("${{ inputs." + key + " }}", str(value))
+    return title
+
+
 @ROUTES.add("GET", f"{WORKFLOWS_PATH}/{{name}}/runs", f"{ACTIONS_PATH}/runs")
 def list_runs(world: World, request: Request, owner: str, repo: str, name: str = "") -> Response:
     """List runs by event, branch, commit and status, newest first. A new run is listed after a delay."""
     repository = require_repository(world, request, owner, repo)
-    workflow_id = _get_workflow_or_404(repository, name)["id"] if name else 0
+    workflow_id = _get_workflow_or_404(repository, name)["id"] if name else None
     workflow_runs.apply_completed_runs(world, repository)
-    base_url, matches = get_repo_url(request.base_url, repository), []
+    base_url = get_repo_url(request.base_url, repository)
+    matches = []
     for run in reversed(repository["runs"]):
+        is_other_workflow = workflow_id is not None and run["workflow_id"] != workflow_id
+        if is_other_workflow or run["listed"] > world.now():
+            continue
         payload = workflow_runs.serialize_run(world, repository, run, base_url)
-        is_match = all(request.query_param(key) in ("", payload[key]) for key in ("event", "head_sha"))
-        is_match = is_match and request.query_param("branch") in ("", run["branch"])
-        is_match = is_match and request.query_param("status") in ("", payload["status"], payload["conclusion"] or "")
-        if is_match and workflow_id in (0, run["workflow_id"]) and run["listed"] <= world.now():
+        if _matches_run_filters(request, payload, run["branch"]):
             matches.append(payload)
     return paginated_response(request, matches, "workflow_runs")
+
+
+def _matches_run_filters(request: Request, payload: Mapping[str, object], branch: str) -> bool:
+    accepted_values: dict[str, list[object]] = {
+        "event": [payload["event"]],
+        "head_sha": [payload["head_sha"]],
+        "branch": [branch],
+        "status": [payload["status"], payload["conclusion"]],
+    }
+    for parameter, values in accepted_values.items():
+        filter_value = request.query_param(parameter)
+        if filter_value and filter_value not in values:
+            return False
+    return True
 
 
 @ROUTES.add("GET", f"{ACTIONS_PATH}/runs/{{number}}")
@@ -111,11 +138,8 @@ def list_jobs(world: World, request: Request, owner: str, repo: str, number: str
     repository = require_repository(world, request, owner, repo)
     workflow_run = _get_run_or_404(repository, number)
     base_url = get_repo_url(request.base_url, repository)
-    return paginated_response(
-        request,
-        [_serialize_job(workflow_runs.serialize_run(world, repository, workflow_run, base_url), base_url)],
-        "jobs",
-    )
+    run_payload = workflow_runs.serialize_run(world, repository, workflow_run, base_url)
+    return paginated_response(request, [_serialize_job(run_payload, base_url)], "jobs")
 
 
 @ROUTES.add("POST", f"{ACTIONS_PATH}/runs/{{number}}/cancel")
@@ -125,7 +149,7 @@ def cancel_run(world: World, request: Request, owner: str, repo: str, number: st
     workflow_run = _get_run_or_404(repository, number)
     if workflow_runs.get_run_status(workflow_run, world.now()) == "completed":
         raise GitHubApiError(409, "Cannot cancel a workflow run that is completed.")
-    workflow_run.update(ends=world.now(), will="cancelled", waits=False)
+    workflow_run.update(ends=world.now(), will="cancelled", waits=False)  # "will" is the run's conclusion
     request.record_effect("cancel", run=workflow_run["id"])
     return json_response(202, {})
 
@@ -134,12 +158,15 @@ def cancel_run(world: World, request: Request, owner: str, repo: str, number: st
 def rerun(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Start a new attempt of the run."""
     repository = require_repository(world, request, owner, repo, "write")
-    workflow_run, settings = _get_run_or_404(repository, number), world.settings("github")
-    ends_at = world.now() + settings["run_seconds"]
+    workflow_run = _get_run_or_404(repository, number)
+    settings = world.settings("github")
     workflow_run.update(
-        created=world.now(), ends=ends_at, will=settings["run_conclusion"], attempt=workflow_run["attempt"] + 1
+        created=world.now(),
+        ends=world.now() + settings["run_seconds"],
+        will=settings["run_conclusion"],
+        attempt=workflow_run["attempt"] + 1,
+        deployed=False,
     )
-    workflow_run["deployed"] = False
     request.record_effect("rerun", run=workflow_run["id"])
     return json_response(201, {})
 
@@ -149,28 +176,31 @@ def list_pending_deployments(world: World, request: Request, owner: str, repo: s
     """Return the environment approval that a run is waiting for."""
     repository = require_repository(world, request, owner, repo)
     workflow_run = _get_run_or_404(repository, number)
+    if not workflow_run["waits"]:
+        return json_response(200, [])
     environment = {"id": 1, "name": "production", "html_url": "", "url": "", "node_id": "EN_1"}
     pending_deployment = {
         "environment": environment,
         "wait_timer": 0,
         "wait_timer_started_at": format_timestamp(workflow_run["created"]),
+        "current_user_can_approve": True,
+        "reviewers": [],
     }
-    return json_response(
-        200,
-        [{**pending_deployment, "current_user_can_approve": True, "reviewers": []}] if workflow_run["waits"] else [],
-    )
+    return json_response(200, [pending_deployment])
 
 
 @ROUTES.add("POST", f"{ACTIONS_PATH}/runs/{{number}}/pending_deployments")
 def review_pending_deployments(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Approve or reject a waiting run."""
     repository = require_repository(world, request, owner, repo, "write")
-    workflow_run, body = _get_run_or_404(repository, number), request.json_object()
-    if not {"environment_ids", "state", "comment"} <= set(body) or not workflow_run["waits"]:
+    workflow_run = _get_run_or_404(repository, number)
+    body = request.json_object()
+    has_required_keys = all(key in body for key in ("environment_ids", "state", "comment"))
+    if not has_required_keys or not workflow_run["waits"]:
         raise GitHubApiError(422, "Validation Failed")
     workflow_run.update(waits=False, created=world.now(), ends=world.now() + world.settings("github")["run_seconds"])
     if body["state"] == "rejected":
-        workflow_run.update(will="failure", ends=world.now())
+        workflow_run.update(will="failure", ends=world.now())  # "will" is the run's conclusion
     request.record_effect("review", run=workflow_run["id"], state=body["state"])
     return json_response(200, [])
 
@@ -228,7 +258,8 @@ def _validate_inputs(workflow: dict[str, Any], inputs: dict[str, object]) -> Non
 
 def _get_workflow_or_404(repository: Repository, name: str) -> dict[str, Any]:
     for candidate in repository["workflows"]:
-        if name in (str(candidate["id"]), candidate["path"].rpartition("/")[2]):
+        _, _, file_name = candidate["path"].rpartition("/")
+        if name in (str(candidate["id"]), file_name):
             return candidate
     raise GitHubApiError(404, "Not Found")
 

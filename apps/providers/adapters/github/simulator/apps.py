@@ -15,7 +15,7 @@ from apps.providers.simulation.organisations import ORGANISATIONS
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .access import HOUR_SECONDS, GitHubApiError, error_response, format_timestamp, paginated_response
+from .access import HOUR_SECONDS, GitHubApiError, error_response, format_timestamp, get_token, paginated_response
 from .app_key import get_app_key
 from .seed import APP_ID, get_full_name
 from .serializers import serialize_repository
@@ -33,7 +33,7 @@ def authenticate_app(world: World, request: Request) -> Response | None:
     now = world.now()
     if str(claims.get("iss")) != str(APP_ID):
         return error_response(404, "Integration not found")
-    if claims.get("iat", now + 1) > now:
+    if "iat" not in claims or claims["iat"] > now:
         return error_response(401, "'Issued at' claim ('iat') must be an Integer representing a time in the past")
     if not now < claims.get("exp", 0) <= now + MAX_JWT_TTL_SECONDS:
         return error_response(401, "'Expiration time' claim ('exp') is too far in the future")
@@ -77,7 +77,8 @@ def get_installation_by_repository_id(world: World, request: Request, repository
     for repo_state in world.state("github")["repositories"].values():
         if str(repo_state["id"]) == repository:
             slugs = [organisation.slug for organisation in ORGANISATIONS]
-            return json_response(200, _serialize_installation(request, slugs.index(repo_state["organisation"]) + 1))
+            installation_id = slugs.index(repo_state["organisation"]) + 1
+            return json_response(200, _serialize_installation(request, installation_id))
     raise GitHubApiError(404, "Not Found")
 
 
@@ -92,22 +93,26 @@ def create_access_token(world: World, request: Request, number: str) -> Response
     ]
     names = request.json_object().get("repositories") or []
     repository_ids = request.json_object().get("repository_ids") or []
-    if not {*names} <= {repo_state["name"] for repo_state in owned_repositories} or not {*repository_ids} <= {
-        repo_state["id"] for repo_state in owned_repositories
-    }:
+    unknown_names = set(names) - {repo_state["name"] for repo_state in owned_repositories}
+    unknown_ids = set(repository_ids) - {repo_state["id"] for repo_state in owned_repositories}
+    if unknown_names or unknown_ids:
         raise GitHubApiError(
             422, "There is at least one repository that does not exist or is not accessible to the parent."
         )
+
     expires_at = world.now() + HOUR_SECONDS
     token = f"ghs_{secrets.token_hex(18)}"
     world.state("github")["tokens"][token] = {"organisation": organisation.slug, "app_id": APP_ID, "ends": expires_at}
     world.save("github")
-    access_level = {"admin": "write", "write": "write", "read": "read"}[world.settings("github")["rights"]]
+
+    granted_level = world.settings("github")["rights"]
+    access_level = "read" if granted_level == "read" else "write"
     permissions = {
         "metadata": "read",
         **dict.fromkeys(("contents", "pull_requests", "actions", "deployments"), access_level),
     }
-    permissions |= {"administration": "write"} if world.settings("github")["rights"] == "admin" else {}
+    if granted_level == "admin":
+        permissions["administration"] = "write"
     return json_response(
         201,
         {
@@ -123,7 +128,7 @@ def create_access_token(world: World, request: Request, number: str) -> Response
 def list_installation_repositories(world: World, request: Request) -> Response:
     """List the repositories that the installation token can access."""
     state = world.state("github")
-    organisation_slug = state["tokens"][request.headers["authorization"].partition(" ")[2]]["organisation"]
+    organisation_slug = state["tokens"][get_token(request)]["organisation"]
     owned_repositories = [
         repo_state for repo_state in state["repositories"].values() if repo_state["organisation"] == organisation_slug
     ]
@@ -165,7 +170,8 @@ def _verify_jwt(app_jwt: str, pem: str) -> dict[str, Any] | None:
         return None
     try:
         key.public_key().verify(_decode_base64url(signature), signing_input.encode(), padding.PKCS1v15(), SHA256())
-        claims = json.loads(_decode_base64url(signing_input.partition(".")[2]))
+        _, _, encoded_claims = signing_input.partition(".")
+        claims = json.loads(_decode_base64url(encoded_claims))
     except (InvalidSignature, ValueError):
         return None
     return claims if isinstance(claims, dict) else None

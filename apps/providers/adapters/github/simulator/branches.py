@@ -37,7 +37,8 @@ def update_protection(world: World, request: Request, owner: str, repo: str, bra
     body = request.json_object()
     if missing_keys := [name for name in REQUIRED_PROTECTION_KEYS if name not in body]:
         raise GitHubApiError(422, f"Invalid request.\n\n{', '.join(missing_keys)} weren't supplied.")
-    force, locked = bool(body.get("allow_force_pushes")), bool(body.get("lock_branch"))
+    force = bool(body.get("allow_force_pushes"))
+    locked = bool(body.get("lock_branch"))
     repository["protections"][branch] = {"force": force, "locked": locked}
     request.record_effect("protect", repository=repository["full_name"], branch=branch)
     return json_response(200, _serialize_protection(repository, branch, request.base_url))
@@ -46,8 +47,9 @@ def update_protection(world: World, request: Request, owner: str, repo: str, bra
 @ROUTES.add("DELETE", f"{REPO_PATH}/branches/{{branch:path}}/protection")
 def delete_protection(world: World, request: Request, owner: str, repo: str, branch: str) -> Response:
     repository = require_repository(world, request, owner, repo, "admin")
-    if repository["protections"].pop(branch, None) is None:
+    if branch not in repository["protections"]:
         raise GitHubApiError(404, "Branch not protected")
+    del repository["protections"][branch]
     request.record_effect("unprotect", repository=repository["full_name"], branch=branch)
     return empty_response(204)
 

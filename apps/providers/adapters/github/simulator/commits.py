@@ -45,10 +45,11 @@ def create_commit(world: World, request: Request, owner: str, repo: str) -> Resp
     parents = [str(sha) for sha in body.get("parents") or []]
     if not body.get("message"):
         raise GitHubApiError(422, 'Invalid request.\n\n"message" wasn\'t supplied.')
-    if body.get("tree") not in repository["trees"] or any(sha not in repository["commits"] for sha in parents):
-        raise GitHubApiError(
-            422, "Tree SHA does not exist" if body.get("tree") not in repository["trees"] else "Parent SHA"
-        )
+    if body.get("tree") not in repository["trees"]:
+        raise GitHubApiError(422, "Tree SHA does not exist")
+    if any(sha not in repository["commits"] for sha in parents):
+        raise GitHubApiError(422, "Parent SHA")
+
     author_input = body.get("author") or {}
     author = (
         {"name": str(author_input["name"]), "email": str(author_input["email"])} if author_input.get("name") else None
@@ -80,22 +81,26 @@ def list_commits(world: World, request: Request, owner: str, repo: str) -> Respo
 def get_combined_status(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
     """Return the latest status of each context. The combined state is “pending” if there are none."""
     repository = require_repository(world, request, owner, repo)
-    sha, repo_url = history.resolve(repository, ref), get_repo_url(request.base_url, repository)
+    sha = history.resolve(repository, ref)
+    repo_url = get_repo_url(request.base_url, repository)
     latest_by_context = {status["context"]: status for status in repository["statuses"].get(sha, [])}
     states = {commit_status["state"] for commit_status in latest_by_context.values()}
-    state = "success" if states == {"success"} else "pending"
-    if states & {"failure", "error"}:
+    if "failure" in states or "error" in states:
         state = "failure"
+    elif states == {"success"}:
+        state = "success"
+    else:
+        state = "pending"
     body = {
         "state": state,
         "statuses": list(latest_by_context.values()),
         "sha": sha,
         "total_count": len(latest_by_context),
+        "repository": serialize_nested_repository(repository, request.base_url),
+        "commit_url": f"{repo_url}/commits/{sha}",
+        "url": f"{repo_url}/commits/{sha}/status",
     }
-    links = {"commit_url": f"{repo_url}/commits/{sha}", "url": f"{repo_url}/commits/{sha}/status"}
-    return json_response(
-        200, {**body, "repository": serialize_nested_repository(repository, request.base_url), **links}
-    )
+    return json_response(200, body)
 
 
 @ROUTES.add("GET", f"{REPO_PATH}/commits/{{ref:path}}/statuses")
@@ -109,7 +114,8 @@ def list_statuses(world: World, request: Request, owner: str, repo: str, ref: st
 def create_status(world: World, request: Request, owner: str, repo: str, sha: str) -> Response:
     """Add a commit status for one context."""
     repository = require_repository(world, request, owner, repo, "write")
-    body, commit = request.json_object(), history.resolve(repository, sha)
+    body = request.json_object()
+    commit = history.resolve(repository, sha)
     if body.get("state") not in ("error", "failure", "pending", "success"):
         raise GitHubApiError(422, "Validation Failed", [{"resource": "Status", "field": "state", "code": "custom"}])
     commit_status = {
@@ -134,7 +140,8 @@ def create_status(world: World, request: Request, owner: str, repo: str, sha: st
 def list_check_runs(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
     """List the commit's Actions jobs as check runs, newest first."""
     repository = require_repository(world, request, owner, repo)
-    sha, repo_url = history.resolve(repository, ref), get_repo_url(request.base_url, repository)
+    sha = history.resolve(repository, ref)
+    repo_url = get_repo_url(request.base_url, repository)
     workflow_runs.apply_completed_runs(world, repository)
     check_runs = [
         workflow_runs.serialize_check_run(repository, run, world, repo_url)
@@ -169,29 +176,37 @@ def compare_commits(world: World, request: Request, owner: str, repo: str, baseh
     """Compare head with base and list the commits between them, oldest first."""
     repository = require_repository(world, request, owner, repo)
     base_name, separator, head_name = basehead.partition("...")
-    base, head = git.resolve_ref(repository, base_name), git.resolve_ref(repository, head_name)
+    base = git.resolve_ref(repository, base_name)
+    head = git.resolve_ref(repository, head_name)
     if not (separator and base and head):
         raise GitHubApiError(404, "Not Found")
-    ahead, behind = git.list_range(repository, base, head), git.list_range(repository, head, base)
-    status_labels = {
-        (True, True): "diverged",
-        (True, False): "ahead",
-        (False, True): "behind",
-        (False, False): "identical",
-    }
-    repo_url = get_repo_url(request.base_url, repository)
+    ahead = git.list_range(repository, base, head)
+    behind = git.list_range(repository, head, base)
+    if ahead and behind:
+        status = "diverged"
+    elif ahead:
+        status = "ahead"
+    elif behind:
+        status = "behind"
+    else:
+        status = "identical"
+
+    # Without paging parameters, GitHub lists the newest commits instead of the first page.
     page_size = request.int_query_param("per_page", DEFAULT_COMPARE_PAGE_SIZE)
     page = request.int_query_param("page", 1)
     is_paged = "page" in request.query or "per_page" in request.query
     page_shas = ahead[(page - 1) * page_size : page * page_size] if is_paged else ahead[-page_size:]
+
+    repo_url = get_repo_url(request.base_url, repository)
+    html_url = f"{to_html_url(repo_url)}/compare/{basehead}"
     merge_base_commit = history.serialize_repo_commit(repository, history.merge_base(repository, base, head), repo_url)
     body = {
         "url": f"{repo_url}/compare/{basehead}",
-        **{
-            f"{name}_url": f"{to_html_url(repo_url)}/compare/{basehead}"
-            for name in ("html", "permalink", "diff", "patch")
-        },
-        "status": status_labels[bool(ahead), bool(behind)],
+        "html_url": html_url,
+        "permalink_url": html_url,
+        "diff_url": html_url,
+        "patch_url": html_url,
+        "status": status,
         "ahead_by": len(ahead),
         "behind_by": len(behind),
         "total_commits": len(ahead),

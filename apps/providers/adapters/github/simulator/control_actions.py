@@ -11,9 +11,12 @@ from . import history, issues, pulls, seed, workflow_runs
 def push_commit(world: World, params: dict[str, object]) -> dict[str, object]:
     """Push a commit: {repository, branch?, message}."""
     repository = world.state("github")["repositories"][str(params["repository"]).lower()]
-    ref = f"heads/{params.get('branch') or repository['default_branch']}"
-    parent_sha, message = repository["refs"][ref], str(params["message"])
-    tree = history.write_tree(repository, sorted({*history.get_changes(repository, parent_sha), message}))
+    branch = params.get("branch") or repository["default_branch"]
+    ref = f"heads/{branch}"
+    parent_sha = repository["refs"][ref]
+    message = str(params["message"])
+    changes = {*history.get_changes(repository, parent_sha), message}  # a simulated tree is a set of named changes
+    tree = history.write_tree(repository, sorted(changes))
     sha = history.write_commit(repository, tree_sha=tree, parents=[parent_sha], message=message, timestamp=world.now())
     repository["refs"][ref] = sha
     workflow_runs.handle_push(world, repository, ref)
@@ -42,9 +45,17 @@ def open_pull_request(world: World, params: dict[str, Any]) -> dict[str, object]
 def freeze_default_branch(world: World, params: dict[str, object]) -> dict[str, object]:
     """Create a ruleset that blocks all updates of the default branch: {repository, name}."""
     repository = world.state("github")["repositories"][str(params["repository"]).lower()]
-    ruleset = {"id": workflow_runs.next_id(world), "name": params["name"], "target": "branch", "enforcement": "active"}
-    ruleset |= {"conditions": {"ref_name": {"include": ["~DEFAULT_BRANCH"], "exclude": []}}, "bypass_actors": []}
-    repository["rulesets"].append({**ruleset, "rules": [{"type": "update"}], "at": world.now()})
+    ruleset = {
+        "id": workflow_runs.next_id(world),
+        "name": params["name"],
+        "target": "branch",
+        "enforcement": "active",
+        "conditions": {"ref_name": {"include": ["~DEFAULT_BRANCH"], "exclude": []}},
+        "bypass_actors": [],
+        "rules": [{"type": "update"}],
+        "at": world.now(),
+    }
+    repository["rulesets"].append(ruleset)
     return {"id": ruleset["id"]}
 
 
@@ -66,9 +77,11 @@ def protect_branch(world: World, params: dict[str, object]) -> dict[str, bool]:
 
 def rename_repository(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Rename a repository: {repository, name}, both as owner/name."""
-    state, old_name = world.state("github"), str(params["repository"]).lower()
+    state = world.state("github")
+    old_name = str(params["repository"]).lower()
     repository = state["repositories"].pop(old_name)
-    repository.update(full_name=params["name"], name=params["name"].rpartition("/")[2])
+    _, _, short_name = params["name"].rpartition("/")
+    repository.update(full_name=params["name"], name=short_name)
     state["repositories"][params["name"].lower()] = repository
     state["renamed"][old_name] = repository["id"]
     return {"id": repository["id"]}

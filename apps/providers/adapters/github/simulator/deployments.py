@@ -21,12 +21,11 @@ def list_deployments(world: World, request: Request, owner: str, repo: str) -> R
     """List deployments by environment and commit, newest first."""
     repository = require_repository(world, request, owner, repo)
     workflow_runs.apply_completed_runs(world, repository)
-    matches = [
-        serialize_deployment(repository, deployment, request.base_url)
-        for deployment in reversed(repository["deployments"])
-        if request.query_param("environment") in ("", deployment["environment"])
-        and request.query_param("sha") in ("", deployment["sha"])
-    ]
+    deployments = repository["deployments"]
+    for field in ("environment", "sha"):
+        if value := request.query_param(field):
+            deployments = [deployment for deployment in deployments if deployment[field] == value]
+    matches = [serialize_deployment(repository, deployment, request.base_url) for deployment in reversed(deployments)]
     return paginated_response(request, matches)
 
 
@@ -74,13 +73,16 @@ def list_statuses(world: World, request: Request, owner: str, repo: str, number:
 @ROUTES.add("POST", f"{DEPLOYMENTS_PATH}/{{number}}/statuses")
 def create_status(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     repository = require_repository(world, request, owner, repo, "write")
-    deployment, body = _get_deployment_or_404(repository, number), request.json_object()
-    if body.get("state") not in STATES or len(str(body.get("description") or "")) > MAX_DESCRIPTION_LENGTH:
-        field = "state" if body.get("state") not in STATES else "description"
+    deployment = _get_deployment_or_404(repository, number)
+    body = request.json_object()
+    description = body.get("description") or ""
+    has_valid_state = body.get("state") in STATES
+    if not has_valid_state or len(str(description)) > MAX_DESCRIPTION_LENGTH:
+        field = "description" if has_valid_state else "state"
         error = {"resource": "DeploymentStatus", "field": field, "code": "custom"}
         raise GitHubApiError(422, "Validation Failed", [error])
     status = {"id": workflow_runs.next_id(world), "state": body["state"], "at": world.now()}
-    status["description"] = body.get("description") or ""
+    status["description"] = description
     deployment["statuses"].append(status)
     request.record_effect("deployment_status", deployment=deployment["id"], state=body["state"])
     return json_response(201, _serialize_status(repository, deployment, status, request.base_url))

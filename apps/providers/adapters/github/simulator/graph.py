@@ -10,7 +10,7 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import history, pulls, refs
-from .access import GitHubApiError, Repository, require_repository
+from .access import GitHubApiError, Repository, get_token, require_repository
 
 ROUTES = Routes()
 Arguments = dict[str, Any]
@@ -26,10 +26,8 @@ def handle_graphql(world: World, request: Request) -> Response:
         "nodes": lambda arguments: [_resolve_commit(world, request, node_id) for node_id in arguments["ids"]],
     }
     mutation = {
-        "revertPullRequest": lambda arguments: _with_graphql_errors(
-            lambda: _revert_pull_request(world, request, arguments["input"])
-        ),
-        "createRef": lambda arguments: _with_graphql_errors(lambda: _create_ref(world, request, arguments["input"])),
+        "revertPullRequest": lambda arguments: _run_mutation(_revert_pull_request, world, request, arguments),
+        "createRef": lambda arguments: _run_mutation(_create_ref, world, request, arguments),
     }
     try:
         return json_response(
@@ -39,14 +37,18 @@ def handle_graphql(world: World, request: Request) -> Response:
         return json_response(200, {"errors": [{"message": str(error), "locations": [{"line": 1, "column": 1}]}]})
 
 
-def _with_graphql_errors(resolver: Callable[[], object]) -> object:
-    """Call the resolver, converting a REST error into a GraphQL error."""
+def _run_mutation(
+    resolver: Callable[[World, Request, Arguments], object], world: World, request: Request, arguments: Arguments
+) -> object:
+    """Call the resolver with the mutation's input, converting a REST error into a GraphQL error."""
     try:
-        return resolver()
+        return resolver(world, request, arguments["input"])
     except GitHubApiError as error:
         body = error.response.body.decode()
         error_type = {403: "FORBIDDEN", 404: "NOT_FOUND"}.get(error.response.status, "UNPROCESSABLE")
-        message = body.split('"message": "', 1)[1].split('"', 1)[0]
+        # Take the value of "message" from the JSON body.
+        _, _, text_from_message = body.partition('"message": "')
+        message, _, _ = text_from_message.partition('"')
         raise FieldError(message, type=error_type) from None
 
 
@@ -75,11 +77,11 @@ def _resolve_repository(world: World, request: Request, repository_args: Argumen
 def _resolve_commit(world: World, request: Request, node_id: str) -> dict[str, object] | None:
     """Return a commit of the token's organisation, with the merged pull requests that introduced it."""
     state = world.state("github")
-    organisation = state["tokens"][request.headers["authorization"].partition(" ")[2]]["organisation"]
+    organisation = state["tokens"][get_token(request)]["organisation"]
     for repository in state["repositories"].values():
-        if repository["organisation"] == organisation and (
-            sha := git.resolve_ref(repository, node_id.removeprefix("C_"))
-        ):
+        if repository["organisation"] != organisation:
+            continue
+        if sha := git.resolve_ref(repository, node_id.removeprefix("C_")):
             nodes = [
                 _serialize_pull(repository, pull, request)
                 for pull in repository["pulls"]
@@ -115,13 +117,15 @@ def _revert_pull_request(world: World, request: Request, arguments: Arguments) -
         raise FieldError("Pull request is not merged", type="UNPROCESSABLE")
     if world.settings("github")["revert_conflicts"]:
         raise FieldError("Sorry, this pull request couldn't be reverted automatically.", type="UNPROCESSABLE")
+
     base = repository["refs"][f"heads/{pull['base']}"]
     tree = history.write_revert_tree(repository, base, pull["merge_commit_sha"])
     title = arguments.get("title") or f'Revert "{pull["title"]}"'
     branch = f"revert-{pull['number']}-{pull['head']}"
     sha = history.write_commit(repository, tree_sha=tree, parents=[base], message=title, timestamp=world.now())
     refs.add_ref(world, request, repository, f"refs/heads/{branch}", sha)
-    request.effects.clear()  # the branch is part of the pull request, so record one effect
+    request.effects.clear()  # drop the branch's effect, so that only the pull request is recorded
+
     description = arguments.get("body") or f"Reverts {repository['full_name']}#{pull['number']}"
     revert_pull = pulls.add_pull(world, request, repository, branch, pull["base"], title, description)
     return {
