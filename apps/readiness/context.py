@@ -84,6 +84,7 @@ class CheckContext:
 
     @cached_property
     def _planning_outcomes(self) -> list[PlanPreview | None]:
+        """The planner's result as a one-item list, or an empty list if it raised an error."""
         return process_each([self.environment], self._plan_rollback)
 
     def _plan_rollback(self, environment: Environment) -> PlanPreview | None:
@@ -115,14 +116,24 @@ def build_context(environment: Environment, *, is_requested: bool = False) -> Ch
         environment = apply_host_report(environment, host_report)
         prefetch_related_objects([environment], "connections__connection")
         image_checks.check_default_target(environment, host_report, refresh=is_requested)
-    context = CheckContext(environment, None, None, timezone.now(), host_report=host_report, is_requested=is_requested)
+
+    context = CheckContext(
+        environment,
+        target=None,
+        definition=None,
+        now=timezone.now(),
+        host_report=host_report,
+        is_requested=is_requested,
+    )
     if revision := _select_revision(context.incident):
         context = replace(context, revision=revision, definition=get_definition(revision))
-    return context if context.keeps_release else replace(context, target=_select_target(context))
+    if context.keeps_release:  # the playbook needs no target
+        return context
+    return replace(context, target=_select_target(context))
 
 
 def _select_target(context: CheckContext) -> Deployment | None:
-    """Return the target of a proposal that names none, or None if such a proposal is refused for lack of one."""
+    """Return the target that a proposal would use by default, or None if there is no eligible one."""
     try:
         return resolve_target(context.environment, None, before=context.now)
     except InvalidInputError:
@@ -130,7 +141,7 @@ def _select_target(context: CheckContext) -> Deployment | None:
 
 
 def _select_revision(incident: Incident) -> Revision | None:
-    """Return the playbook of a one-click rollback or, if it has none, the one that the proposal form preselects."""
+    """Return the playbook revision for the live release, or else the one that the proposal form preselects."""
     if live := incident.environment.live:
         with suppress(ApplicationError):  # the playbook check reports a registered playbook that is unavailable
             return available_playbooks.select_for_release(incident, live)

@@ -68,14 +68,16 @@ def get_readiness_by_environment(
     """
     environments_by_id = {environment.pk: environment for environment in environments}
     rows = EnvironmentReadiness.objects.filter(environment__in=environments_by_id).annotate(now=clock_timestamp())
-    readiness_by_id = dict.fromkeys(environments_by_id, _build_unknown(UnknownReason.NOT_CHECKED))
-    readiness_by_id |= {row.environment_id: _build_readiness(row, row.now) for row in rows}
+    stored_by_id = {row.environment_id: _build_readiness(row, row.now) for row in rows}
+
+    readiness_by_id = {}
     for environment_id, environment in environments_by_id.items():
+        readiness = stored_by_id.get(environment_id, _build_unknown(UnknownReason.NOT_CHECKED))
         if environment.archived_at:
-            readiness_by_id[environment_id] = _build_unknown(UnknownReason.ARCHIVED)
+            readiness = _build_unknown(UnknownReason.ARCHIVED)
         elif not internal_visibility.includes(get_scope(environment)):
-            readiness = readiness_by_id[environment_id]
-            readiness_by_id[environment_id] = replace(readiness, checks=_redact(readiness.checks))
+            readiness = replace(readiness, checks=_redact(readiness.checks))
+        readiness_by_id[environment_id] = readiness
     return readiness_by_id
 
 
@@ -101,7 +103,10 @@ def _build_readiness(row: EnvironmentReadiness, now: datetime) -> Readiness:
 
 
 def _find_unknown_reason(row: EnvironmentReadiness, now: datetime) -> UnknownReason | None:
-    """Staleness is derived when reading, so that it also applies while no worker runs."""
+    """Return why the stored result is missing or stale, or None if it is current.
+
+    This is derived when reading, so that it also applies while no worker runs.
+    """
     if row.checked_at is None or row.inputs_checked_at is None:
         return UnknownReason.NOT_CHECKED
     if not row.results:
@@ -118,8 +123,9 @@ def _find_unknown_reason(row: EnvironmentReadiness, now: datetime) -> UnknownRea
 
 def _redact(checks: Sequence[CheckResult]) -> tuple[CheckResult, ...]:
     """Keep the worst state of each check, so that not even the number of connections or images is disclosed."""
-    names: list[CheckName] = list(dict.fromkeys(check.name for check in checks))
+    results_by_name: dict[CheckName, list[CheckResult]] = {}
+    for check in checks:
+        results_by_name.setdefault(check.name, []).append(check)
     return tuple(
-        CheckResult(name, get_worst_state(check for check in checks if check.name == name), REDACTED_MESSAGE)
-        for name in names
+        CheckResult(name, get_worst_state(results), REDACTED_MESSAGE) for name, results in results_by_name.items()
     )

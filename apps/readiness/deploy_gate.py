@@ -50,29 +50,38 @@ def evaluate_gate(
     `version` is any name that `names.parse_name` accepts. The result describes no environment outside `visibility`.
     It has the details of readiness checks only within `internal_visibility`, which defaults to `visibility`.
     """
-    version, commit = version.strip(), commit.strip()
+    version = version.strip()
+    commit = commit.strip()
     resolution = identity.resolve_for(environment, parse_name(version, commit))
     identification = identify(resolution, service, visibility)
     if environment.archived_at:
-        return GateResult(False, (format_archived_reason(environment),), identification=identification)
-    reasons = [reason for check in CHECKS for reason in check(service, environment, version, commit)]
+        return GateResult(passes=False, reasons=(format_archived_reason(environment),), identification=identification)
+
+    reasons = []
+    for check in CHECKS:
+        reasons += check(service, environment, version, commit)
     reasons += _list_verdict_reasons(environment, resolution, visibility)
     requirement = promotion.check_requirement(environment, resolution, visibility)
     if requirement and requirement.reason:
         reasons.append(requirement.reason)
+
     warnings = [identification.warning] if identification.warning else []
     warnings += promotion.list_failure_warnings(resolution, requirement, visibility)
+
     rollback = assess_release(environment, resolution, internal_visibility or visibility)
     reasons += rollback.reasons
     warnings += rollback.warnings
-    return GateResult(not reasons, tuple(reasons), tuple(warnings), identification, requirement, rollback)
+    passes = not reasons
+    return GateResult(passes, tuple(reasons), tuple(warnings), identification, requirement, rollback)
 
 
 def check_no_freeze(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
     """Block while a deployment freeze applies to the environment."""
     active_freezes = Freeze.objects.active().covering(environment).filter(stops="deployments").order_by("pk")
     reasons = [_describe_freeze(freeze) for freeze in active_freezes.select_related("service", "environment__service")]
-    return [*reasons, *(f"{_describe_freeze(hold.freeze)} {hold.reason}" for hold in find_release_blocks(environment))]
+    for block in find_release_blocks(environment):
+        reasons.append(f"{_describe_freeze(block.freeze)} {block.reason}")
+    return reasons
 
 
 def _describe_freeze(freeze: Freeze) -> str:
@@ -88,36 +97,46 @@ def check_redeployment_approved(service: Service, environment: Environment, vers
 
 def check_commit_unambiguous(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
     """Block an abbreviated commit hash that matches several releases."""
+    # Without a commit, the version itself may be a commit hash.
     prefix = parse_name(version, commit).commit_hash or get_commit_hash("", version)
     candidates = resolving.list_commit_candidates(service.pk, prefix)
-    return [f"{resolving.describe_ambiguity(prefix, candidates)} Pass the full commit hash."] if candidates else []
+    if not candidates:
+        return []
+    return [f"{resolving.describe_ambiguity(prefix, candidates)} Pass the full commit hash."]
 
 
 def _list_verdict_reasons(environment: Environment, resolution: Resolution, visibility: Visibility) -> list[str]:
     """Block a release that was rolled back or marked as known bad, in any environment of the service."""
     name = resolution.name
     verdicts = [verdict.redact(visibility) for verdict in identity.find_verdicts(environment, resolution)]
-    verdicts.sort(key=lambda verdict: verdict.is_redacted)
+    verdicts.sort(key=lambda verdict: verdict.is_redacted)  # visible ones first, as the first is described
+
     reasons = []
     if rollbacks := redeployment.list_blocking_rollbacks(environment, name.text, name.commit, verdicts):
-        reasons.append(f"{_describe_verdicts(name, rollbacks, environment)}. {_get_advice(resolution, rollbacks)}")
-    if known_bad := [verdict for verdict in verdicts if verdict.kind == KNOWN_BAD]:
-        explanation = "" if known_bad[0].is_redacted else get_known_bad_reason(known_bad[0].deployment)
+        description = _describe_verdicts(name, rollbacks, environment)
+        reasons.append(f"{description}. {_get_advice(resolution, rollbacks)}")
+
+    known_bad = [verdict for verdict in verdicts if verdict.kind == KNOWN_BAD]
+    if known_bad:
+        first_verdict = known_bad[0]
+        explanation = "" if first_verdict.is_redacted else get_known_bad_reason(first_verdict.deployment)
         quote = f" (“{explanation}”)" if explanation else ""
-        reasons.append(
-            f"{_describe_verdicts(name, known_bad, environment)}{quote}. {_get_advice(resolution, known_bad)}"
-        )
+        description = _describe_verdicts(name, known_bad, environment)
+        reasons.append(f"{description}{quote}. {_get_advice(resolution, known_bad)}")
     return reasons
 
 
 def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
-    """Say how to proceed, including which more exact name could pass."""
+    """Return advice for a blocked release, suggesting a digest or commit if the requested name is ambiguous."""
     name = resolution.name
     advice = f"Release the fix as a new version, or mark {name} as known good again with a reason."
-    digests = {resolving.get_digest(deployment) for deployment in resolution.candidates} - {""}
-    if name.digest or any(map(name.has_digest, digests)):
+    digests = {resolving.get_digest(deployment) for deployment in resolution.candidates}
+    digests.discard("")  # from deployments without an image digest
+    names_exact_image = name.digest or any(name.has_digest(digest) for digest in digests)
+    if names_exact_image:
         return advice
-    if len(digests) > 1 or any(map(identity.is_build_rollback, verdicts)):
+    may_mean_several_images = len(digests) > 1 or any(identity.is_build_rollback(verdict) for verdict in verdicts)
+    if may_mean_several_images:
         return f"{advice} {name} may mean more than one image. Pass the image digest to say which one you deploy."
     if not name.commit and not resolution.matches:
         return f"{advice} If {name} now stands for other code, pass the commit to the deploy gate."
@@ -127,14 +146,24 @@ def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
 def _describe_verdicts(name: ReleaseName, verdicts: Sequence[Verdict], environment: Environment) -> str:
     """Describe the first verdict, and name the other environments that reached the same one."""
     first = verdicts[0]
-    others = sorted(
-        {verdict.environment.name for verdict in verdicts if not verdict.is_redacted} - {first.environment.name}
-    )
-    is_same_name = first.is_redacted or name.has_same_label(parse_name(first.deployment.version))
-    subject = str(name) if is_same_name else f"{name}, deployed as {first.deployment.version},"
-    if name.digest and not name.has_digest(resolving.get_digest(first.deployment)):
-        subject = f"{name} has the same code as {'a release' if first.is_redacted else first.deployment.version}, which"
-    return f"{subject} was {first.describe(environment.pk)}" + (f", and in {', '.join(others)}" if others else "")
+    visible_environments = {verdict.environment.name for verdict in verdicts if not verdict.is_redacted}
+    other_environments = sorted(visible_environments - {first.environment.name})
+    description = f"{_describe_subject(name, first)} was {first.describe(environment.pk)}"
+    if other_environments:
+        description += f", and in {', '.join(other_environments)}"
+    return description
+
+
+def _describe_subject(name: ReleaseName, verdict: Verdict) -> str:
+    """Return the start of a sentence that relates the requested name to the release that the verdict is about."""
+    deployment = verdict.deployment
+    is_other_image = name.digest and not name.has_digest(resolving.get_digest(deployment))
+    if is_other_image:
+        release = "a release" if verdict.is_redacted else deployment.version
+        return f"{name} has the same code as {release}, which"
+    if verdict.is_redacted or name.has_same_label(parse_name(deployment.version)):
+        return str(name)
+    return f"{name}, deployed as {deployment.version},"
 
 
 def check_rollback_plan(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
@@ -154,9 +183,9 @@ def check_migrations_reversible(service: Service, environment: Environment, vers
     Migrations are declared when the release is registered.
     """
     deployment = identity.find_latest(service.deployments.all(), version, commit)
-    irreversible = (
-        [migration for migration in deployment.migrations if _is_irreversible(migration)] if deployment else []
-    )
+    if deployment is None:
+        return []
+    irreversible = [migration for migration in deployment.migrations if _is_irreversible(migration)]
     return [
         f"Migration {migration['id']} in {version} is irreversible. Register the release again, with "
         "compensating steps in “down”."
@@ -173,13 +202,16 @@ def check_forward_fix_in_progress(service: Service, environment: Environment, ve
     """Block other releases while a forward fix is being deployed and monitored."""
     runs = Rollback.objects.filter(environment=environment, kind="forward", state__in=ACTIVE_STATES)
     runs = runs.select_related("revision__playbook", "target__environment").order_by("pk")
-    run = next((run for run in runs if not (run.target and identity.is_release(run.target, version, commit))), None)
-    if run is None or run.approved_at is None:
-        return []
-    return [
-        f"{run.reference} has been deploying a fix to {environment} since {run.approved_at:%Y-%m-%d %H:%M} "
-        f"UTC ({run.revision.playbook.name}). Other releases are blocked until the run ends."
-    ]
+    for run in runs:
+        if run.target and identity.is_release(run.target, version, commit):
+            continue  # this release is the run's own fix
+        if run.approved_at is None:
+            return []
+        return [
+            f"{run.reference} has been deploying a fix to {environment} since {run.approved_at:%Y-%m-%d %H:%M} "
+            f"UTC ({run.revision.playbook.name}). Other releases are blocked until the run ends."
+        ]
+    return []
 
 
 CHECKS: tuple[GateCheck, ...] = (

@@ -38,20 +38,26 @@ def evaluate(environment: Environment, *, is_requested: bool = False) -> list[Ch
 
     A check that raises is logged and reported as unknown. Pass `is_requested` if a user asked for the evaluation.
     """
+    # `process_each` logs an error and omits the result, so an empty list means that building the context failed.
     contexts = process_each([environment], partial(build_context, is_requested=is_requested))
     if not contexts:
         return [_build_error_result(CheckName.PLAYBOOK, environment)]
     context = contexts[0]
+
     for name in CHECKS:
         context.earlier_results.extend(_run_isolated(name, context))
     rate_limits.back_off_if_limited(context)
     if context.has_planning_failed:
         context.earlier_results.append(_build_error_result(CheckName.PLAYBOOK, environment))
+
     results = _merge_duplicates(_apply_root_cause(result, context) for result in context.earlier_results)
-    return sorted(results, key=lambda result: list(CheckName).index(result.name))
+    display_order = list(CheckName)
+    return sorted(results, key=lambda result: display_order.index(result.name))
 
 
 def _run_isolated(name: CheckName, context: CheckContext) -> list[CheckResult]:
+    """Run one check. If it raises, `process_each` logs the error and the check is reported as unknown."""
+
     def check_readiness(environment: Environment) -> list[CheckResult]:
         return list(CHECKS[name](context))
 
@@ -76,12 +82,18 @@ def _merge_duplicates(results: Iterable[CheckResult]) -> list[CheckResult]:
     """Keep one result for each check and cause: the first of those with the worst state."""
     merged: list[CheckResult] = []
     for result in results:
-        duplicates = (
-            other for other in merged if other.cause and (other.name, other.cause) == (result.name, result.cause)
-        )
-        duplicate = next(duplicates, None)
+        duplicate = _find_duplicate(result, merged)
         if duplicate is None:
             merged.append(result)
-        elif get_worst_state([duplicate, result]) != duplicate.state:
+            continue
+        is_worse = get_worst_state([duplicate, result]) != duplicate.state
+        if is_worse:
             merged[merged.index(duplicate)] = result
     return merged
+
+
+def _find_duplicate(result: CheckResult, others: Iterable[CheckResult]) -> CheckResult | None:
+    """Return another result with the same check and cause. A result without a cause has no duplicates."""
+    if not result.cause:
+        return None
+    return next((other for other in others if other.name == result.name and other.cause == result.cause), None)

@@ -84,12 +84,14 @@ def ask_gate(request: Request, query: Query[GateQuery]) -> GateResponse:
     environment = resolve_environment(request, service, query.environment)
     permissions.may_see_releases(request.actor, environment).raise_if_denied()
     visibility = permissions.get_release_visibility(request.actor)
+
     version = validation.clean_name(query.version, "version", limit=500)
     commit = validation.clean_text(query.commit, "commit", limit=64, required=False)
     name = add_digest(version, validation.clean_image_digest(query.image_digest))
     result = deploy_gate.evaluate_gate(
         service, environment, name, commit, visibility, get_internal_visibility(request.actor)
     )
+
     assert result.identification is not None
     release = result.identification.release
     return GateResponse(

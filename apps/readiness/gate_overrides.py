@@ -25,7 +25,10 @@ MAX_REASON_LENGTH = 500
 
 @transaction.atomic
 def create_override(environment: Environment, *, by: Actor, reason: str) -> GateOverride:
-    """Raises ForbiddenError, InvalidInputError, or ApplicationError if the environment does not require readiness."""
+    """Suspend the environment's readiness requirement for `OVERRIDE_MINUTES`, and record the reason.
+
+    Raises ForbiddenError, InvalidInputError, or ApplicationError if the environment does not require readiness.
+    """
     permissions.may_override_gate(by, environment).raise_if_denied()
     require_active(environment)
     reason = clean_text(reason, "reason", limit=MAX_REASON_LENGTH)
@@ -54,4 +57,5 @@ def get_override_expiries(environments: Iterable[Environment]) -> dict[UUID, dat
     """Return when the override ends, by ID of each environment that has an active one. At most one query."""
     enforcing = [environment for environment in environments if environment.requires_rollback_readiness]
     active = GateOverride.objects.filter(environment__in=enforcing, expires_at__gt=Now()).order_by("expires_at")
+    # With several active overrides, the last to expire overwrites the others.
     return {override.environment_id: override.expires_at for override in active}

@@ -33,23 +33,30 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     problems = [problem for state in states for problem in _list_problems(state, context.now)]
     if problems:
         yield from problems
-    elif message := _describe_passed([state for state in states if not state.has_runner_target]):
+        return
+    # A runner target is used with the runner's own access, which the runner check covers.
+    states_with_credentials = [state for state in states if not state.has_runner_target]
+    if message := _describe_passed(states_with_credentials):
         yield CheckResult(CheckName.CREDENTIALS, ReadinessState.READY, message)
 
 
 def _list_problems(state: ConnectionState, now: datetime) -> list[CheckResult]:
     error = state.credentials_error
     problems = [_build_error_result(state, error, now)] if error else []
-    # Rejected credentials must be replaced anyway, so their expiry is no second problem.
-    is_rejected = error is not None and error.category == ErrorCategory.CREDENTIALS
-    if not is_rejected and (expiry_result := _check_expiry(state, now)):
+    if error and error.category == ErrorCategory.CREDENTIALS:
+        return problems  # rejected credentials must be replaced anyway, so their expiry is not reported
+    if expiry_result := _check_expiry(state, now):
         problems.append(expiry_result)
     return problems
 
 
 def _build_error_result(state: ConnectionState, error: Finding, now: datetime) -> CheckResult:
-    """A provider's own error text stays on the connection's page, because this message is also sent to channels."""
-    connection, provider_name = state.connection, state.provider.name
+    """Describe a connection's error and how to fix it.
+
+    The provider's own error text is left out, because this message is also sent to chat channels.
+    """
+    connection = state.connection
+    provider_name = state.provider.name
     subject = f"the credentials of “{connection.name}”"
     readiness_state = ReadinessState.AT_RISK
     if error.code == WITHHELD_CODE:
@@ -82,12 +89,13 @@ def _build_error_result(state: ConnectionState, error: Finding, now: datetime) -
 
 
 def _check_expiry(state: ConnectionState, now: datetime) -> CheckResult | None:
+    """Return a problem if the credentials have expired, expire soon, or expire at an unknown time."""
     connection = state.connection
     expires_at = _get_expiry(connection)
-    instruction = "Replace the credentials."
     if expires_at is None:
         warnings = [finding for finding in state.findings if finding.level == "warning"]
-        if not any(warning.category == ErrorCategory.CREDENTIALS for warning in warnings):
+        is_temporary = any(warning.category == ErrorCategory.CREDENTIALS for warning in warnings)
+        if not is_temporary:
             return None
         message = f"The credentials of “{connection.name}” are temporary, and their expiry date is unknown."
         instruction = "Replace them with credentials that do not expire, or enter their expiry date."
@@ -96,7 +104,10 @@ def _check_expiry(state: ConnectionState, now: datetime) -> CheckResult | None:
     else:
         verb = "expired" if expires_at <= now else "expire"
         message = f"The credentials of “{connection.name}” {verb} on {_format_date(expires_at)}."
-        if expires_at != get_expiry(connection.findings):
+        is_reported_by_provider = expires_at == get_expiry(connection.findings)
+        if is_reported_by_provider:
+            instruction = "Replace the credentials."
+        else:
             instruction = "Replace the credentials, or edit the connection to correct their expiry date."
     fix = Fix(instruction, reverse("providers:connection", args=[connection.pk]))
     return CheckResult(
@@ -108,7 +119,10 @@ def _get_expiry(connection: Connection) -> datetime | None:
     """Return the earlier of the provider's time and the start of the day that a user entered."""
     entered_date = connection.credentials_expire_on
     entered_time = datetime.combine(entered_date, time.min, UTC) if entered_date else None
-    return min(filter(None, [get_expiry(connection.findings), entered_time]), default=None)
+    reported_time = get_expiry(connection.findings)
+    if reported_time and entered_time:
+        return min(reported_time, entered_time)
+    return reported_time or entered_time
 
 
 def _describe_passed(states: Sequence[ConnectionState]) -> str:
@@ -121,12 +135,15 @@ def _describe_passed(states: Sequence[ConnectionState]) -> str:
     if not tested:
         return ""
     sentences = [f"{_join_names(tested)} passed the connection check."]
-    if unproven := [state for state in tested if state.is_changed and not _has_write_permission(state)]:
+    unproven = [state for state in tested if state.is_changed and not _has_write_permission(state)]
+    if unproven:
         sentences.append(f"Permission to write could not be tested for {_join_names(unproven)}; a drill proves it.")
     if untested:
         sentences.append(f"Not tested: {_join_names(untested)}.")
-    if expiry_times := list(filter(None, (_get_expiry(state.connection) for state in states))):
-        sentences.append(f"The next known expiry is on {_format_date(min(expiry_times))}.")
+    expiry_times = [_get_expiry(state.connection) for state in states]
+    known_expiry_times = [expires_at for expires_at in expiry_times if expires_at]
+    if known_expiry_times:
+        sentences.append(f"The next known expiry is on {_format_date(min(known_expiry_times))}.")
     return " ".join(sentences)
 
 

@@ -36,22 +36,30 @@ class Proof:
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
-    """Yield one result. Only a failed drill makes it at risk; a playbook that has never run does not."""
+    """Report the playbook's latest successful runs, and the connections whose write access they do not prove.
+
+    Only a failed drill makes the result at risk; a playbook that has never run does not.
+    """
     if context.definition is None:
         return
-    environment, slug = context.environment, context.definition.slug
+    environment = context.environment
+    slug = context.definition.slug
     proofs = _list_proofs(environment, slug)
     if failed_drill := _find_failed_drill(environment, slug, proofs):
         yield _report_failure(failed_drill, environment, slug)
         return
-    sentences = [_describe_proof(proof) for proof in proofs] or [
-        "No rollback or drill has succeeded with this playbook."
-    ]
-    proven_roles = frozenset().union(*(proof.roles for proof in proofs))
+
+    sentences = [_describe_proof(proof) for proof in proofs]
+    if not proofs:
+        sentences.append("No rollback or drill has succeeded with this playbook.")
+
+    proven_roles = {role for proof in proofs for role in proof.roles}
+    unproven_roles = _get_writing_roles(context.definition, environment) - proven_roles
     fix = None
-    if unproven_roles := _get_writing_roles(context.definition, environment) - proven_roles:
+    if unproven_roles:
         sentences.append(f"Write access is unproven for {_format_roles(unproven_roles)}.")
-        if not environment.is_production or not proofs:
+        could_drill_help = not environment.is_production or not proofs  # drills run only outside production
+        if could_drill_help:
             fix = Fix("Run a drill outside production.", reverse("drills:plan", args=[slug]))
     yield CheckResult(CheckName.DRILL, ReadinessState.READY, " ".join(sentences), fix=fix)
 
@@ -66,22 +74,37 @@ def _list_proofs(environment: Environment, slug: str) -> list[Proof]:
     if latest is None:
         return []
     latest_local = successes.filter(environment=environment).first()
-    return [_build_proof(success, environment) for success in dict.fromkeys([latest_local, latest]) if success]
+    proofs = []
+    if latest_local:
+        proofs.append(_build_proof(latest_local, environment))
+    if latest != latest_local:
+        proofs.append(_build_proof(latest, environment))
+    return proofs
 
 
 def _build_proof(success: Rollback, environment: Environment) -> Proof:
-    """A step that was skipped, marked as done or had nothing to change sent no accepted request, and proves nothing."""
+    """Find the roles for which the run made a change through the environment's current connection and credentials.
+
+    A step that was skipped, marked as done or had nothing to change sent no accepted request, and proves nothing.
+    """
     assert success.finished_at is not None
     accepted_attempts = success.attempts.filter(kind="apply", state__in=sorted(APPLIED_STATES))
-    positions = set(accepted_attempts.values_list("position", flat=True))
-    links = {link.role: link.connection for link in environment.connections.select_related("connection")}
+    applied_positions = set(accepted_attempts.values_list("position", flat=True))
+    connection_by_role = {link.role: link.connection for link in environment.connections.select_related("connection")}
+
     roles = set()
     for step in load_plan(success)["steps"]:
-        connection = links.get(step.get("role", ""))
-        if connection is None or step["position"] not in positions or step["connection"]["id"] != str(connection.pk):
+        connection = connection_by_role.get(step.get("role", ""))
+        if connection is None or step["position"] not in applied_positions:
             continue
-        if success.accepted_versions.get(str(connection.pk), step["connection"]["version"]) == connection.version:
+        connection_id = str(connection.pk)
+        if step["connection"]["id"] != connection_id:
+            continue
+        # The run may have accepted another version of the connection than the planned one.
+        used_version = success.accepted_versions.get(connection_id, step["connection"]["version"])
+        if used_version == connection.version:
             roles.add(step["role"])
+
     is_local = success.environment_id == environment.pk
     return Proof(success, success.finished_at, is_local, frozenset(roles - NOTIFICATION_ROLES))
 
@@ -102,12 +125,15 @@ def _describe_proof(proof: Proof) -> str:
 
 
 def _find_failed_drill(environment: Environment, slug: str, proofs: Iterable[Proof]) -> Drill | None:
-    """Return a latest drill that failed with no success since. A success elsewhere does not clear a failure here."""
+    """Return the environment's or else the service's latest drill, if it failed and nothing has succeeded since.
+
+    A success in another environment does not clear a failure in this one.
+    """
     drills = Drill.objects.filter(
         environment__service=environment.service_id,
         environment__archived_at=None,
         playbook__slug=slug,
-        state=DrillState.HELD,
+        state=DrillState.HELD,  # the drill has taken place
     )
     local_proofs = [proof for proof in proofs if proof.is_local]
     local_failure = _get_latest_if_failed(drills.filter(environment=environment), local_proofs)
@@ -115,17 +141,21 @@ def _find_failed_drill(environment: Environment, slug: str, proofs: Iterable[Pro
 
 
 def _get_latest_if_failed(drills: QuerySet[Drill], proofs: Iterable[Proof]) -> Drill | None:
+    """Return the latest drill if it failed and no run has succeeded since."""
     drill = drills.order_by("-ended_at").first()
     if drill is None or drill.outcome != Outcome.FAILED or drill.ended_at is None:
         return None
-    return None if any(proof.finished_at > drill.ended_at for proof in proofs) else drill
+    has_later_success = any(proof.finished_at > drill.ended_at for proof in proofs)
+    return None if has_later_success else drill
 
 
 def _report_failure(drill: Drill, environment: Environment, slug: str) -> CheckResult:
     if drill.environment_id == environment.pk:
-        location, url = "here", drill.get_absolute_url()
+        location = "here"
+        url = drill.get_absolute_url()
     else:
-        location, url = "in another environment", reverse("drills:drills")
+        location = "in another environment"
+        url = reverse("drills:drills")
     return CheckResult(
         CheckName.DRILL,
         ReadinessState.AT_RISK,

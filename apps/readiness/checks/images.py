@@ -25,16 +25,21 @@ INSTRUCTION_BY_RISK = {
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
-    """Yield results for the target, for a newer one that lost an image, and for the live release if it lost one."""
+    """Report on the target's images, and on missing images of a newer candidate or of the live release."""
     if context.keeps_release or context.host_report is None:
         return
     targets = candidates.list_targets(context.environment, context.now)
     if skipped := _find_skipped_target(context, targets):
         yield _build_missing_result(context, skipped)
-    if context.target and (report := context.target.image_report):
-        yield _build_target_result(context, context.target, report)
+    if context.target:
+        target_report = context.target.image_report
+        if target_report:
+            yield _build_target_result(context, context.target, target_report)
+
     live = next((target.deployment for target in targets if target.is_live), None)
-    live_report = live.image_report if live and live != context.target else None
+    if live is None or live == context.target:
+        return
+    live_report = live.image_report
     if live_report and live_report.state in (ImageState.MISSING_BUT_RUNNING, ImageState.INCOMPLETE):
         yield _build_risk_result(context, f"{live} is live, and is the next release's rollback target.", live_report)
 
@@ -50,7 +55,7 @@ def _find_skipped_target(context: CheckContext, targets: list[Target]) -> Target
 
 
 def _build_missing_result(context: CheckContext, skipped: Target) -> CheckResult:
-    """The causes are those of the target check, which reports the same problem."""
+    """Report a target skipped for a missing image, under the same cause as the target check uses for it."""
     message = f"{skipped.deployment} cannot be restored. {skipped.usable_reason}"
     fix = Fix(RESTORE_INSTRUCTION, context.service_url)
     environment_id = context.environment.pk
@@ -62,8 +67,11 @@ def _build_missing_result(context: CheckContext, skipped: Target) -> CheckResult
 def _build_target_result(context: CheckContext, target: Deployment, report: ImageReport) -> CheckResult:
     if report.state == ImageState.PRESENT:
         count = len(target.images)
-        subject = f"The image of {target} is in its" if count == 1 else f"All {count} images of {target} are in their"
-        return CheckResult(CheckName.IMAGES, ReadinessState.READY, f"{subject} registry.")
+        if count == 1:
+            message = f"The image of {target} is in its registry."
+        else:
+            message = f"All {count} images of {target} are in their registry."
+        return CheckResult(CheckName.IMAGES, ReadinessState.READY, message)
     introduction = f"The target is {target}."
     if report.state in INSTRUCTION_BY_RISK:
         return _build_risk_result(context, introduction, report)
@@ -77,9 +85,12 @@ def _build_risk_result(context: CheckContext, introduction: str, report: ImageRe
 
 
 def _build_unknown_result(context: CheckContext, message: str, report: ImageReport) -> CheckResult:
-    connections = Connection.objects.active_in(context.environment.organisation_id)
-    if report.connection_id and (connection := connections.filter(pk=report.connection_id).first()):
-        return build_connection_result(CheckName.IMAGES, ReadinessState.UNKNOWN, message, connection)
+    """Report images that could not be checked, blaming the connection, the image names or a missing connection."""
+    if report.connection_id:
+        connections = Connection.objects.active_in(context.environment.organisation_id)
+        connection = connections.filter(pk=report.connection_id).first()
+        if connection:
+            return build_connection_result(CheckName.IMAGES, ReadinessState.UNKNOWN, message, connection)
     if not report.registry:
         cause = f"image_unchecked:{context.environment.pk}"
         fix = Fix("Check the image names at the hosting provider, and check again.", context.service_url)

@@ -39,19 +39,25 @@ DRY_RUN_INSTRUCTION = "Fix this problem or edit the playbook, then confirm it wi
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
     """Yield the playbook's problems, or one ready result. Without a target, nothing is planned."""
-    definition, plan = context.definition, context.plan
+    definition = context.definition
+    plan = context.plan
     if definition is None:
         yield _build_missing_result(context)
         return
-    problems = [_check_selection(context, definition), _check_freezes(context)]
+
+    results = [_check_selection(context, definition), _check_freezes(context)]
+    problems = [result for result in results if result is not None]
     if plan:
-        problems += [_build_refusal_result(context, plan.refusal) if plan.refusal else None]
+        if plan.refusal:
+            problems.append(_build_refusal_result(context, plan.refusal))
         problems += [_build_read_result(context, failed_read) for failed_read in plan.failed_reads]
-    if any(problems):
-        yield from filter(None, problems)
+
+    if problems:
+        yield from problems
     elif plan:
+        coverage_gap = _check_coverage(context, plan)
         message = f"“{definition.name}” can be planned."
-        yield _check_coverage(context, plan) or CheckResult(CheckName.PLAYBOOK, ReadinessState.READY, message)
+        yield coverage_gap or CheckResult(CheckName.PLAYBOOK, ReadinessState.READY, message)
 
 
 def _build_missing_result(context: CheckContext) -> CheckResult:
@@ -69,13 +75,20 @@ def _check_selection(context: CheckContext, definition: Definition) -> CheckResu
     registered_slug = environment.live.playbook if environment.live else ""
     if registered_slug == definition.slug:
         return None
+
+    # The intended playbook is the one registered for the live release or, in production, one written for the service.
     is_generic = service_slugs.isdisjoint(definition.fits.services)
-    for playbook, other, missing_roles in list_with_missing_roles(context.incident, "rollback"):
-        is_own = environment.is_production and is_generic and not service_slugs.isdisjoint(other.fits.services)
-        if missing_roles and (playbook.slug == registered_slug or (is_own and not other.keeps_release)):
+    prefers_service_playbook = environment.is_production and is_generic
+    for playbook, other_definition, missing_roles in list_with_missing_roles(context.incident, "rollback"):
+        if not missing_roles:
+            continue
+        names_service = any(slug in service_slugs for slug in other_definition.fits.services)
+        is_better_fit = prefers_service_playbook and names_service and not other_definition.keeps_release
+        if playbook.slug == registered_slug or is_better_fit:
             roles = join_names([ROLES[role] for role in missing_roles], "and")
             fix = Fix(f"Add the missing connections to the environment: {roles}.", context.settings_url)
             return _build_selection_result(context, f"“{playbook.name}” lacks a connection.", fix)
+
     if registered_slug:
         fix = Fix("Publish that playbook, or name another when you register releases.", reverse("playbooks:list"))
         return _build_selection_result(context, "The playbook registered for the live release is not available.", fix)
@@ -92,12 +105,12 @@ def _build_selection_result(context: CheckContext, reason: str, fix: Fix) -> Che
 
 
 def _check_freezes(context: CheckContext) -> CheckResult | None:
+    """Return a problem if a rollback freeze covers the environment, or a resource that the plan changes."""
     environment = context.environment
     freeze = Freeze.objects.active().covering(environment).filter(stops="rollbacks").order_by("pk").first()
     reason = "A rollback freeze covers this environment."
     if freeze is None and context.plan:
-        connection_ids = {PlannedStep(spec).mutating_connection_id for spec in context.plan.steps} - {""}
-        freeze = next((block.freeze for block in find_blocks_in_environment(environment, connection_ids)), None)
+        freeze = _find_resource_freeze(context, context.plan)
         reason = "A rollback freeze covers a resource that the playbook changes."
     if freeze is None:
         return None
@@ -106,30 +119,42 @@ def _check_freezes(context: CheckContext) -> CheckResult | None:
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, f"freeze:{freeze.pk}", fix)
 
 
+def _find_resource_freeze(context: CheckContext, plan: PlanPreview) -> Freeze | None:
+    """Return the first freeze that blocks a connection through which the plan makes changes."""
+    connection_ids = {PlannedStep(spec).mutating_connection_id for spec in plan.steps}
+    connection_ids.discard("")  # from steps that change nothing
+    blocks = find_blocks_in_environment(context.environment, connection_ids)
+    return next((block.freeze for block in blocks), None)
+
+
 def _build_refusal_result(context: CheckContext, refusal: ApplicationError) -> CheckResult:
+    """Report the planner's refusal. If an earlier check explains it, escalate that check's result instead."""
     message = f"{REFUSAL_MESSAGE} {refusal.message}"
     if isinstance(refusal, StepRejectedError):
         connection = _get_connection(context, refusal.connection_id)
         connection_result = build_connection_result(CheckName.PLAYBOOK, ReadinessState.NOT_READY, message, connection)
-        if refusal.is_access_failure or connection_result.cause in context.root_causes:
-            explanation = _find_earlier_result(context, connection_result.cause)
-        else:
-            explanation = _find_earlier_result(context, get_missing_backup_cause(connection.pk))
+        is_connection_problem = refusal.is_access_failure or connection_result.cause in context.root_causes
+        # The only other reason for a rejected step that an earlier check can explain is a missing backup.
+        likely_cause = connection_result.cause if is_connection_problem else get_missing_backup_cause(connection.pk)
+        explanation = _find_earlier_result(context, likely_cause)
         if explanation:
             message = f"{explanation.message} {REFUSAL_MESSAGE}"
             return replace(explanation, state=ReadinessState.NOT_READY, message=message)
         if refusal.is_access_failure:
             return connection_result
+
     cause = _get_cause(context, "plan_refused")
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.NOT_READY, message, cause, _build_dry_run_fix(context))
 
 
 def _build_read_result(context: CheckContext, failed_read: FailedRead) -> CheckResult:
+    """Report a step whose state could not be read during planning, under an earlier check if one explains it."""
     step = failed_read.step
     connection = _get_connection(context, step["connection"]["id"])
     message = f"Step {step['position']} ({step['name']}): {failed_read.message}"
     is_transient = is_access_failure(failed_read.cause) and failed_read.cause.category not in FIXABLE_CATEGORIES
     state = ReadinessState.UNKNOWN if is_transient else ReadinessState.AT_RISK
+
     connection_result = build_connection_result(CheckName.PLAYBOOK, state, message, connection)
     if explanation := _find_earlier_result(context, connection_result.cause):
         return replace(explanation, state=state)  # merged with the earlier result, so the worse state counts
@@ -143,7 +168,10 @@ def _find_earlier_result(context: CheckContext, cause: str) -> CheckResult | Non
     """Return the result with this cause, preferring that of a check which examines the connection itself."""
     root_cause = context.root_causes.get(cause, cause)
     matches = [result for result in context.earlier_results if result.cause == root_cause]
-    return min(matches, key=lambda result: result.name not in (CheckName.CREDENTIALS, CheckName.RUNNER), default=None)
+    for result in matches:
+        if result.name in (CheckName.CREDENTIALS, CheckName.RUNNER):
+            return result
+    return matches[0] if matches else None
 
 
 def _check_coverage(context: CheckContext, plan: PlanPreview) -> CheckResult | None:
@@ -169,6 +197,7 @@ def _check_coverage(context: CheckContext, plan: PlanPreview) -> CheckResult | N
 
 
 def _find_query_precondition(plan: PlanPreview) -> StepSpec | None:
+    """Return the first precondition that can refuse a proposal and that queries a database."""
     for spec in filter(may_refuse_proposal, list_preconditions(plan.steps)):
         planned_step = PlannedStep(spec)
         if is_provider_check(planned_step) and planned_step.provider.list_queries(planned_step.check_call):

@@ -31,7 +31,8 @@ INSTRUCTION_BY_STATE = {
 def run(context: CheckContext) -> Iterator[CheckResult]:
     """Yield the problems of each runner, or one ready result for all of them. Without a runner, yield nothing."""
     states = list_connection_states(context, only_with_runner=True)
-    problems = [problem for state in states if (problem := _find_problem(context, state))]
+    results = [_find_problem(context, state) for state in states]
+    problems = [result for result in results if result is not None]
     if problems:
         yield from problems
     elif states:
@@ -39,6 +40,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
 
 
 def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult | None:
+    """Return the runner's first problem: it is not online, not allowed here, failing its check or outdated."""
     runner = state.connection.runner
     assert runner is not None
     runner_url = reverse("providers:runner", args=[runner.pk])
@@ -64,13 +66,13 @@ def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult 
 
 
 def _attribute_failures(context: CheckContext, state: ConnectionState, cause: str) -> None:
-    """Give the failed calls that other checks report under the connection this cause instead."""
+    """Make `cause` the root cause of the connection's failed calls, unless its credentials have their own error."""
     if state.credentials_error is None:
         context.root_causes[get_credentials_cause(state.connection)] = cause
 
 
 def _build_error_result(state: ConnectionState, runner: Runner, error: Finding) -> CheckResult:
-    """Output from the server stays on the connection's page. Only the runner's own access test is quoted."""
+    """Describe a runner's error and its fix. Server output is left out; only the runner's access test is quoted."""
     connection = state.connection
     is_runner_wide = error.code in access_check.RUNNER_WIDE_CODES
     cause = f"runner_access:{runner.pk}:{error.code}" if is_runner_wide else f"runner_access:{connection.pk}"
@@ -89,10 +91,17 @@ def _build_error_result(state: ConnectionState, runner: Runner, error: Finding) 
 
 
 def _describe_passed(states: list[ConnectionState]) -> str:
-    names = list(dict.fromkeys(f"“{state.connection.runner}”" for state in states))
-    subject = f"The runners {join_names(names, 'and')} are" if len(names) > 1 else f"The runner {names[0]} is"
-    is_tested = all(any(finding.code == access_check.ACCESS_CODE for finding in state.findings) for state in states)
+    unique_names = list(dict.fromkeys(f"“{state.connection.runner}”" for state in states))
+    if len(unique_names) > 1:
+        subject = f"The runners {join_names(unique_names, 'and')} are"
+    else:
+        subject = f"The runner {unique_names[0]} is"
+    is_tested = all(_has_access_test(state) for state in states)
     message = f"{subject} online and passed the access test." if is_tested else f"{subject} online."
     if any(state.provider.runner_kind in (JobKind.SCRIPT, JobKind.COMMAND) for state in states):
         message += " Only a drill shows whether your scripts have the permissions that they need."
     return message
+
+
+def _has_access_test(state: ConnectionState) -> bool:
+    return any(finding.code == access_check.ACCESS_CODE for finding in state.findings)

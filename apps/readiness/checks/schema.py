@@ -34,12 +34,14 @@ FIX_BY_GAP = {
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
-    """Yield the verdict on the default target, and a second result if a database cannot be read."""
-    environment, target = context.environment, context.target
-    if context.is_requested:
+    """Yield whether the target is compatible with the schema, and an unknown result if a database is unreadable."""
+    environment = context.environment
+    target = context.target
+    if context.is_requested:  # only a check that a user asked for reads the database
         read_now(environment)
     if target is None:
         return
+
     replaced = environment.rollback_source(target)
     verdict = assess_target(target, replaced)
     url = reverse("schema:detail", args=[environment.service.slug, environment.name])
@@ -49,26 +51,33 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, verdict.because, cause, Fix(INCOMPATIBLE_FIX, url))
     elif failing_database is None:
         yield from _check_without_known_risk(environment, verdict, url)
+
     if failing_database:
         connection = failing_database.connection
         message = f"The database schema could not be read through “{connection.name}”, so it may have changed."
         fix = Fix("Restore the connection's access to the database. The schema page shows the error.", url)
-        yield replace(build_connection_result(CheckName.SCHEMA, ReadinessState.UNKNOWN, message, connection), fix=fix)
+        result = build_connection_result(CheckName.SCHEMA, ReadinessState.UNKNOWN, message, connection)
+        yield replace(result, fix=fix)
 
 
 def _get_incompatibility_cause(environment: Environment, replaced: Deployment | None) -> str:
-    """Return a cause per release, so that each is notified. Unlike its own ID, its live period survives a merge."""
+    """Return a cause that is specific to the replaced release, so that each release is notified separately.
+
+    The release's first live period identifies it, because that ID survives a merge of deployments.
+    """
     first_period = replaced.live_periods.order_by("started_at").first() if replaced else None
     subject = first_period or replaced or environment
     return f"schema_incompatible:{subject.pk}"
 
 
 def _check_without_known_risk(environment: Environment, verdict: SchemaVerdict, url: str) -> Iterator[CheckResult]:
+    """Yield a ready result for a verdict without incompatibilities, or an unknown one if evidence is missing."""
     if not verdict.unknown_reason:
         yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, verdict.because)
         return
     gap = verdict.evidence.gap if verdict.evidence else None
-    if gap is None and not verdict.migrations and is_recorded_without_database(environment):
+    has_no_evidence = gap is None and not verdict.migrations
+    if has_no_evidence and is_recorded_without_database(environment):
         yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, "The environment is recorded as having no database.")
         return
     fix = Fix(FIX_BY_GAP[gap] if gap else NO_EVIDENCE_FIX, url)

@@ -29,20 +29,25 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     if context.keeps_release:
         return
     targets = candidates.list_targets(context.environment, context.now)
-    target = next((target for target in targets if target.deployment == context.target), None)
+    target = next((candidate for candidate in targets if candidate.deployment == context.target), None)
     if target is None:
         yield _build_missing_result(context, targets)
         return
-    problems = [
+    results = [
         _check_availability(context, target),
         _check_skipped_release(context, target, targets),
         _check_expiry(context, target),
         _check_age(context, target),
     ]
-    yield from [problem for problem in problems if problem] or [_build_ready_result(target)]
+    problems = [result for result in results if result is not None]
+    if problems:
+        yield from problems
+    else:
+        yield _build_ready_result(target)
 
 
 def _build_missing_result(context: CheckContext, targets: Sequence[Target]) -> CheckResult:
+    """Report that there is no default target, with the fix that matches the reason."""
     environment = context.environment
     if all(target.is_live for target in targets):
         url = reverse("deployments:create_deployment", args=[environment.service.slug, environment.name])
@@ -64,7 +69,10 @@ def _build_ready_result(target: Target) -> CheckResult:
 
 
 def _check_availability(context: CheckContext, target: Target) -> CheckResult | None:
-    """Without a connection that can list releases, there is nothing to check."""
+    """Return a problem if the target must be downloaded first, or if the host cannot confirm that it is available.
+
+    Without a connection that can list releases, there is nothing to check.
+    """
     host_report = context.host_report
     connection = get_hosting_connection(context.environment)
     if host_report is None or connection is None:
@@ -88,7 +96,8 @@ def _check_availability(context: CheckContext, target: Target) -> CheckResult | 
 
 def _check_skipped_release(context: CheckContext, target: Target, targets: Sequence[Target]) -> CheckResult | None:
     """Report a newer release that would be the default target if it were still available."""
-    for candidate in targets[: targets.index(target)]:
+    newer_targets = targets[: targets.index(target)]  # the list is ordered newest first
+    for candidate in newer_targets:
         is_other_release = not candidate.deployment.has_same_release(target.deployment)
         if is_other_release and candidate.is_eligible_if_available:
             version = candidate.deployment.version
@@ -104,9 +113,14 @@ def _check_skipped_release(context: CheckContext, target: Target, targets: Seque
 
 
 def _check_expiry(context: CheckContext, target: Target) -> CheckResult | None:
+    """Return a problem if the host will soon delete the target."""
     host_report = context.host_report
-    hosted = host_report.find(target.deployment) if host_report else None
-    if not (host_report and hosted and hosted.expires_at) or hosted.expires_at - context.now >= EXPIRY_WARNING_WINDOW:
+    if host_report is None:
+        return None
+    hosted = host_report.find(target.deployment)
+    if hosted is None or hosted.expires_at is None:
+        return None
+    if hosted.expires_at - context.now >= EXPIRY_WARNING_WINDOW:
         return None
     message = f"{host_report.host} will delete {target.deployment.version} on {hosted.expires_at:%-d %b at %H:%M} UTC."
     instruction = f"Extend the retention period in {host_report.host}, or deploy again to get a recent target."
@@ -114,9 +128,11 @@ def _check_expiry(context: CheckContext, target: Target) -> CheckResult | None:
 
 
 def _check_age(context: CheckContext, target: Target) -> CheckResult | None:
+    """Return a problem if the target is stale. The release just before the live one is allowed to be older."""
     if not target.staleness:
         return None
-    if count_releases_behind(target.deployment) <= 1 and target.age < MAX_PREVIOUS_RELEASE_AGE:
+    is_previous_release = count_releases_behind(target.deployment) <= 1
+    if is_previous_release and target.age < MAX_PREVIOUS_RELEASE_AGE:
         return None
     message = f"{target.staleness} It may no longer work with the current data and dependencies."
     return _build_problem(context, ReadinessState.AT_RISK, "target_stale", message, NEWER_TARGET_INSTRUCTION)

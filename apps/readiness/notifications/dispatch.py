@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from uuid import UUID
@@ -37,7 +37,7 @@ class RecipientChange:
 
 
 def get_due_problems() -> QuerySet[Problem]:
-    """Return the confirmed changes of the organisations that were not notified a moment ago."""
+    """Return the problems that need a notification, except in organisations that were notified very recently."""
     recent = NotifiedCause.objects.filter(
         organisation_id=OuterRef("organisation_id"), notified_at__gt=Now() - MIN_NOTIFICATION_INTERVAL
     )
@@ -58,29 +58,45 @@ def notify_of_changes() -> int:
 
 @transaction.atomic
 def _notify_organisation(organisation_id: UUID) -> int:
-    """The row locks serialize concurrent workers. `track_problems` takes them in the same order."""
+    """Send each recipient one message about the organisation's due problems, and return how many were due.
+
+    The row locks serialize concurrent workers. `track_problems` takes them in the same order.
+    """
     queryset = Problem.objects.filter(organisation_id=organisation_id).select_related("environment__service")
     problems = list(queryset.order_by("pk").select_for_update(of=("self",)))
     due_problems = [problem for problem in problems if problem.needs_notification or problem.environment.archived_at]
     if not due_problems:
         return 0
+
+    # Forget the causes whose resolution has already been announced.
     NotifiedCause.objects.filter(organisation_id=organisation_id, state=ReadinessState.READY).delete()
-    open_problems: dict[str, list[Problem]] = defaultdict(list)
-    for problem in filter(_is_open, problems):
-        open_problems[problem.cause].append(problem)
-    audience = Audience(organisation_id)
-    changes: dict[Recipient, list[Change]] = defaultdict(list)
-    for cause in dict.fromkeys(problem.cause for problem in due_problems):
-        entries = _record_failures(cause, open_problems[cause], audience)
-        entries += _record_resolutions(cause, open_problems[cause], audience)
-        for entry in entries:
-            changes[entry.recipient].append(entry.change)
-    for recipient, recipient_changes in changes.items():
-        _enqueue(recipient, build_message(recipient_changes))
+    due_causes = dict.fromkeys(problem.cause for problem in due_problems)
+    changes_by_recipient = _record_changes(due_causes, problems, Audience(organisation_id))
+    for recipient, changes in changes_by_recipient.items():
+        _enqueue(recipient, build_message(changes))
+
     handled = Problem.objects.filter(pk__in=[problem.pk for problem in due_problems])
     handled.update(needs_notification=False)
-    handled.filter(pk__in=[problem.pk for problem in due_problems if not _is_open(problem)]).delete()
+    closed_ids = [problem.pk for problem in due_problems if not _is_open(problem)]
+    handled.filter(pk__in=closed_ids).delete()
     return len(due_problems)
+
+
+def _record_changes(
+    causes: Iterable[str], problems: Sequence[Problem], audience: Audience
+) -> dict[Recipient, list[Change]]:
+    """Record the new failures and resolutions of these causes, and return them by recipient."""
+    open_problems_by_cause: dict[str, list[Problem]] = defaultdict(list)
+    for problem in filter(_is_open, problems):
+        open_problems_by_cause[problem.cause].append(problem)
+
+    changes: dict[Recipient, list[Change]] = defaultdict(list)
+    for cause in causes:
+        failures = _record_failures(cause, open_problems_by_cause[cause], audience)
+        resolutions = _record_resolutions(cause, open_problems_by_cause[cause], audience)
+        for entry in failures + resolutions:
+            changes[entry.recipient].append(entry.change)
+    return changes
 
 
 def _is_open(problem: Problem) -> bool:
@@ -93,25 +109,34 @@ def _record_failures(cause: str, problems: Sequence[Problem], audience: Audience
     for problem in problems:
         for recipient in audience.list_recipients(problem):
             problems_by_recipient[recipient].append(problem)
+
     entries = []
     for recipient, recipient_problems in problems_by_recipient.items():
         change = _record_failure(cause, recipient, recipient_problems)
         if change is None:
             continue
+        # A recipient who gets a separate outage message hears of the cause again only if it blocks rollbacks.
         if change.state == ReadinessState.NOT_READY or not audience.gets_outage_message(recipient, cause):
             entries.append(RecipientChange(recipient, change))
     return entries
 
 
 def _record_failure(cause: str, recipient: Recipient, problems: Sequence[Problem]) -> Change | None:
+    """Record that the recipient is notified of the cause. Return the change, or None if there is nothing new."""
     confirmed = [problem for problem in problems if problem.confirmed_state != ReadinessState.READY]
     if not any(problem.needs_notification for problem in confirmed):
         return None
-    worst = min(confirmed, key=lambda problem: ReadinessState.values.index(problem.confirmed_state))
+    states_worst_first = ReadinessState.values
+    worst = min(confirmed, key=lambda problem: states_worst_first.index(problem.confirmed_state))
     state = ReadinessState(worst.confirmed_state)
+
     identity = {"organisation_id": recipient.organisation_id, "recipient_id": recipient.pk, "cause": cause}
-    notified = NotifiedCause.objects.filter(**identity).first() or NotifiedCause(**identity, environment_ids=[])
-    notified.environment_ids = list({*notified.environment_ids, *(problem.environment_id for problem in problems)})
+    notified = NotifiedCause.objects.filter(**identity).first()
+    if notified is None:
+        notified = NotifiedCause(**identity, environment_ids=[])
+    affected_ids = [problem.environment_id for problem in problems]
+    notified.environment_ids = list({*notified.environment_ids, *affected_ids})
+    # After a first notification, neither the same state nor a change to unknown is worth another one.
     is_repeat = bool(notified.state) and state in (notified.state, ReadinessState.UNKNOWN)
     if is_repeat:
         notified.save(update_fields=["environment_ids"])
@@ -120,6 +145,7 @@ def _record_failure(cause: str, recipient: Recipient, problems: Sequence[Problem
     notified.message = worst.message
     notified.notified_at = database_now()
     notified.save()
+
     # One confirmation is enough for all environments in which the cause has this state.
     environments = [problem.environment for problem in problems if state in (problem.state, problem.confirmed_state)]
     fix = Fix(worst.fix_instruction, worst.fix_url) if worst.fix_instruction else None
@@ -136,12 +162,15 @@ def _record_resolutions(cause: str, problems: Sequence[Problem], audience: Audie
         notified.notified_at = database_now()
         notified.save(update_fields=["state", "notified_at"])
         recipient = audience.find_recipient(notified.recipient_id)
-        if recipient and (change := _build_resolution(notified, recipient, audience)):
+        if recipient is None:
+            continue
+        if change := _build_resolution(notified, recipient, audience):
             entries.append(RecipientChange(recipient, change))
     return entries
 
 
 def _build_resolution(notified: NotifiedCause, recipient: Recipient, audience: Audience) -> Change | None:
+    """Return the change that announces a resolved cause, or None if the recipient sees none of its environments."""
     active = Environment.objects.active().filter(pk__in=notified.environment_ids).select_related("service")
     environments = [environment for environment in active if audience.may_see(recipient, environment)]
     if not environments:
@@ -151,6 +180,7 @@ def _build_resolution(notified: NotifiedCause, recipient: Recipient, audience: A
 
 
 def _enqueue(recipient: Recipient, message: Message) -> None:
+    """Queue the message for a connection's channel or for a person."""
     reason = f"readiness:{new_id()}"
     if isinstance(recipient, Connection):
         enqueue(recipient, f"{message.body}\n{settings.BASE_URL}{message.path}", reason=reason)

@@ -39,18 +39,21 @@ class FailingResult:
 
 
 def is_masked_by(problem: Problem, failure: FailingResult) -> bool:
-    """Return True if the absence of a confirmed problem proves nothing while `failure` lasts."""
+    """Return True if a confirmed problem may be absent from the latest check only because `failure` hides it."""
     if problem.confirmed_state in (ReadinessState.READY, ReadinessState.UNKNOWN):
         return False
     if failure.result.state == ReadinessState.UNKNOWN:
-        return failure.result.name == problem.check_name and failure.problem.first_seen_at > problem.first_seen_at
+        # A check that has since become inconclusive cannot show that its earlier problem is gone.
+        is_same_check = failure.result.name == problem.check_name
+        return is_same_check and failure.problem.first_seen_at > problem.first_seen_at
     if problem.confirmed_state == ReadinessState.NOT_READY and failure.result.state == ReadinessState.AT_RISK:
-        return False  # a proposal is no longer refused
+        return False  # an at-risk result means that proposals are no longer refused, so the problem has ended
     is_later = failure.problem.state_since > problem.first_seen_at
     return is_later and _hides(failure.result.cause, problem)
 
 
 def _hides(cause: str, problem: Problem) -> bool:
+    """Return True if a failure with this cause stops the checks from reporting the problem."""
     code, _, subject = cause.partition(":")
     if code == "credentials":  # the expiry of rejected credentials is not reported
         return problem.cause == f"credentials_expiry:{subject}"
