@@ -25,7 +25,8 @@ def load_baseline(alias: str) -> bool:
         cursor.execute("SET LOCAL lock_timeout = 0")  # a concurrent caller waits, then finds the database populated
         cursor.execute("SELECT pg_advisory_xact_lock(hashtext('schema_baseline'))")
         cursor.execute(IS_EMPTY_SQL)
-        if not cursor.fetchone()[0]:
+        (is_empty,) = cursor.fetchone()
+        if not is_empty:
             return False
         cursor.execute("SET LOCAL check_function_bodies = false")  # functions precede the tables that they use
         cursor.execute(baseline_sql)

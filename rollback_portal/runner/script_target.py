@@ -43,37 +43,45 @@ class ScriptTarget:
     def prepare(self, job: Job) -> PreparedJob:
         """Accept `status` without arguments, and `preflight` and `rollback` with a release."""
         if job.operation == "status" and not job.arguments:
-            return PreparedJob(self._report_status, True, READ_TIMEOUT_SECONDS)
+            return PreparedJob(self._report_status, read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS)
         if job.operation not in ("preflight", "rollback") or set(job.arguments) != {"release"}:
             raise JobRejectedError(f"“{self.title}” does not support this operation or its arguments.")
         release = job.arguments["release"]
         if not self._is_valid(release):
             raise JobRejectedError(f"The release must match {self.release_pattern.pattern} and not start with “-”.")
         if job.operation == "preflight":
-            return PreparedJob(partial(self._run_preflight, release), True, READ_TIMEOUT_SECONDS)
-        return PreparedJob(partial(self._roll_back, release), False, self.timeout_seconds)
+            return PreparedJob(
+                partial(self._run_preflight, release), read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS
+            )
+        return PreparedJob(partial(self._roll_back, release), read_only=False, timeout_seconds=self.timeout_seconds)
 
     def list_access_problems(self, context: JobContext) -> list[AccessProblem]:
         """Test the directory and the three executables, without running them."""
         if message := get_directory_problem(self.directory):
             return [AccessProblem(AccessKind.PROJECT, message)]
-        messages = [get_executable_problem(argv[0]) for argv in self.commands.values()]
-        return [AccessProblem(AccessKind.EXECUTABLE, message) for message in dict.fromkeys(messages) if message]
+        executables = dict.fromkeys(argv[0] for argv in self.commands.values())  # without duplicates
+        messages = [get_executable_problem(executable) for executable in executables]
+        return [AccessProblem(AccessKind.EXECUTABLE, message) for message in messages if message]
 
     def _is_valid(self, release: object) -> bool:
-        if not isinstance(release, str) or len(release) > MAX_FIELD_LENGTH or not release.isprintable():
+        """Return True for a printable release name that matches the pattern and cannot be mistaken for an option."""
+        if not isinstance(release, str):
+            return False
+        if len(release) > MAX_FIELD_LENGTH or not release.isprintable():
             return False
         return not release.startswith("-") and bool(self.release_pattern.fullmatch(release))
 
     def _report_status(self, context: JobContext) -> JobResult:
+        """Report the running release and the available ones, as the `current` and `list` commands print them."""
         running = sorted(set(self._read_lines(context, "current")))
-        if len(running) > MAX_RELEASES or not all(map(self._is_valid, running)):
+        if len(running) > MAX_RELEASES or not all(self._is_valid(release) for release in running):
             raise JobRejectedError(f"The “current” command of “{self.title}” must print only the running release.")
-        current = running[0] if len(running) == 1 else ""
+        current = running[0] if len(running) == 1 else ""  # unknown if none or several are running
+        running_text = " and ".join(running) or "no release"
         is_unfinished = self._is_switch_unfinished(current, context)
         data = {
             "current": current,
-            "detail": f"The “current” command reports {' and '.join(running) or 'no release'}.",
+            "detail": f"The “current” command reports {running_text}.",
             "problem": "The rollback command for this release has not exited successfully." if is_unfinished else "",
             "releases": self._list_releases(context)[:MAX_RELEASES],
         }
@@ -84,24 +92,31 @@ class ScriptTarget:
 
         A failed switch is forgotten once another release is current and its command can no longer be running.
         """
-        path = context.state_directory / UNFINISHED_FILE
+        marker = context.state_directory / UNFINISHED_FILE
         try:
-            release, age_seconds = path.read_text(), time.time() - path.stat().st_mtime
+            attempted_release = marker.read_text()
+            age_seconds = time.time() - marker.stat().st_mtime
         except FileNotFoundError:
             return False
-        if current and current != release and age_seconds > self.timeout_seconds:
-            path.unlink(missing_ok=True)
-        return bool(current) and current == release
+        if not current:
+            return False
+        if current == attempted_release:
+            return True
+        if age_seconds > self.timeout_seconds:
+            marker.unlink(missing_ok=True)
+        return False
 
     def _run_preflight(self, release: str, context: JobContext) -> JobResult:
-        note = f"The runner will execute: {context.mask(' '.join(self._build_rollback_argv(release)))}"
+        command_line = " ".join(self._build_rollback_argv(release))
+        note = f"The runner will execute: {context.mask(command_line)}"
         data = {"notes": [["ok", note]], "refusals": self._list_refusals(release, context)}
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
     def _roll_back(self, release: str, context: JobContext) -> JobResult:
         if refusals := self._list_refusals(release, context):
             raise JobRejectedError(" ".join(refusals))
-        # Most scripts switch the release before they restart and check it, so `current` alone proves nothing.
+        # Keep a marker until the script succeeds. Most scripts switch the release before they restart and check it,
+        # so the `current` command reports the new release even after a failure.
         unfinished_path = context.state_directory / UNFINISHED_FILE
         unfinished_path.write_text(release)
         result = context.run(self._build_rollback_argv(release), self.directory, self.environment.variables)
@@ -110,9 +125,13 @@ class ScriptTarget:
         return result
 
     def _list_refusals(self, release: str, context: JobContext) -> list[str]:
-        problem = get_executable_problem(self.commands["rollback"][0])
-        refusals = [problem] if problem else []
-        if release not in {entry["reference"] for entry in self._list_releases(context)}:
+        """Return the reasons why a rollback to this release cannot run."""
+        refusals = []
+        executable = self.commands["rollback"][0]
+        if problem := get_executable_problem(executable):
+            refusals.append(problem)
+        listed_references = {entry["reference"] for entry in self._list_releases(context)}
+        if release not in listed_references:
             refusals.append(f"“{self.title}” does not list the release {release}. Select another target.")
         return refusals
 
@@ -120,6 +139,7 @@ class ScriptTarget:
         return [argument.replace(PLACEHOLDER, release) for argument in self.commands["rollback"]]
 
     def _list_releases(self, context: JobContext) -> list[dict[str, object]]:
+        """Run the `list` command and parse its lines. The first line for each reference wins."""
         releases: dict[str, dict[str, object]] = {}
         for number, line in enumerate(self._read_lines(context, "list"), 1):
             try:
@@ -130,9 +150,12 @@ class ScriptTarget:
         return list(releases.values())
 
     def _parse_release(self, columns: Sequence[str]) -> dict[str, object]:
+        """Parse one line of the release list. A ValueError's message completes the sentence "Line N …"."""
         if len(columns) > len(COLUMNS):
             raise ValueError(f"has more than {len(COLUMNS)} tab-separated columns")
-        values = dict.fromkeys(COLUMNS, "") | dict(zip(COLUMNS, map(str.strip, columns), strict=False))
+        values = dict.fromkeys(COLUMNS, "")  # trailing columns are optional
+        for name, value in zip(COLUMNS, columns, strict=False):
+            values[name] = value.strip()
         if not self._is_valid(values["reference"]):
             raise ValueError(f"does not start with a release that matches {self.release_pattern.pattern}")
         if not all(value.isprintable() and len(value) <= MAX_FIELD_LENGTH for value in values.values()):
@@ -142,13 +165,14 @@ class ScriptTarget:
     def _read_lines(self, context: JobContext, name: str) -> list[str]:
         """Run a read-only command and return its non-blank lines, masked."""
         result = context.run(self.commands[name], self.directory, self.environment.variables, capture=True)
-        if result.status is not JobStatus.FINISHED or result.exit_code != 0:
-            reason = (
-                f"It exited with code {result.exit_code}." if result.status is JobStatus.FINISHED else result.message
-            )
-            last_output = "".join(f" Last output: “{line}”." for line in result.output.strip().splitlines()[-1:])
-            raise JobRejectedError(f"The “{name}” command of “{self.title}” failed. {reason}{last_output}")
-        return [line.strip(" \r") for line in context.mask(result.data["stdout"]).split("\n") if line.strip()]
+        has_finished = result.status is JobStatus.FINISHED
+        if not has_finished or result.exit_code != 0:
+            reason = f"It exited with code {result.exit_code}." if has_finished else result.message
+            if output_lines := result.output.strip().splitlines():
+                reason += f" Last output: “{output_lines[-1]}”."
+            raise JobRejectedError(f"The “{name}” command of “{self.title}” failed. {reason}")
+        stdout = context.mask(result.data["stdout"])
+        return [line.strip(" \r") for line in stdout.split("\n") if line.strip()]  # tabs stay: they separate columns
 
 
 def _parse_time(text: str) -> str | None:

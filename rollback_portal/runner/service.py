@@ -49,7 +49,8 @@ class RunnerService:
     """An enrolled runner. The caller holds the lock on the state directory."""
 
     def __init__(self, configuration: Configuration, identity: Identity, state_directory: Path) -> None:
-        self._name, self._inventory = identity.name, configuration.build_inventory()
+        self._name = identity.name
+        self._inventory = configuration.build_inventory()
         self._client = PortalClient(identity.url, identity.ca_file, identity.token)
         self._journal = Journal(state_directory)
         self._executor = JobExecutor(configuration, identity, self._client, self._journal, state_directory)
@@ -79,13 +80,15 @@ class RunnerService:
         self._exit_requests.put(ExitCode.OK)
 
     def _drain(self) -> None:
+        """Refuse new jobs, wait for the running ones, then wait briefly for their results to be delivered."""
         self._executor.draining.set()
         if count := self._dispatcher.count_running():
             logger.info("Waiting for running jobs to finish (%d). A second SIGTERM or Ctrl-C stops them.", count)
         while not self._dispatcher.wait_until_finished(SIGNAL_CHECK_SECONDS):
             if self._signal_count > 1:
                 self._executor.aborting.set()
-        if not self._dispatcher.wait_until_reported(FINAL_DELIVERY_SECONDS):
+        are_all_delivered = self._dispatcher.wait_until_reported(FINAL_DELIVERY_SECONDS)
+        if not are_all_delivered:
             logger.warning("Some results were not delivered. They are sent after the next start.")
         logger.info("Stopped.")
 
@@ -98,7 +101,7 @@ class RunnerService:
     def _poll_until_stopped(self) -> None:
         try:
             self._poll_with_retries()
-        except PortalError:
+        except PortalError:  # only a rejected token is not retried
             logger.error("The portal has revoked or does not know this runner. Enrol it again with a new token.")
             self._exit_requests.put(ExitCode.UNAUTHORISED)
         except Exception:  # exit and be restarted, rather than stay alive without polling
@@ -107,25 +110,41 @@ class RunnerService:
 
     def _poll_with_retries(self) -> None:
         """Poll until shutdown. Raises PortalError if the runner's token is rejected."""
-        is_connected, last_error, delays = False, "", generate_retry_delays()
-        while not self._executor.draining.is_set():
+        shutdown = self._executor.draining
+        is_connected = False
+        last_error = ""
+        delays = generate_retry_delays()
+        while not shutdown.is_set():
             polled_at = time.monotonic()
+            # Long-poll only once connected, so that a new connection is confirmed immediately.
+            wait_seconds = POLL_WAIT_SECONDS if is_connected else 0
             try:
-                response = self._poll(POLL_WAIT_SECONDS if is_connected else 0)
+                response = self._poll(wait_seconds)
             except PortalError as error:
                 if error.status == HTTPStatus.UNAUTHORIZED:
                     raise
                 if str(error) != last_error:
                     logger.warning("Could not poll %s; retrying. %s", self._client.url, error)
-                is_connected, last_error = False, str(error)
-                self._executor.draining.wait(next(delays))
+                is_connected = False
+                last_error = str(error)
+                shutdown.wait(next(delays))
                 continue
+
             if not is_connected:
                 self._log_connection(response.get("now"))
-            accepted = [self._dispatcher.accept(message) for message in response["jobs"]]
-            if is_connected and not any(accepted):
-                self._executor.draining.wait(polled_at + MIN_IDLE_POLL_SECONDS - time.monotonic())
-            is_connected, last_error, delays = True, "", generate_retry_delays()
+            has_new_job = self._accept_jobs(response["jobs"])
+            if is_connected and not has_new_job:
+                # Avoid a busy loop if the portal keeps delivering a job that is dropped.
+                next_poll_at = polled_at + MIN_IDLE_POLL_SECONDS
+                shutdown.wait(next_poll_at - time.monotonic())
+            is_connected = True
+            last_error = ""
+            delays = generate_retry_delays()
+
+    def _accept_jobs(self, messages: list[object]) -> bool:
+        """Pass every message to the dispatcher. Return True if it accepted at least one."""
+        results = [self._dispatcher.accept(message) for message in messages]
+        return any(results)
 
     def _poll(self, wait_seconds: int) -> dict[str, Any]:
         known_ids = self._dispatcher.list_open_ids()
@@ -137,9 +156,12 @@ class RunnerService:
 
     def _log_connection(self, portal_time: object) -> None:
         logger.info("Connected to %s as “%s” (version %s).", self._client.url, self._name, VERSION)
-        if isinstance(portal_time, int | float) and abs(skew := time.time() - portal_time) > MAX_CLOCK_SKEW_SECONDS / 2:
+        if not isinstance(portal_time, int | float):
+            return
+        skew_seconds = time.time() - portal_time
+        if abs(skew_seconds) > MAX_CLOCK_SKEW_SECONDS / 2:  # warn well before the limit
             logger.warning(
                 "This clock differs from the portal's by %+.0fs. Jobs are rejected if it is more than %ds ahead.",
-                skew,
+                skew_seconds,
                 MAX_CLOCK_SKEW_SECONDS,
             )

@@ -54,7 +54,7 @@ def load_identity(directory: Path) -> Identity | None:
     path = directory / IDENTITY_FILE
     try:
         identity = Identity(**json.loads(path.read_bytes()))
-        bytes.fromhex(identity.signing_key)
+        bytes.fromhex(identity.signing_key)  # validates the key
     except FileNotFoundError:
         return None
     except OSError as error:

@@ -7,6 +7,7 @@ import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TypeGuard
 
 from rollback_portal.runner.protocol import MAX_JOB_SECONDS
 from rollback_portal.runner.targets import ConfigurationError
@@ -23,6 +24,11 @@ class ProcessEnvironment:
     secrets: tuple[str, ...]
 
 
+def _is_text(value: object) -> TypeGuard[str]:
+    """Return True for a string without null characters, which a path or a process argument cannot contain."""
+    return isinstance(value, str) and "\0" not in value
+
+
 class Table:
     """A TOML table with a fixed set of keys. All methods raise ConfigurationError."""
 
@@ -31,10 +37,11 @@ class Table:
             raise ConfigurationError(f"[{label}] must be a table.")
         self.label = label
         self.values = values
-        if unknown_keys := sorted(set(values) - set(keys)):
-            raise ConfigurationError(
-                f"[{label}] has unknown keys: {', '.join(unknown_keys)}. Known keys: {', '.join(sorted(keys))}."
-            )
+        unknown_keys = sorted(key for key in values if key not in keys)
+        if unknown_keys:
+            unknown_names = ", ".join(unknown_keys)
+            known_names = ", ".join(sorted(keys))
+            raise ConfigurationError(f"[{label}] has unknown keys: {unknown_names}. Known keys: {known_names}.")
 
     def build_error(self, key: str, expected: str) -> ConfigurationError:
         """Return the error for a missing or invalid value. It never quotes the value, which may be a secret."""
@@ -43,14 +50,14 @@ class Table:
     def get_text(self, key: str, default: str | None = None) -> str:
         """Return a string. Without a default, the key is required."""
         value = self.values.get(key, default)
-        if not isinstance(value, str) or "\0" in value:
+        if not _is_text(value):
             raise self.build_error(key, "a string")
         return value
 
     def get_path(self, key: str, default: str | None = None) -> str:
         """Return an absolute path. Without a default, the key is required."""
         value = self.values.get(key, default)
-        if not isinstance(value, str) or "\0" in value or not os.path.isabs(value):
+        if not _is_text(value) or not os.path.isabs(value):
             raise self.build_error(key, "an absolute path")
         return value
 
@@ -64,9 +71,7 @@ class Table:
     def get_list(self, key: str) -> tuple[str, ...]:
         """Return a list of non-empty strings, empty by default."""
         value = self.values.get(key, [])
-        if not isinstance(value, list) or not all(
-            isinstance(item, str) and item and "\0" not in item for item in value
-        ):
+        if not isinstance(value, list) or not all(_is_text(entry) and entry != "" for entry in value):
             raise self.build_error(key, "a list of non-empty strings")
         return tuple(value)
 
@@ -87,14 +92,16 @@ class Table:
     def get_seconds(self, key: str, default: float) -> float:
         """Return a time limit."""
         value = self.values.get(key, default)
-        if isinstance(value, bool) or not isinstance(value, int | float) or not 0 < value <= MAX_JOB_SECONDS:
+        is_number = isinstance(value, int | float) and not isinstance(value, bool)
+        if not is_number or not 0 < value <= MAX_JOB_SECONDS:
             raise self.build_error(key, f"a number of seconds above 0 and up to {MAX_JOB_SECONDS:g}")
         return float(value)
 
     def get_environment(self) -> ProcessEnvironment:
-        """Return the variables in `set`, with the secrets that `environment` and `secret_files` name."""
+        """Build the process environment from the keys `set` (plain values), `environment` and `secret_files`."""
         secrets = {name: self._read_variable(name) for name in self.get_list("environment")}
-        secrets |= {name: self._read_secret_file(path) for name, path in self.get_mapping("secret_files").items()}
+        for name, path in self.get_mapping("secret_files").items():
+            secrets[name] = self._read_secret_file(path)
         variables = {**BASE_ENVIRONMENT, **self.get_mapping("set"), **secrets}
         return ProcessEnvironment(variables, tuple(secrets.values()))
 

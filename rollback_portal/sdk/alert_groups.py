@@ -21,31 +21,41 @@ FAILURES_BY_STATE_REASON = {"NoData": NO_DATA, "Error": QUERY_ERROR}
 
 def get_deduplication_key(payload: Mapping[str, object]) -> str | None:
     """Return a key that is identical for repeats of a notification, or None if the payload has another format."""
-    alerts, group_key = payload.get("alerts"), payload.get("groupKey")
-    if not isinstance(group_key, str) or not isinstance(alerts, list) or not alerts:
+    group_key = payload.get("groupKey")
+    if not isinstance(group_key, str):
         return None
-    if not all(isinstance(raw_alert, Mapping) and raw_alert.get("fingerprint") for raw_alert in alerts):
+    alerts = payload.get("alerts")
+    if not isinstance(alerts, list) or not alerts:
         return None
-    # `endsAt` keeps advancing while an alert fires, so it is excluded.
-    alert_states = sorted(
-        [str(raw_alert.get(name)) for name in ("fingerprint", "startsAt", "status")] for raw_alert in alerts
-    )
-    canonical = json.dumps([group_key, payload.get("status"), alert_states])
-    return f"alerts:{hashlib.sha256(canonical.encode('utf-8', 'replace')).hexdigest()}"
+
+    alert_states = []
+    for raw_alert in alerts:
+        if not isinstance(raw_alert, Mapping) or not raw_alert.get("fingerprint"):
+            return None
+        # `endsAt` keeps advancing while an alert fires, so it is excluded.
+        alert_states.append([str(raw_alert.get(name)) for name in ("fingerprint", "startsAt", "status")])
+    canonical = json.dumps([group_key, payload.get("status"), sorted(alert_states)])
+    digest = hashlib.sha256(canonical.encode("utf-8", "replace")).hexdigest()
+    return f"alerts:{digest}"
 
 
 def parse_alerts(payload: Mapping[str, object]) -> Sequence[Alert]:
     """Return the group's alerts, titled from their annotations."""
-    alerts: list[Alert] = []
     raw_alerts = payload.get("alerts")
-    for raw_alert in raw_alerts if isinstance(raw_alerts, list) else []:
+    if not isinstance(raw_alerts, list):
+        return []
+    alerts: list[Alert] = []
+    for raw_alert in raw_alerts:
         if not isinstance(raw_alert, Mapping):
             continue
-        labels, annotations = (_as_mapping(raw_alert.get(name)) for name in ("labels", "annotations"))
+        labels = _as_mapping(raw_alert.get("labels"))
+        annotations = _as_mapping(raw_alert.get("annotations"))
         title = annotations.get("summary") or annotations.get("description") or labels.get("alertname")
-        is_firing = raw_alert.get("status") == "firing"  # while firing, `endsAt` is only an estimate
-        if is_firing and (failure := FAILURES_BY_STATE_REASON.get(clean_text(annotations.get("grafana_state_reason")))):
-            labels = {**labels, MONITORING_FAILURE_LABEL: failure}
+        is_firing = raw_alert.get("status") == "firing"
+        # Grafana's annotation tells whether the alert fires because its query failed or returned no data.
+        state_reason = clean_text(annotations.get("grafana_state_reason"))
+        if is_firing and state_reason in FAILURES_BY_STATE_REASON:
+            labels = {**labels, MONITORING_FAILURE_LABEL: FAILURES_BY_STATE_REASON[state_reason]}
         alerts += build_alert(
             raw_alert.get("fingerprint"),
             title,
@@ -53,7 +63,7 @@ def parse_alerts(payload: Mapping[str, object]) -> Sequence[Alert]:
             labels=labels.items(),
             url=raw_alert.get("generatorURL"),
             began_at=raw_alert.get("startsAt"),
-            at=None if is_firing else raw_alert.get("endsAt"),
+            at=None if is_firing else raw_alert.get("endsAt"),  # while firing, `endsAt` is only an estimate
         )
     return alerts
 

@@ -68,11 +68,13 @@ def build_alert_key(source_id: str) -> str:
     if key == source_id:
         return key
     digest = hashlib.sha256(source_id.encode("utf-8", "surrogatepass")).hexdigest()[:KEY_HASH_LENGTH]
-    return f"{key[: MAX_LABEL_LENGTH - KEY_HASH_LENGTH - 1]}#{digest}"
+    suffix = f"#{digest}"
+    max_prefix_length = MAX_LABEL_LENGTH - len(suffix)
+    return key[:max_prefix_length] + suffix
 
 
 def check_secret(secret: str, label: str) -> Finding:
-    """Return the connection check's finding for the secret, which `label` names in lower case."""
+    """Report whether a webhook secret is set and long enough. `label` is the secret's name in the messages."""
     if not secret:
         return Finding("error", f"No {label} is set, so all alerts are rejected.", "webhook-secret")
     if len(secret) < MIN_SECRET_LENGTH:
@@ -89,6 +91,8 @@ def _parse_authorization(header_value: str) -> str:
     if scheme.lower() != "basic":
         return ""
     try:
-        return base64.b64decode(credentials.strip(), validate=True).decode().partition(":")[2]
+        decoded_credentials = base64.b64decode(credentials.strip(), validate=True).decode()
     except ValueError:
         return ""
+    _username, _, password = decoded_credentials.partition(":")
+    return password

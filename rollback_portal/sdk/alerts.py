@@ -67,26 +67,35 @@ def build_alert(
     For a firing alert, `at` defaults to `began_at`. Omit it if the source repeats its notifications unchanged.
     A monitoring failure is titled as such and gets the label `monitoring_failure`.
     """
-    if not (alert_key := clean_text(key)):
+    alert_key = clean_text(key)
+    if not alert_key:
         return []
+
     cleaned_labels = {clean_text(name): clean_text(value) for name, value in labels}
-    valid_labels = dict(sorted((name, value) for name, value in cleaned_labels.items() if name and value)[:MAX_LABELS])
+    non_empty_labels = sorted((name, value) for name, value in cleaned_labels.items() if name and value)
+    valid_labels = dict(non_empty_labels[:MAX_LABELS])
     title = clean_text(title) or "Untitled alert"
     if failure := get_monitoring_failure(cleaned_labels):
         valid_labels[MONITORING_FAILURE_LABEL] = failure
-        title = f"Monitoring failure ({failure.replace('_', ' ')}): {title}"[:MAX_TITLE_LENGTH]
+        failure_name = failure.replace("_", " ")
+        title = f"Monitoring failure ({failure_name}): {title}"[:MAX_TITLE_LENGTH]
     link = clean_text(url, max_length=500)
-    started_at, reported_at = _parse_past_time(began_at), _parse_past_time(at)
+    if not link.startswith(("https://", "http://")):
+        link = ""
+
+    started_at = _parse_past_time(began_at)
+    reported_at = _parse_past_time(at)
+    repeats = fires and reported_at is None
     return [
         Alert(
             key=alert_key,
             title=title,
             fires=fires,
             labels=valid_labels,
-            url=link if link.startswith(("https://", "http://")) else "",
+            url=link,
             began_at=started_at,
-            at=reported_at or (started_at if fires else None),
-            repeats=fires and reported_at is None,
+            at=started_at if repeats else reported_at,
+            repeats=repeats,
         )
     ]
 
@@ -110,6 +119,9 @@ def clean_text(value: object, max_length: int = MAX_LABEL_LENGTH) -> str:
 
 
 def _parse_past_time(value: object) -> datetime | None:
-    """A time in the future is dropped, because every later notification of the alert would look stale."""
+    """Parse a time. Return None for one in the future, which would make every later notification look stale."""
     timestamp = parse_timestamp(value, allow_epoch=True)
-    return timestamp if timestamp and timestamp < datetime.now(UTC) + MAX_CLOCK_SKEW else None
+    latest_plausible = datetime.now(UTC) + MAX_CLOCK_SKEW
+    if timestamp is None or timestamp >= latest_plausible:
+        return None
+    return timestamp

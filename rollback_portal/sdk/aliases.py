@@ -56,5 +56,8 @@ def match_keys(values: Mapping[str, T], known_names: Container[str]) -> dict[str
     matched = {}
     for name, value in values.items():
         known_name = match_name(name, known_names)
-        matched[name if known_name in values else known_name] = value
+        if known_name in values:  # already spelled that way, or set under both names
+            matched[name] = value
+        else:
+            matched[known_name] = value
     return matched

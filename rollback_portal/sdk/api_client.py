@@ -53,7 +53,9 @@ class _TransientReadError(Exception):
 def quote_path_segment(value: object, description: str, max_length: int = 64) -> str:
     """Return an ID quoted for a URL path. Raises `ProviderError` unless it has only letters, digits, `_`, `.`, `-`."""
     text = str(value or "")
-    if not re.fullmatch(rf"[A-Za-z0-9_.-]{{1,{max_length}}}", text) or text in (".", ".."):
+    has_safe_characters = re.fullmatch(rf"[A-Za-z0-9_.-]{{1,{max_length}}}", text)
+    is_dot_segment = text in (".", "..")
+    if not has_safe_characters or is_dot_segment:
         raise ProviderError(
             f"“{sanitise_text(text)}” is not valid as {description}. Use only letters, digits, “_”, “.” and “-”."
         )
@@ -73,7 +75,9 @@ class ApiClient:
 
     def get_display_name(self, access: ConnectionConfig) -> str:
         """Return the name that messages use for the remote system."""
-        return (self.self_hosted and access.name) or self.name
+        if self.self_hosted and access.name:
+            return access.name
+        return self.name
 
     def read(self, access: ConnectionConfig, path: str, query: Query | None = None, **request_kwargs: Any) -> Response:
         """Send a read-only request. Makes up to three attempts on 5xx, connection errors and 429 with a short wait.
@@ -81,7 +85,8 @@ class ApiClient:
         Extra keyword arguments go to `build_request`. Returns the last response, whatever its status.
         Raises `ProviderError`.
         """
-        request = self.build_request(access, request_kwargs.pop("method", "GET"), path, query, **request_kwargs)
+        method = request_kwargs.pop("method", "GET")
+        request = self.build_request(access, method, path, query, **request_kwargs)
         request = replace(request, read_only=True)
         deadline = time.monotonic() + READ_TIMEOUT_SECONDS
         try:
@@ -96,6 +101,7 @@ class ApiClient:
                 with attempt:
                     return _attempt_read(request, deadline, self.final_statuses)
         except _TransientReadError as transient:
+            # No retry is left. The failure is either a connection error or an unsuccessful response.
             if isinstance(transient.failure, ProviderError):
                 raise transient.failure
             return transient.failure
@@ -123,7 +129,8 @@ class ApiClient:
 
         Raises `NotSentError` or `ResponseLostError`.
         """
-        headers = {**(request_kwargs.pop("headers", None) or {}), "X-Attempt-Id": attempt.attempt_id}
+        extra_headers = request_kwargs.pop("headers", None) or {}
+        headers = {**extra_headers, "X-Attempt-Id": attempt.attempt_id}
         request = self.build_request(access, method, path, query, headers=headers, **request_kwargs)
         request = replace(request, read_only=False, attempt_id=attempt.attempt_id)
         limits = Limits(total_seconds=min(http_client.TOTAL_TIMEOUT_SECONDS, attempt.deadline_seconds))
@@ -142,22 +149,14 @@ class ApiClient:
         base_url: str = "",
         shown: str = "",
     ) -> Request:
-        """Build an authenticated request for `path` under the connection's URL, with a JSON `body` or a `form`."""
-        base = (access.base_url or base_url or self.default_base_url).rstrip("/")
-        if not base:
-            raise MisconfiguredError(
-                f"The {self.get_display_name(access)} connection has no base URL. Nothing was sent."
-            )
-        if "?" in base:
-            raise MisconfiguredError(
-                f"The base URL for {self.get_display_name(access)} must not contain “?”. Nothing was sent."
-            )
-        params = {name: value for name, value in (query or {}).items() if value not in (None, "")}
-        url = f"{base}{path}"
-        if params:
-            separator = "&" if "?" in path else "?"
-            url += separator + urlencode(params, quote_via=quote)
-        all_headers = {**self.auth_headers(access), **(headers or {})}
+        """Build an authenticated request for `path` under the connection's URL, with a JSON `body` or a `form`.
+
+        `shown` replaces the path and query in the request log.
+        """
+        url = self._build_url(access, base_url, path, query or {})
+        all_headers = dict(self.auth_headers(access))
+        if headers:
+            all_headers.update(headers)
         content = b""
         if body is not None:
             content = json.dumps(body, separators=(",", ":")).encode()
@@ -171,19 +170,34 @@ class ApiClient:
         read_only = method in ("GET", "HEAD")
         return Request(name, method, url, all_headers, content, secrets, shown, route, read_only)
 
+    def _build_url(self, access: ConnectionConfig, fallback_base_url: str, path: str, query: Query) -> str:
+        """Return the full URL without empty query parameters. Raises MisconfiguredError for an unusable base URL."""
+        base_url = access.base_url or fallback_base_url or self.default_base_url
+        base_url = base_url.rstrip("/")
+        if not base_url:
+            raise MisconfiguredError(
+                f"The {self.get_display_name(access)} connection has no base URL. Nothing was sent."
+            )
+        if "?" in base_url:
+            raise MisconfiguredError(
+                f"The base URL for {self.get_display_name(access)} must not contain “?”. Nothing was sent."
+            )
+        params = {name: value for name, value in query.items() if value not in (None, "")}
+        url = f"{base_url}{path}"
+        if params:
+            separator = "&" if "?" in path else "?"
+            url += separator + urlencode(params, quote_via=quote)
+        return url
+
     def extract_error_text(self, access: ConnectionConfig, response: Response) -> str:
         """Return the provider's error message from a response, redacted and truncated, or ""."""
         try:
             body = response.json()
         except ProviderError:
             return ""
+        # Providers put the error under one of these keys, or at the top level.
         error = dig(body, "error") or dig(body, "err") or dig(body, "detail") or body
-        errors = dig(error, "errors") or []
-        errors = [errors] if isinstance(errors, str) else errors
-        parts = [error] if isinstance(error, str) else [dig(error, "message"), *errors]
-        if not any(parts):
-            parts = [dig(error, "code")]
-        text = "; ".join(str(part) for part in parts if isinstance(part, str | int) and part)
+        text = error if isinstance(error, str) else _format_error_object(error)
         return sanitise_text(redact(text, extract_secrets(access.credentials)))
 
     def build_read_error(self, access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
@@ -193,10 +207,22 @@ class ApiClient:
         error_text = self.extract_error_text(access, response)
         detail = f" Response: “{error_text}”." if error_text else ""
         is_permanent = 400 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES
-        return (AccessDeniedError if is_permanent else ProviderError)(
+        error_class = AccessDeniedError if is_permanent else ProviderError
+        return error_class(
             f"{subject} could not be read: {response.name} returned {response.status}.{detail}{advice}",
             cause=ErrorCause.from_status(response.status, error_text),
         )
+
+
+def _format_error_object(error: object) -> str:
+    """Join the `message` and the `errors` of a provider's JSON error. Without either, return its `code`, if any."""
+    details = dig(error, "errors") or []
+    if isinstance(details, str):
+        details = [details]
+    parts = [dig(error, "message"), *details]
+    if not any(parts):
+        parts = [dig(error, "code")]
+    return "; ".join(str(part) for part in parts if part and isinstance(part, str | int))
 
 
 def require_credential(access: ConnectionConfig, name: str, provider: str) -> str:
@@ -212,14 +238,16 @@ def require_credential(access: ConnectionConfig, name: str, provider: str) -> st
 
 def _attempt_read(request: Request, deadline: float, final_statuses: frozenset[int]) -> Response:
     """Send the request once. Raises `_TransientReadError` for a failure that is worth retrying."""
-    remaining = deadline - time.monotonic()
+    remaining_seconds = max(deadline - time.monotonic(), 0.1)
     try:
-        response = http_client.send(request, Limits(total_seconds=max(remaining, 0.1)), fresh=False)
+        response = http_client.send(request, Limits(total_seconds=remaining_seconds), fresh=False)
     except ResponseTooLargeError:
         raise  # a retry would be too large as well
     except (NotSentError, ResponseLostError) as error:
         raise _TransientReadError(error)
-    if response.status == 429 or (response.status >= 500 and response.status not in final_statuses):
+    is_rate_limited = response.status == 429
+    is_transient_server_error = response.status >= 500 and response.status not in final_statuses
+    if is_rate_limited or is_transient_server_error:
         raise _TransientReadError(response)
     return response
 
@@ -229,11 +257,14 @@ def _get_retry_wait(error: BaseException) -> bool | float:
     if not isinstance(error, _TransientReadError):
         return False
     if isinstance(error.failure, ProviderError):
-        return True
-    seconds = get_retry_delay(error.failure)
-    if seconds is None:
-        return error.failure.status >= 500
-    return seconds if seconds <= MAX_READ_WAIT_SECONDS else False
+        return True  # a connection error
+    response = error.failure
+    requested_seconds = get_retry_delay(response)
+    if requested_seconds is None:
+        return response.status >= 500  # a 429 is retried only if it names a delay
+    if requested_seconds > MAX_READ_WAIT_SECONDS:
+        return False
+    return requested_seconds
 
 
 def require_timestamp(value: object, provider_name: str) -> datetime:

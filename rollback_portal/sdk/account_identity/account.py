@@ -41,15 +41,20 @@ class Account:
     def is_same(self, other: Account) -> bool:
         """Return True if both may be the same account. Accounts of one kind that cannot be compared match."""
         if WILDCARD_KIND in (self.kind, other.kind):
+            # A wildcard account can call anything under its URL, so compare the URLs.
             return _is_under_url(self.address, other.address) or _is_under_url(other.address, self.address)
-        return self.kind == other.kind and (bool(self.names & other.names) or not self.is_comparable(other))
+        if self.kind != other.kind:
+            return False
+        shares_identifier = any(name in other.names for name in self.names)
+        return shares_identifier or not self.is_comparable(other)
 
     def is_comparable(self, other: Account) -> bool:
         """Return True if both have an identifier of the same type.
 
         An id cannot be compared with a name, so they may be the same account until the provider reports both.
         """
-        return bool({name_type for name_type, _ in self.names} & {name_type for name_type, _ in other.names})
+        own_types = {name_type for name_type, _ in self.names}
+        return any(name_type in own_types for name_type, _ in other.names)
 
     def with_names(self, names: Mapping[str, str]) -> Account:
         """Return a copy with the additional identifiers that the provider reported."""
@@ -82,7 +87,9 @@ def normalise_url(url: str) -> str:
         parts = urlsplit(url)
         if not parts.netloc:
             return url.lower()
-        return f"{parts.scheme.lower()}://{_normalise_authority(parts)}{_normalise_path(parts.path)}"
+        authority = _normalise_authority(parts)
+        path = _normalise_path(parts.path)
+        return f"{parts.scheme.lower()}://{authority}{path}"
     except ValueError:  # malformed URL
         return url.lower()
 
@@ -90,14 +97,25 @@ def normalise_url(url: str) -> str:
 def normalise_netloc(parts: SplitResult) -> str:
     """Return `host[:port]`, omitting the scheme's default port. Raises ValueError."""
     host = (parts.hostname or "").rstrip(".").lower()
-    host = "localhost" if host in LOOPBACK_HOSTS else host
-    return host if parts.port in (None, DEFAULT_PORTS.get(parts.scheme.lower())) else f"{host}:{parts.port}"
+    if host in LOOPBACK_HOSTS:
+        host = "localhost"
+    return host + _format_port(parts)
+
+
+def _format_port(parts: SplitResult) -> str:
+    """Return `:port`, or an empty string for the scheme's default port. Raises ValueError."""
+    default_port = DEFAULT_PORTS.get(parts.scheme.lower())
+    if parts.port is None or parts.port == default_port:
+        return ""
+    return f":{parts.port}"
 
 
 def _normalise_names(names: Iterable[tuple[str, str]]) -> frozenset[tuple[str, str]]:
-    return frozenset(
-        (name_type, _normalise_embedded_urls(name.strip()).lower()) for name_type, name in names if name.strip()
-    )
+    normalised = set()
+    for name_type, raw_name in names:
+        if name := raw_name.strip():
+            normalised.add((name_type, _normalise_embedded_urls(name).lower()))
+    return frozenset(normalised)
 
 
 def _normalise_embedded_urls(text: str) -> str:
@@ -105,16 +123,19 @@ def _normalise_embedded_urls(text: str) -> str:
 
 
 def _normalise_authority(parts: SplitResult) -> str:
-    """Like `normalise_netloc`, with the host in canonical form. Raises ValueError.
+    """Return `host[:port]` with a canonical host and without the default port. Raises ValueError.
 
-    That function drops the brackets of an IPv6 address, and stored accounts have that form, so it is accepted too.
+    An IPv6 address is returned without brackets. Stored accounts have that form, so it is accepted as input too.
     """
-    authority = parts.netloc.rpartition("@")[2]
-    if "[" in authority or authority.count(":") <= 1:
-        has_default_port = parts.port in (None, DEFAULT_PORTS.get(parts.scheme.lower()))
-        authority = _normalise_host(parts.hostname or "") + ("" if has_default_port else f":{parts.port}")
-    if authority.count(":") <= 1:
+    _, _, authority = parts.netloc.rpartition("@")
+    is_bare_ipv6 = "[" not in authority and authority.count(":") > 1  # urlsplit() cannot parse this form
+    if not is_bare_ipv6:
+        authority = _normalise_host(parts.hostname or "") + _format_port(parts)
+    is_ipv6 = authority.count(":") > 1
+    if not is_ipv6:
         return authority
+
+    # Without brackets, a port looks like part of the address. Split it off only if the whole is not an address.
     with suppress(ValueError):
         return _normalise_host(str(IPv6Address(authority)))
     host, _, port = authority.rpartition(":")
@@ -122,6 +143,7 @@ def _normalise_authority(parts: SplitResult) -> str:
 
 
 def _normalise_host(host: str) -> str:
+    """Return one spelling for equivalent host names and IP addresses. Conversions that do not apply are skipped."""
     host = unquote(host).lower()
     with suppress(UnicodeError):
         host = host.encode("idna").decode()
@@ -135,18 +157,21 @@ def _normalise_host(host: str) -> str:
 
 
 def _normalise_path(path: str) -> str:
+    """Return the path with uniform percent-encoding, with dot segments resolved and without empty segments."""
     raw_path = path.encode()
-    while (decoded_path := unquote_to_bytes(raw_path)) != raw_path:  # a proxy and its backend may each decode it
+    # Decode until nothing changes, because a proxy and its backend may each decode the path.
+    while (decoded_path := unquote_to_bytes(raw_path)) != raw_path:
         raw_path = decoded_path
     segments: list[str] = []
     for segment in quote(raw_path, safe=PATH_SAFE_CHARACTERS).split("/"):
         if segment == "..":
-            del segments[-1:]
+            if segments:
+                segments.pop()
         elif segment != ".":
             segments.append(segment)
     return "".join(f"/{segment}" for segment in segments if segment)
 
 
 def _is_under_url(url: str, base_url: str) -> bool:
-    """Ignore the case of the path, as some servers do."""
+    """Return True if `url` equals `base_url` or lies below it. Ignores the case of the path, as some servers do."""
     return bool(base_url) and f"{url}/".lower().startswith(f"{base_url}/".lower())

@@ -14,4 +14,7 @@ def qualify_cluster_url(url: str, runner_id: str) -> str:
     """Return the normalised URL. An in-cluster host, which differs for each runner, becomes `runner://ID`."""
     url = normalise_url(url)
     match = IN_CLUSTER_URL_RE.fullmatch(url)
-    return f"runner://{runner_id}{match['path'] or ''}" if match else url
+    if not match:
+        return url
+    path = match["path"] or ""
+    return f"runner://{runner_id}{path}"

@@ -11,9 +11,9 @@ ENGINE_BY_SCHEME = {
     "postgresql": "postgresql", "postgres": "postgresql", "pgsql": "postgresql", "postgis": "postgresql",
     "mysql": "mysql", "mariadb": "mysql", "mongodb": "mongodb", "redis": "redis", "rediss": "redis",
 }  # fmt: skip
-SUPABASE_HOST_RE = re.compile(r"db\.([a-z0-9]+)\.supabase\.(?:co|com)")
+SUPABASE_HOST_RE = re.compile(r"db\.(?P<project>[a-z0-9]+)\.supabase\.(?:co|com)")
 SUPABASE_POOLER_HOST_RE = re.compile(r".*\.pooler\.supabase\.(?:co|com)")
-NEON_POOLER_HOST_RE = re.compile(r"^(ep-[a-z0-9-]+)-pooler(?=\.)")
+NEON_POOLER_HOST_RE = re.compile(r"^(?P<endpoint>ep-[a-z0-9-]+)-pooler(?=\.)")
 
 
 def identify_database(url: str, *, user: str = "") -> Account | None:
@@ -23,26 +23,29 @@ def identify_database(url: str, *, user: str = "") -> Account | None:
     databases.
     """
     scheme, separator, remainder = url.strip().removeprefix("jdbc:").partition("://")
-    engine = ENGINE_BY_SCHEME.get(scheme.partition("+")[0].lower())
+    dialect, _, _driver = scheme.partition("+")  # as in postgresql+psycopg
+    engine = ENGINE_BY_SCHEME.get(dialect.lower())
     if engine is None or not separator:
         return None
     try:
         parts = urlsplit(f"{engine}://{remainder}")
         options = {option: values[-1] for option, values in parse_qs(parts.query).items()}
-        if host := options.get("host"):
-            parts = parts._replace(netloc=f"{host}:{options.get('port') or parts.port or DEFAULT_PORTS[engine]}")
-        server = NEON_POOLER_HOST_RE.sub(_first_group, normalise_netloc(parts))
+        if query_host := options.get("host"):  # takes precedence over the URL's own host
+            port = options.get("port") or parts.port or DEFAULT_PORTS[engine]
+            parts = parts._replace(netloc=f"{query_host}:{port}")
+        # A Neon pooler's host is its endpoint's host with "-pooler" added.
+        server = NEON_POOLER_HOST_RE.sub(lambda match: match["endpoint"], normalise_netloc(parts))
     except ValueError:  # malformed URL
         return None
-    user = user or unquote(parts.username or options.get("user", ""))
+
+    if not user:
+        user = unquote(parts.username or options.get("user", ""))
     host = (parts.hostname or "").rstrip(".").lower()
     if supabase_match := SUPABASE_HOST_RE.fullmatch(host):
-        return Account.from_names("supabase", project=supabase_match[1])
+        return Account.from_names("supabase", project=supabase_match["project"])
     if SUPABASE_POOLER_HOST_RE.fullmatch(host) and "." in user:
-        return Account.from_names("supabase", project=user.rpartition(".")[2])
-    database_name = options.get("dbname") or unquote(parts.path.strip("/")) or user
+        _role, _, project = user.rpartition(".")  # Supabase's shared pooler takes the user as ROLE.PROJECT
+        return Account.from_names("supabase", project=project)
+    name_in_path = unquote(parts.path.strip("/"))
+    database_name = options.get("dbname") or name_in_path or user  # libpq defaults to the user's name
     return Account.from_names("database", database=f"{engine}://{server}/{database_name}")
-
-
-def _first_group(match: re.Match[str]) -> str:
-    return match[1]

@@ -57,7 +57,8 @@ class HostedDeployment:
     def __post_init__(self) -> None:
         """Drop implausible times, which a plugin may not have checked."""
         for name in ("created_at", "expires_at", "history_started_at"):
-            object.__setattr__(self, name, parse_timestamp(getattr(self, name), default_zone=UTC))
+            timestamp = parse_timestamp(getattr(self, name), default_zone=UTC)
+            object.__setattr__(self, name, timestamp)  # the dataclass is frozen
 
     @property
     def references(self) -> tuple[str, ...]:
