@@ -27,7 +27,7 @@ def is_approval_required(response: Response, error_text: str) -> bool:
 def request_approval(access: ConnectionConfig, attempt: AttemptContext, flag: str, kind: str) -> str:
     """Create an approval request for the instruction unless one is open. Return a message describing its status."""
     status_text = describe_open_request(access, flag, kind)
-    if status_text != NONE_OPEN_MESSAGE:
+    if status_text != NONE_OPEN_MESSAGE:  # a request is open, or the lookup failed
         return status_text
     body = {"description": attempt.reason, "instructions": [{"kind": kind}]}
     try:

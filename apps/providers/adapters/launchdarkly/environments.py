@@ -15,16 +15,21 @@ PAGE_SIZE = 20  # each project costs one more request
 
 def discover_environments(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
     """List the environments, critical ones first. Raises ProviderError."""
-    entries: list[tuple[bool, DiscoveredResource]] = []
+    critical = []
+    others = []
     for project in _list_items(access, "/api/v2/projects", "The project list"):
-        key, name = str(dig(project, "key")), str(dig(project, "name") or dig(project, "key"))
+        key = str(dig(project, "key"))
+        name = str(dig(project, "name") or key)
         path = f"/api/v2/projects/{quote_path_segment(key, 'a project key', MAX_KEY_LENGTH)}/environments"
         for environment in _list_items(access, path, f"The environments in {name}"):
             settings = {"project_key": key, "environment_key": str(dig(environment, "key"))}
             title = str(dig(environment, "name") or dig(environment, "key"))
-            entries.append((bool(dig(environment, "critical")), DiscoveredResource(title, settings, qualifier=name)))
-    entries.sort(key=lambda entry: not entry[0])
-    return [resource for _, resource in entries[:MAX_DISCOVERED_RESOURCES]]
+            resource = DiscoveredResource(title, settings, qualifier=name)
+            if dig(environment, "critical"):
+                critical.append(resource)
+            else:
+                others.append(resource)
+    return (critical + others)[:MAX_DISCOVERED_RESOURCES]
 
 
 def _list_items(access: ConnectionConfig, path: str, subject: str) -> list[object]:

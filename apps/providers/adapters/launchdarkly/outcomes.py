@@ -67,7 +67,8 @@ def build_toggle_outcome(response: Response, flag: str, environment: str, turn_o
         return ambiguous_outcome(
             f"LaunchDarkly returned {response.status}, but the response did not include flag {flag}.", response
         )
-    if dig(body, "environments", environment, "on") not in (turn_on, None):
+    reported_on = dig(body, "environments", environment, "on")
+    if reported_on is not None and reported_on != turn_on:
         return ambiguous_outcome(f"LaunchDarkly returned {response.status} but reports {flag} as unchanged.", response)
     return Outcome(
         OutcomeKind.SUCCEEDED,

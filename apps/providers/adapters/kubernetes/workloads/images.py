@@ -35,7 +35,7 @@ def get_tag(image: str) -> str:
 
 def get_digest(image: str) -> str:
     """Return the digest in an image reference or `imageID`, or "". A bare sha256:… is a local ID, not a digest."""
-    digest = image.partition("@")[2]
+    _, _, digest = image.partition("@")
     return digest if DIGEST_RE.fullmatch(digest) else ""
 
 
@@ -59,16 +59,27 @@ def list_pulled_images(templates: Iterable[object], main_image: str, current_ima
 
     `current_image` is the main image in the workload's spec. A rollback pins the digest if that has the same tag.
     """
-    is_cached_by_name: dict[str, bool] = {}
+    names: list[str] = []
+    always_pulled = set()
     for template in templates:
         for container in list_containers(template):
             name = str(dig(container, "image") or "")
             policy = dig(container, "imagePullPolicy") or _get_default_pull_policy(name)
-            if name and policy != "Never":
-                is_cached_by_name[name] = is_cached_by_name.get(name, True) and policy != "Always"
-    pins_digest = has_moving_tag(main_image) or main_image == current_image
-    names = sorted(is_cached_by_name, key=lambda name: name != main_image)
-    return tuple(ContainerImage(name, is_cached_by_name[name], pins_digest and name == main_image) for name in names)
+            if not name or policy == "Never":
+                continue
+            if name not in names:
+                names.append(name)
+            if policy == "Always":
+                always_pulled.add(name)
+    names.sort(key=lambda name: name != main_image)  # the main image first
+
+    pins_main_image = has_moving_tag(main_image) or main_image == current_image
+    return tuple(
+        ContainerImage(
+            name, may_be_cached=name not in always_pulled, pins_digest=pins_main_image and name == main_image
+        )
+        for name in names
+    )
 
 
 def _get_default_pull_policy(image: str) -> str:
@@ -80,14 +91,16 @@ def _get_default_pull_policy(image: str) -> str:
 
 def list_pod_digests(pod: Mapping[str, object], image: str) -> list[str]:
     """Return the digest of each container of the pod that uses `image`, pinned or not; "" where it is unknown."""
-    image_ids = {
-        dig(status, "name"): dig(status, "imageID") for status in dig(pod, "status", "containerStatuses") or []
-    }
-    return [
-        get_digest(str(image_ids.get(dig(container, "name")) or ""))
-        for container in dig(pod, "spec", "containers") or []
-        if image in (dig(container, "image"), str(dig(container, "image")).partition("@")[0])
-    ]
+    statuses = dig(pod, "status", "containerStatuses") or []
+    image_ids = {dig(status, "name"): dig(status, "imageID") for status in statuses}
+    digests = []
+    for container in dig(pod, "spec", "containers") or []:
+        container_image = str(dig(container, "image"))
+        unpinned_image, _, _ = container_image.partition("@")
+        if image in (container_image, unpinned_image):
+            image_id = image_ids.get(dig(container, "name")) or ""
+            digests.append(get_digest(str(image_id)))
+    return digests
 
 
 def get_pinned_digest(template: object) -> str:
@@ -100,8 +113,10 @@ def get_pinned_digest(template: object) -> str:
 def pin(template: dict[str, Any], image: str, digest: str) -> dict[str, Any]:
     """Return the pod template with `digest`, if given, added to every use of `image`."""
     pinned = deepcopy(template)
+    if not digest or "@" in image:  # nothing to pin, or already pinned
+        return pinned
     for container in list_containers(pinned):
-        if digest and dig(container, "image") == image and "@" not in image:
+        if dig(container, "image") == image:
             container["image"] = f"{image}@{digest}"
             metadata = pinned.get("metadata") or {}
             annotations = {**(metadata.get("annotations") or {}), PIN_ANNOTATION: digest}
@@ -138,7 +153,9 @@ def get_version(template: object, workload_name: str) -> str:
 def parse_commit(tag: str) -> str:
     """Return the commit SHA at the end of a tag such as main-4be02aa, or "". A date is not taken for a SHA."""
     match = COMMIT_SUFFIX_RE.search(tag)
-    return match[1] if match and re.search("[a-f]", match[1]) and re.search("[0-9]", match[1]) else ""
+    candidate = match[1] if match else ""
+    has_letters_and_digits = re.search("[a-f]", candidate) and re.search("[0-9]", candidate)
+    return candidate if has_letters_and_digits else ""
 
 
 def build_version_labels(versions: Iterable[tuple[str, str]]) -> dict[str, str]:

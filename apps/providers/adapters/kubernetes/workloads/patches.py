@@ -57,13 +57,15 @@ class WorkloadSetting:
         workload = self._fetch_supported_workload(access)
         current = self.get_current(workload)
         state = ObservedState.DESIRED if current == self.get_desired(call, attempt) else ObservedState.OTHER
+        summary = self.describe(workload, current)
         return Observation(
-            state, self.describe(workload, current), {self.name: current}, {self.name: current}, datetime.now(UTC)
+            state, summary, identity={self.name: current}, readings={self.name: current}, as_of=datetime.now(UTC)
         )
 
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Patch the setting, with a precondition on the workload's UID."""
-        workload, desired = self._fetch_supported_workload(access), self.get_desired(call, attempt)
+        workload = self._fetch_supported_workload(access)
+        desired = self.get_desired(call, attempt)
         uid_precondition: PatchOperation = {"op": "test", "path": "/metadata/uid", "value": workload.uid}
         response, warning = field_ownership.patch(
             access, attempt, workload.ref.path, workload.body, [uid_precondition, *self.build_patch(workload, desired)]
@@ -74,17 +76,16 @@ class WorkloadSetting:
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Verify that the value is set and, where relevant, that the pods are ready. Raises ProviderError."""
-        workload, desired = self._fetch_supported_workload(access), self.get_desired(call, attempt)
-        if self.get_current(workload) != desired:
-            message = f"{self.describe(workload, self.get_current(workload))} It was changed after this step ran."
+        workload = self._fetch_supported_workload(access)
+        desired = self.get_desired(call, attempt)
+        current = self.get_current(workload)
+        if current != desired:
+            message = f"{self.describe(workload, current)} It was changed after this step ran."
             return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
         if self.waits_for_pods(workload):
             return rollout.verify_pods(access, workload, "the current revision")
-        return Verification(
-            VerificationStatus.SATISFIED,
-            self.describe(workload, desired),
-            (("done", self.describe(workload, desired)),),
-        )
+        message = self.describe(workload, desired)
+        return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
     def _fetch_supported_workload(self, access: ConnectionConfig) -> Workload:
         workload = fetch_workload(access)
@@ -101,6 +102,7 @@ def _get_restart_marker(workload: Workload) -> str:
 
 
 def _build_restart_patch(workload: Workload, marker: str) -> list[PatchOperation]:
+    """Return the JSON Patch that restarts the pods and records `marker` in an annotation."""
     if workload.ref.kind is ROLLOUT:  # a template change would run all release steps
         restart_operation: PatchOperation = {
             "op": "add",
@@ -108,6 +110,8 @@ def _build_restart_patch(workload: Workload, marker: str) -> list[PatchOperation
             "value": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
         }
         return [restart_operation, *client.build_annotation_patch(workload.annotations, {RESTARTED_ANNOTATION: marker})]
+
+    # Any change to the pod template restarts the pods, so the annotation goes there instead of on the workload.
     operations = client.build_annotation_patch(
         dig(workload.template, "metadata", "annotations"), {RESTARTED_ANNOTATION: marker}
     )
@@ -137,20 +141,20 @@ REPLICAS_SETTING = WorkloadSetting(
 
 
 def _build_pause_setting(should_pause: bool) -> WorkloadSetting:
+    def get_unsupported_reason(workload: Workload) -> str:
+        if workload.ref.kind in (DEPLOYMENT, ROLLOUT):
+            return ""
+        return f"Cannot pause or resume {workload.ref}: only Deployments and Rollouts support it."
+
     return WorkloadSetting(
         "paused",
         get_current=lambda workload: workload.paused,
         get_desired=lambda call, attempt: should_pause,
         build_patch=lambda workload, paused: [{"op": "add", "path": "/spec/paused", "value": paused}],
         describe=lambda workload, paused: f"The rollout of {workload.ref} is {'paused' if paused else 'not paused'}.",
-        get_unsupported_reason=lambda workload: (
-            ""
-            if workload.ref.kind in (DEPLOYMENT, ROLLOUT)
-            else f"Cannot pause or resume {workload.ref}: only Deployments and Rollouts support it."
-        ),
-        waits_for_pods=lambda workload: (
-            not should_pause and workload.ref.kind is DEPLOYMENT
-        ),  # Rollouts have pause steps
+        get_unsupported_reason=get_unsupported_reason,
+        # Only a resumed Deployment is awaited: a Rollout may stop again at one of its pause steps.
+        waits_for_pods=lambda workload: not should_pause and workload.ref.kind is DEPLOYMENT,
     )
 
 
@@ -174,11 +178,9 @@ def _resolve_scale(access: ConnectionConfig, call: ActionCall) -> ResolvedParame
         return ResolvedParameters(notes=warnings)  # unreadable; verification will reveal an override
     for autoscaler in autoscalers:
         target_ref = dig(autoscaler, "spec", "scaleTargetRef")
-        if (dig(target_ref, "kind"), dig(target_ref, "name")) == (workload.ref.kind.title, workload.ref.name):
-            min_replicas, max_replicas = (
-                dig(autoscaler, "spec", "minReplicas") or 1,
-                dig(autoscaler, "spec", "maxReplicas"),
-            )
+        if dig(target_ref, "kind") == workload.ref.kind.title and dig(target_ref, "name") == workload.ref.name:
+            min_replicas = dig(autoscaler, "spec", "minReplicas") or 1
+            max_replicas = dig(autoscaler, "spec", "maxReplicas")
             message = (
                 f"An autoscaler keeps {workload.ref} between {min_replicas} and {max_replicas} replicas and "
                 "will override this change."
@@ -193,11 +195,9 @@ def _resolve_pause(access: ConnectionConfig, call: ActionCall) -> ResolvedParame
 
 def _build_scale_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     previous_replicas = baseline.identity.get("replicas")
-    return (
-        None
-        if previous_replicas in (None, call.parameters["replicas"])
-        else ActionCall(SCALE.name, {"replicas": previous_replicas})
-    )
+    if previous_replicas is None or previous_replicas == call.parameters["replicas"]:
+        return None
+    return ActionCall(SCALE.name, {"replicas": previous_replicas})
 
 
 def _make_inverse_builder(action_name: str) -> Callable[[ActionCall, Observation], ActionCall | None]:

@@ -17,9 +17,8 @@ from rollback_portal.sdk.contract import ConnectionConfig
 def deployments(access: ConnectionConfig) -> HostedDeployments:
     """List the revisions that the cluster retains, latest first. Raises ProviderError."""
     workload = fetch_workload(access)
-    return HostedDeployments(
-        _list_hosted_deployments(access, workload, revisions.list_revisions(access, workload)), is_complete=True
-    )
+    history = revisions.list_revisions(access, workload)
+    return HostedDeployments(_list_hosted_deployments(access, workload, history), is_complete=True)
 
 
 def _list_hosted_deployments(
@@ -55,19 +54,22 @@ def live_revision(access: ConnectionConfig, workload: Workload, history: Sequenc
     """Return the serving and desired revisions of one workload. Raises ProviderError."""
     current = revisions.find_current(workload, history)
     desired_reference = current.reference if current else ""
-    serving = _get_revision_weights(workload, history)
-    if not serving:
+    weights = _get_revision_weights(workload, history)
+    if not weights:
         return LiveRelease(desired_reference, f"the pod template of {workload.ref} (no ready pods)")
+
     source = f"the ready pods of {workload.ref}"
     if argo_rollouts.get_traffic_weights(workload):
         source = f"the traffic weights of {workload.ref}"
-    if [*serving] == [desired_reference]:
+    if len(weights) == 1 and desired_reference in weights:
         return LiveRelease(desired_reference, source)
-    others = [revision for revision in history if revision is not current and revision.reference in serving]
-    older = max(others, key=lambda revision: (serving[revision.reference], max(revision.numbers)))
+
+    # During a rollout, the outgoing revision with the most traffic counts as live. The newer one wins a tie.
+    outgoing = [revision for revision in history if revision is not current and revision.reference in weights]
+    serving = max(outgoing, key=lambda revision: (weights[revision.reference], max(revision.numbers)))
     reason = stuck_reason(access, workload, current) if current else ""
     return LiveRelease(
-        older.reference, source, moving_to=desired_reference, shares=_get_traffic_shares(serving), stuck_reason=reason
+        serving.reference, source, moving_to=desired_reference, shares=_get_traffic_shares(weights), stuck_reason=reason
     )
 
 
@@ -77,7 +79,8 @@ def pinned(access: ConnectionConfig) -> ProductionPin | None:
     Raises ProviderError.
     """
     workload = fetch_workload(access)
-    pin = lookup.find_controllers(access, [workload], include_parents=False).build_pin("")
+    controllers = lookup.find_controllers(access, [workload], include_parents=False)
+    pin = controllers.build_pin(reference="")  # the reference costs a request, so it is read only if there is a pin
     if pin is None and workload.paused:
         pin = ProductionPin("", None, f"The rollout of {workload.ref} is paused.")
     if pin is None:
@@ -91,18 +94,21 @@ def _get_revision_weights(workload: Workload, history: Sequence[Revision]) -> di
     weights = argo_rollouts.get_traffic_weights(workload)
     if not weights:
         return {revision.reference: revision.ready for revision in history if revision.ready}
-    by_reference = {
-        revision.reference: sum(weights.get(name.rpartition("-")[2], 0) for name in revision.names)
-        for revision in history
-    }
-    return {reference: weight for reference, weight in by_reference.items() if weight}
+    weights_by_reference = {}
+    for revision in history:
+        pod_hashes = [name.split("-")[-1] for name in revision.names]  # a ReplicaSet's name ends with its hash
+        weight = sum(weights.get(pod_hash, 0) for pod_hash in pod_hashes)
+        if weight:
+            weights_by_reference[revision.reference] = weight
+    return weights_by_reference
 
 
 def _get_traffic_shares(weights: Mapping[str, int]) -> dict[str, float]:
+    """Convert weights to percentages. Return {} unless the traffic is split."""
+    if len(weights) <= 1:
+        return {}
     total = sum(weights.values())
-    return (
-        {reference: round(100 * weight / total, 1) for reference, weight in weights.items()} if len(weights) > 1 else {}
-    )
+    return {reference: round(100 * weight / total, 1) for reference, weight in weights.items()}
 
 
 def _build_hosted_deployment(
@@ -119,7 +125,7 @@ def _build_hosted_deployment(
         reference=revision.reference,
         created_at=revision.created_at,
         ready=True,
-        served_production=True if is_live else None,
+        served_production=True if is_live else None,  # unknown: the cluster does not record past traffic
         commit=images.parse_commit(images.get_tag(image)),
         message=revision.cause or image,
         version=version_labels[revision.reference],

@@ -25,7 +25,7 @@ class WorkloadKind:
     @property
     def api_group(self) -> str:
         """The API group name, as used in Roles and manifests."""
-        return self.api_path.split("/")[2]
+        return self.api_path.split("/")[2]  # /apis/<group>/<version>
 
 
 DEPLOYMENT = WorkloadKind("deployment", "Deployment", "deployments", "deploy")
@@ -60,23 +60,22 @@ class WorkloadRef:
 def get_workload_ref(access: ConnectionConfig) -> WorkloadRef:
     """Parse the configured workload, in any notation that kubectl accepts. Raises ProviderError."""
     reference = str(access.settings.get("workload") or "").strip()
-    kind, slash, name = reference.replace(" ", "/", 1).rpartition("/")
+    reference = reference.replace(" ", "/", 1)  # "deployment web" means "deployment/web"
+    kind_name, slash, name = reference.rpartition("/")
     namespace = client.require_valid_name(access.settings.get("namespace"), "a namespace")
-    return WorkloadRef(
-        parse_kind(kind) if slash else DEPLOYMENT, namespace, client.require_valid_name(name, "a workload name")
-    )
+    kind = parse_kind(kind_name) if slash else DEPLOYMENT
+    return WorkloadRef(kind, namespace, client.require_valid_name(name, "a workload name"))
 
 
 def parse_kind(name: str) -> WorkloadKind:
     """Parse a kind such as deployment, Deployments, deploy or deployment.apps. Raises ProviderError."""
-    normalised = name.strip().lower().partition(".")[0]
-    match = next(
-        (kind for kind in (*WORKLOAD_KINDS, HELM) if normalised in (kind.name, kind.plural, kind.short_name)), None
-    )
-    if match is None:
-        examples = ", ".join(f"{kind.name}/NAME" for kind in (*WORKLOAD_KINDS, HELM))
-        raise ProviderError(f"Unsupported workload kind “{sanitise_text(name)}”. Use one of: {examples}.")
-    return match
+    normalised, _, _api_group = name.strip().lower().partition(".")
+    kinds = (*WORKLOAD_KINDS, HELM)
+    for kind in kinds:
+        if normalised in (kind.name, kind.plural, kind.short_name):
+            return kind
+    examples = ", ".join(f"{kind.name}/NAME" for kind in kinds)
+    raise ProviderError(f"Unsupported workload kind “{sanitise_text(name)}”. Use one of: {examples}.")
 
 
 @dataclass(frozen=True)
@@ -112,13 +111,14 @@ class Workload:
     @property
     def is_observed(self) -> bool:
         """Whether the controller has observed the latest generation."""
-        generations = [(dig(self.body, "status", "observedGeneration"), self)]
-        if self.template_source:
-            generations.append((dig(self.body, "status", "workloadObservedGeneration"), self.template_source))
-        return all(
-            int(observed_generation or 0) >= int(dig(workload.body, "metadata", "generation") or 0)
-            for observed_generation, workload in generations
-        )
+        if not self._has_observed(self, "observedGeneration"):
+            return False
+        return self.template_source is None or self._has_observed(self.template_source, "workloadObservedGeneration")
+
+    def _has_observed(self, workload: Workload, status_field: str) -> bool:
+        observed_generation = int(dig(self.body, "status", status_field) or 0)
+        latest_generation = int(dig(workload.body, "metadata", "generation") or 0)
+        return observed_generation >= latest_generation
 
     @property
     def annotations(self) -> dict[str, str]:
@@ -145,10 +145,11 @@ class Workload:
     def selector(self) -> str:
         """The label selector for its pods and revisions, in query syntax."""
         selector = dig(self.body, "spec", "selector") or dig(self.template_owner.body, "spec", "selector") or {}
-        terms = [f"{name}={value}" for name, value in (selector.get("matchLabels") or {}).items()]
-        return ",".join(
-            terms + [_format_selector_expression(expression) for expression in selector.get("matchExpressions") or []]
-        )
+        labels = selector.get("matchLabels") or {}
+        expressions = selector.get("matchExpressions") or []
+        terms = [f"{name}={value}" for name, value in labels.items()]
+        terms += [_format_selector_expression(expression) for expression in expressions]
+        return ",".join(terms)
 
 
 def fetch_workload(access: ConnectionConfig) -> Workload:
@@ -179,10 +180,8 @@ def _fetch_template_source(access: ConnectionConfig, ref: WorkloadRef, source_re
     """Fetch the Deployment in a Rollout's `workloadRef`, or return None. Raises ProviderError."""
     if not source_ref:
         return None
-    kind, name = (
-        str(dig(source_ref, "kind")),
-        client.require_valid_name(dig(source_ref, "name"), "a workload name"),
-    )
+    kind = str(dig(source_ref, "kind"))
+    name = client.require_valid_name(dig(source_ref, "name"), "a workload name")
     if kind != DEPLOYMENT.title:
         raise ProviderError(
             f"{ref} gets its pod template from {sanitise_text(kind)}/{name}. Only Deployment references are supported."
@@ -191,6 +190,7 @@ def _fetch_template_source(access: ConnectionConfig, ref: WorkloadRef, source_re
 
 
 def _format_selector_expression(expression: dict[str, Any]) -> str:
-    key, values = expression.get("key", ""), ",".join(expression.get("values") or [])
+    key = expression.get("key", "")
+    values = ",".join(expression.get("values") or [])
     by_operator = {"In": f"{key} in ({values})", "NotIn": f"{key} notin ({values})", "DoesNotExist": f"!{key}"}
-    return by_operator.get(str(expression.get("operator")), str(key))
+    return by_operator.get(str(expression.get("operator")), str(key))  # a bare key means Exists

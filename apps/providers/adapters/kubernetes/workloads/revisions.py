@@ -77,11 +77,10 @@ class Revision:
 
 def list_revisions(access: ConnectionConfig, workload: Workload) -> list[Revision]:
     """List the retained revisions, highest number first. Raises ProviderError."""
-    if annotation := REVISION_ANNOTATIONS.get(workload.ref.kind):
-        history = [
-            _parse_replica_set(replica_set, annotation) for replica_set in _list_owned(access, workload, "replicasets")
-        ]
-    else:
+    if annotation := REVISION_ANNOTATIONS.get(workload.ref.kind):  # Deployments and Rollouts
+        replica_sets = _list_owned(access, workload, "replicasets")
+        history = [_parse_replica_set(replica_set, annotation) for replica_set in replica_sets]
+    else:  # StatefulSets and DaemonSets
         controller_revisions = _list_owned(access, workload, "controllerrevisions")
         pods = client.list_items(
             access, workload.ref.get_collection_path("pods", "/api/v1"), {"labelSelector": workload.selector}
@@ -90,9 +89,9 @@ def list_revisions(access: ConnectionConfig, workload: Workload) -> list[Revisio
             _parse_controller_revision(controller_revision, workload, pods)
             for controller_revision in controller_revisions
         ]
-    latest_first = sorted(
-        (revision for revision in history if revision.numbers), key=lambda revision: max(revision.numbers), reverse=True
-    )
+
+    numbered = [revision for revision in history if revision.numbers]
+    latest_first = sorted(numbered, key=lambda revision: max(revision.numbers), reverse=True)
     return _merge_duplicates(latest_first)
 
 
@@ -104,9 +103,10 @@ def find_current(workload: Workload, history: Iterable[Revision]) -> Revision | 
     """
     if workload.ref.kind is ROLLOUT:
         name_suffix = f"-{argo_rollouts.get_current_hash(workload)}"
-        return next(
-            (revision for revision in history if any(name.endswith(name_suffix) for name in revision.names)), None
-        )
+        for revision in history:
+            if any(name.endswith(name_suffix) for name in revision.names):
+                return revision
+        return None
     spec_fingerprint = compute_fingerprint(workload.template)
     return next((revision for revision in history if revision.fingerprint == spec_fingerprint), None)
 
@@ -122,10 +122,7 @@ def get_spec_fingerprint(workload: Workload, history: Iterable[Revision]) -> str
 def resolve(reference: object, history: Sequence[Revision]) -> Revision:
     """Return the revision with this current or former number, or object name. Raises ProviderError."""
     requested = str(reference or "").strip()
-    match = next(
-        (revision for revision in history if requested in revision.names or requested in map(str, revision.numbers)),
-        None,
-    )
+    match = find_by_name_or_number(requested, history)
     if match is None:
         available = ", ".join(revision.reference for revision in history) or "none"
         raise ProviderError(
@@ -134,6 +131,15 @@ def resolve(reference: object, history: Sequence[Revision]) -> Revision:
             "version you need."
         )
     return match
+
+
+def find_by_name_or_number(reference: str, history: Iterable[Revision]) -> Revision | None:
+    """Return the revision with this object name, or with this current or former number."""
+    for revision in history:
+        numbers = [str(number) for number in revision.numbers]
+        if reference in revision.names or reference in numbers:
+            return revision
+    return None
 
 
 def find_by_immutable_id(immutable_id: str, workload: Workload, history: Iterable[Revision]) -> Revision | None:
@@ -149,15 +155,17 @@ def compute_fingerprint(template: object) -> str:
 
 def normalise_template(template: object) -> dict[str, Any]:
     """Return a pod template without hash labels, restart annotations, the portal's digest pin and empty values."""
-    cleaned = {name: value for name, value in images.unpin(_strip_nulls(template or {})).items() if name != "$patch"}
+    without_nulls = _strip_nulls(template or {})  # a deep copy, so it is safe to modify
+    cleaned = images.unpin(without_nulls)
+    cleaned.pop("$patch", None)  # a merge directive in ControllerRevisions
+
     metadata = cleaned.get("metadata") or {}
-    ignored_annotations = (*RESTART_ANNOTATIONS, images.PIN_ANNOTATION)
-    for section, ignored_keys in (("labels", HASH_LABELS), ("annotations", ignored_annotations)):
-        remaining = {name: value for name, value in (metadata.get(section) or {}).items() if name not in ignored_keys}
-        metadata = {
-            **{name: value for name, value in metadata.items() if name != section},
-            **({section: remaining} if remaining else {}),
-        }
+    ignored_keys_by_section = {"labels": HASH_LABELS, "annotations": (*RESTART_ANNOTATIONS, images.PIN_ANNOTATION)}
+    for section, ignored_keys in ignored_keys_by_section.items():
+        values = metadata.pop(section, None) or {}
+        remaining = {name: value for name, value in values.items() if name not in ignored_keys}
+        if remaining:
+            metadata[section] = remaining
     return {**cleaned, "metadata": metadata}
 
 
@@ -166,10 +174,10 @@ def _merge_duplicates(latest_first: Iterable[Revision]) -> list[Revision]:
     by_fingerprint: dict[str, Revision] = {}
     for revision in latest_first:
         newer = by_fingerprint.get(revision.fingerprint)
-        by_fingerprint[revision.fingerprint] = (
-            revision
-            if newer is None
-            else replace(
+        if newer is None:
+            by_fingerprint[revision.fingerprint] = revision
+        else:
+            by_fingerprint[revision.fingerprint] = replace(
                 newer,
                 numbers=newer.numbers + revision.numbers,
                 names=newer.names + revision.names,
@@ -177,7 +185,6 @@ def _merge_duplicates(latest_first: Iterable[Revision]) -> list[Revision]:
                 pods=newer.pods + revision.pods,
                 ready=newer.ready + revision.ready,
             )
-        )
     return list(by_fingerprint.values())
 
 
@@ -200,16 +207,19 @@ def _list_owned(access: ConnectionConfig, workload: Workload, plural: str) -> Se
     candidates = client.list_items(
         access, workload.ref.get_collection_path(plural), {"labelSelector": workload.selector}
     )
-    return [
-        candidate
-        for candidate in candidates
-        if workload.uid in [dig(owner, "uid") for owner in dig(candidate, "metadata", "ownerReferences") or []]
-    ]
+    owned = []
+    for candidate in candidates:
+        owners = dig(candidate, "metadata", "ownerReferences") or []
+        if any(dig(owner, "uid") == workload.uid for owner in owners):
+            owned.append(candidate)
+    return owned
 
 
 def _parse_replica_set(replica_set: Mapping[str, object], annotation: str) -> Revision:
     annotations = dig(replica_set, "metadata", "annotations") or {}
-    raw_numbers = [annotations.get(annotation, ""), *str(annotations.get(f"{annotation}-history", "")).split(",")]
+    current_number = annotations.get(annotation, "")
+    former_numbers = str(annotations.get(f"{annotation}-history", "")).split(",")
+    raw_numbers = [current_number, *former_numbers]
     return Revision(
         numbers=tuple(int(raw_number) for raw_number in raw_numbers if raw_number.strip().isdecimal()),
         names=(str(dig(replica_set, "metadata", "name")),),
@@ -224,10 +234,13 @@ def _parse_replica_set(replica_set: Mapping[str, object], annotation: str) -> Re
 def _parse_controller_revision(
     controller_revision: Mapping[str, object], workload: Workload, pods: Sequence[Mapping[str, object]]
 ) -> Revision:
-    name, number = str(dig(controller_revision, "metadata", "name")), dig(controller_revision, "revision")
+    name = str(dig(controller_revision, "metadata", "name"))
+    current_number = dig(controller_revision, "revision")
+    numbers = {current_number} if isinstance(current_number, int) else set()
+    numbers.update(_get_saved_numbers(workload, name))
     revision_pods = [pod for pod in pods if _get_revision_hash(pod) and name.endswith(_get_revision_hash(pod))]
     return Revision(
-        numbers=tuple({*([number] if isinstance(number, int) else []), *_get_saved_numbers(workload, name)}),
+        numbers=tuple(numbers),
         names=(name,),
         template=normalise_template(dig(controller_revision, "data", "spec", "template")),
         created_at=parse_timestamp(str(dig(controller_revision, "metadata", "creationTimestamp"))),
@@ -251,9 +264,11 @@ def _get_revision_hash(pod: Mapping[str, object]) -> str:
 
 def owns_pod(pod: Mapping[str, object], revision: Revision | None) -> bool:
     """Return True if the pod was created from this revision."""
+    if revision is None:
+        return False
     labels = dig(pod, "metadata", "labels") or {}
-    hashes = [str(labels[name]) for name in HASH_LABELS if labels.get(name)]
-    return revision is not None and any(name.endswith(pod_hash) for name in revision.names for pod_hash in hashes)
+    pod_hashes = tuple(str(labels[name]) for name in HASH_LABELS if labels.get(name))
+    return any(name.endswith(pod_hashes) for name in revision.names)
 
 
 def is_ready(pod: Mapping[str, object]) -> bool:

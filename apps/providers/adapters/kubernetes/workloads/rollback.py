@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 
 from apps.providers.adapters.kubernetes import client, field_ownership, outcomes
 from apps.providers.adapters.kubernetes.action_handler import KubernetesActionHandler
@@ -69,11 +70,15 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
     target = resolve_target(workload, call, history)
+
     notes = [("ok", f"Revision {target.reference} of {workload.ref} uses {describe_image(target, workload)}.")]
     image = images.get_main_image(target.template, workload.ref.name)
     digest_plan = digests.plan(access, call, image, workload)
-    notes += [*digest_plan.notes, *digests.warn_about_other_images([target.template], image)]
-    notes += _describe_strategy_effects(call, workload, target, revisions.find_current(workload, history))
+    notes += digest_plan.notes
+    notes += digests.warn_about_other_images([target.template], image)
+    current = revisions.find_current(workload, history)
+    notes += _describe_strategy_effects(call, workload, target, current)
+
     if workload.paused:
         notes.append(("warning", f"The rollout of {workload.ref} is paused. This step resumes it."))
     if not workload.replicas:
@@ -110,22 +115,27 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     """
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
-    current, target = revisions.find_current(workload, history), resolve_target(workload, call, history)
-    spec_fingerprint = revisions.get_spec_fingerprint(workload, history)
-    current_text = (
-        f"revision {current.reference} ({describe_image(current, workload)})"
-        if current
-        else "a revision that is still being created"
-    )
-    summary = f"{workload.ref} is set to {current_text}."
+    current = revisions.find_current(workload, history)
+    target = resolve_target(workload, call, history)
+
+    spec_fingerprint = revisions.get_spec_fingerprint(workload, history)  # "" until the controller sees a change
     spec_matches = spec_fingerprint == target.fingerprint and digests.is_pin_applied(call, workload)
     pending_reason = _get_pending_reason(access, workload, target) if spec_matches else ""
-    blocker = pending_reason or ("The rollout is paused." if workload.paused else "")
+    in_progress = bool(pending_reason) or not spec_fingerprint
+    blocker = pending_reason
+    if workload.paused and not blocker:
+        blocker = "The rollout is paused."
     state = ObservedState.DESIRED if spec_matches and not blocker else ObservedState.OTHER
+
+    if current:
+        summary = f"{workload.ref} is set to revision {current.reference} ({describe_image(current, workload)})."
+    else:
+        summary = f"{workload.ref} is set to a revision that is still being created."
+    summary = f"{summary} {blocker}".rstrip()
+
     identity = {"template": spec_fingerprint, **digests.get_identity(workload)}
     readings = {"revision": current.reference if current else "", **digests.get_readings(access, workload)}
-    in_progress = bool(pending_reason) or not spec_fingerprint
-    return Observation(state, f"{summary} {blocker}".rstrip(), identity, readings, datetime.now(UTC), in_progress)
+    return Observation(state, summary, identity, readings, as_of=datetime.now(UTC), in_progress=in_progress)
 
 
 def _get_pending_reason(access: ConnectionConfig, workload: Workload, target: Revision) -> str:
@@ -147,37 +157,45 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     target = resolve_target(workload, call, history)
     spec_fingerprint = revisions.get_spec_fingerprint(workload, history)
     spec_matches = spec_fingerprint == target.fingerprint and digests.is_pin_applied(call, workload)
+    patch_template = partial(_patch_template, access, call, attempt, workload, target, history)
+    if not spec_matches:
+        abort_release = partial(argo_rollouts.abort, access, attempt, workload)
+        return outcomes.run_in_sequence(abort_release, patch_template)
+
+    # The template is already in place, so remove whatever keeps it from rolling out.
+    if blocking_pods := stale_pods.list_blocking_pods(access, workload, target):
+        return stale_pods.delete_pods(access, attempt, workload, blocking_pods)
+    if workload.ref.kind is ROLLOUT:
+        return argo_rollouts.promote_fully(access, attempt, workload)
+    return patch_template()  # also resumes a paused workload
+
+
+def _patch_template(
+    access: ConnectionConfig,
+    call: ActionCall,
+    attempt: AttemptContext,
+    workload: Workload,
+    target: Revision,
+    history: list[Revision],
+) -> Outcome:
+    """Write the target's pod template. Ask for another attempt if the rollout needs a further request."""
     image = images.get_main_image(target.template, workload.ref.name)
     template = images.pin(target.template, image, digests.get_pin(call))
-    if spec_matches and (blocking_pods := stale_pods.list_blocking_pods(access, workload, target)):
-        return stale_pods.delete_pods(access, attempt, workload, blocking_pods)
-    is_argo_rollout = workload.ref.kind is ROLLOUT
+    annotations = _build_annotations(workload, target, history)
+    operations = _build_patch(workload, template, annotations)
+    owner = workload.template_owner
+    response, warning = field_ownership.patch(access, attempt, owner.ref.path, owner.body, operations)
+    if not response.ok:
+        return outcomes.build_failure(access, response, f"set {workload.ref} to revision {target.reference}")
 
-    def patch_template() -> Outcome:
-        if is_argo_rollout and spec_matches:
-            return argo_rollouts.promote_fully(access, attempt, workload)
-        annotations = _build_annotations(workload, target, history)
-        owner, operations = workload.template_owner, _build_patch(workload, template, annotations)
-        response, warning = field_ownership.patch(access, attempt, owner.ref.path, owner.body, operations)
-        if not response.ok:
-            return outcomes.build_failure(access, response, f"set {workload.ref} to revision {target.reference}")
-        message = f"{workload.ref} is set to revision {target.reference} ({describe_image(target, workload)}).{warning}"
-        if stale_pods.list_blocking_pods(access, workload, target):
-            return continue_later_outcome(
-                f"{message} The rollout is blocked by a failing pod. The next attempt will delete the pod.",
-                response,
-                RECONCILE_DELAY_SECONDS,
-            )
-        if is_argo_rollout:
-            return continue_later_outcome(
-                f"{message} Waiting for Argo Rollouts to pick up the change.", response, RECONCILE_DELAY_SECONDS
-            )
-        return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"revision": target.names[0]})
-
-    def abort_release() -> Outcome | None:
-        return None if spec_matches else argo_rollouts.abort(access, attempt, workload)
-
-    return outcomes.run_in_sequence(abort_release, patch_template)
+    message = f"{workload.ref} is set to revision {target.reference} ({describe_image(target, workload)}).{warning}"
+    if stale_pods.list_blocking_pods(access, workload, target):
+        message += " The rollout is blocked by a failing pod. The next attempt will delete the pod."
+        return continue_later_outcome(message, response, RECONCILE_DELAY_SECONDS)
+    if workload.ref.kind is ROLLOUT:
+        message += " Waiting for Argo Rollouts to pick up the change."
+        return continue_later_outcome(message, response, RECONCILE_DELAY_SECONDS)
+    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"revision": target.names[0]})
 
 
 def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
@@ -186,7 +204,8 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     history = revisions.list_revisions(access, workload)
     target = resolve_target(workload, call, history)
     spec_fingerprint = revisions.get_spec_fingerprint(workload, history)
-    if spec_fingerprint not in ("", target.fingerprint) or not digests.is_pin_applied(call, workload):
+    has_other_template = spec_fingerprint not in ("", target.fingerprint)  # "" means not yet observed
+    if has_other_template or not digests.is_pin_applied(call, workload):
         return rollout.build_drift_violation(workload, f"revision {target.reference}")
     image = describe_image(target, workload)
     verification = rollout.verify_pods(access, workload, f"revision {target.reference} ({image})")

@@ -39,24 +39,21 @@ def get_progress(workload: Workload) -> RolloutProgress:
     """Interpret the workload's status as `kubectl rollout status` does."""
     status: dict[str, Any] = dig(workload.body, "status") or {}
     observed = workload.is_observed
+    desired = workload.replicas
     if workload.ref.kind is DAEMON_SET:
-        desired, updated = workload.replicas, int(status.get("updatedNumberScheduled") or 0)
+        updated = int(status.get("updatedNumberScheduled") or 0)
         available = int(status.get("numberAvailable") or 0)
         return RolloutProgress(desired, updated, available, outdated=max(desired - updated, 0), observed=observed)
-    updated, total = int(status.get("updatedReplicas") or 0), int(status.get("replicas") or 0)
+
+    updated = int(status.get("updatedReplicas") or 0)
+    total = int(status.get("replicas") or 0)
     if workload.ref.kind is STATEFUL_SET and status.get("updateRevision") == status.get("currentRevision"):
-        updated = total  # not counted once the rollout is complete
+        updated = total  # a StatefulSet stops counting updated pods once its rollout is complete
     available = int(status.get("availableReplicas") or 0)
-    if workload.ref.kind is ROLLOUT:  # may keep idle old pods for a while
-        return RolloutProgress(
-            workload.replicas,
-            updated,
-            available,
-            outdated=0,
-            observed=observed,
-            healthy=argo_rollouts.is_healthy(workload),
-        )
-    return RolloutProgress(workload.replicas, updated, available, outdated=max(total - updated, 0), observed=observed)
+    if workload.ref.kind is ROLLOUT:  # Argo Rollouts keeps idle old pods for a while, so they are not counted
+        healthy = argo_rollouts.is_healthy(workload)
+        return RolloutProgress(desired, updated, available, outdated=0, observed=observed, healthy=healthy)
+    return RolloutProgress(desired, updated, available, outdated=max(total - updated, 0), observed=observed)
 
 
 def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str) -> Verification:
@@ -68,9 +65,10 @@ def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str)
     if progress.is_complete:
         if not progress.desired:
             message = f"{workload.ref} is set to {target_label} and scaled to 0. No pods are running."
-            return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
-        message = f"All {progress.desired} pods of {workload.ref} are ready on {target_label}."
+        else:
+            message = f"All {progress.desired} pods of {workload.ref} are ready on {target_label}."
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
+
     current = revisions.find_current(workload, revisions.list_revisions(access, workload))
     pods = client.list_items(
         access, workload.ref.get_collection_path("pods", "/api/v1"), {"labelSelector": workload.selector}
@@ -79,13 +77,15 @@ def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str)
     pod_errors = [f"{name}: {reason}" for name, reason in errors_by_pod.items() if reason]
     rollout_errors = get_rollout_errors(workload)
     errors = [*rollout_errors.values(), *pod_errors[:MAX_REPORTED_PODS]]
-    headline = f"{current.ready if current else 0} of {progress.desired} pods are ready on {target_label}."
-    readings = [("running", headline), *(("failed", error) for error in errors)]
+
+    ready_count = current.ready if current else 0
+    headline = f"{ready_count} of {progress.desired} pods are ready on {target_label}."
+    readings = [("running", headline)]
+    readings += [("failed", error) for error in errors]
     message = f"{headline} {errors[0]}" if errors else headline
     timed_out = progress.observed and DEADLINE_EXCEEDED_REASON in rollout_errors
-    return Verification(
-        VerificationStatus.VIOLATED if timed_out else VerificationStatus.NOT_YET, message, tuple(readings)
-    )
+    status = VerificationStatus.VIOLATED if timed_out else VerificationStatus.NOT_YET
+    return Verification(status, message, tuple(readings))
 
 
 def get_rollout_errors(workload: Workload) -> dict[str, str]:
@@ -94,9 +94,11 @@ def get_rollout_errors(workload: Workload) -> dict[str, str]:
         return argo_rollouts.get_stall_reasons(workload)
     errors = {}
     for condition in dig(workload.body, "status", "conditions") or []:
-        condition_type, reason = dig(condition, "type"), str(dig(condition, "reason") or "")
-        failing = condition_type == "ReplicaFailure" and dig(condition, "status") == "True"
-        if failing or (condition_type == "Progressing" and reason == DEADLINE_EXCEEDED_REASON):
+        condition_type = dig(condition, "type")
+        reason = str(dig(condition, "reason") or "")
+        has_replica_failure = condition_type == "ReplicaFailure" and dig(condition, "status") == "True"
+        has_timed_out = condition_type == "Progressing" and reason == DEADLINE_EXCEEDED_REASON
+        if has_replica_failure or has_timed_out:
             errors[reason] = sanitise_text(dig(condition, "message"))
     return errors
 
@@ -123,7 +125,8 @@ def get_pod_name(pod: Mapping[str, object]) -> str:
 def _get_container_error(statuses: Sequence[Mapping[str, object]]) -> str:
     """Return the reason of the first waiting or failed container, ignoring those still being created."""
     for status in statuses:
-        waiting, terminated = dig(status, "state", "waiting"), dig(status, "state", "terminated")
+        waiting = dig(status, "state", "waiting")
+        terminated = dig(status, "state", "terminated")
         reason = str(dig(waiting, "reason") or "")
         if reason and reason not in ("ContainerCreating", "PodInitializing"):
             last_termination = dig(status, "lastState", "terminated")
@@ -136,25 +139,33 @@ def _get_container_error(statuses: Sequence[Mapping[str, object]]) -> str:
 
 
 def _format_container_error(reason: str, message: object, termination: object) -> str:
-    exit_code = dig(termination, "exitCode")
-    exit_note = (
-        f" Exited with code {exit_code} ({dig(termination, 'reason') or 'no reason given'})." if exit_code else ""
-    )
-    return f"{reason}{': ' + sanitise_text(message) if message else '.'}{exit_note}"
+    text = _format_reason(reason, message)
+    if exit_code := dig(termination, "exitCode"):
+        exit_reason = dig(termination, "reason") or "no reason given"
+        text += f" Exited with code {exit_code} ({exit_reason})."
+    return text
+
+
+def _format_reason(reason: str, message: object) -> str:
+    return f"{reason}: {sanitise_text(message)}" if message else f"{reason}."
 
 
 def _get_condition_error(conditions: Iterable[Mapping[str, object]]) -> str:
+    """Describe the first unmet pod condition in startup order, or return ""."""
     failing_by_type = {str(dig(entry, "type")): entry for entry in conditions if dig(entry, "status") == "False"}
     for condition_type in ("PodScheduled", "Initialized", "ContainersReady", "Ready"):
         if condition := failing_by_type.get(condition_type):
-            message = dig(condition, "message")
-            return f"{dig(condition, 'reason') or condition_type}{': ' + sanitise_text(message) if message else '.'}"
+            reason = dig(condition, "reason") or condition_type
+            return _format_reason(reason, dig(condition, "message"))
     return ""
 
 
 def _get_phase_error(pod: Mapping[str, object]) -> str:
-    reason, phase = dig(pod, "status", "reason"), str(dig(pod, "status", "phase") or "unknown")
-    return f"{reason}: {sanitise_text(dig(pod, 'status', 'message'))}" if reason else f"Pod status: {phase.lower()}."
+    if reason := dig(pod, "status", "reason"):
+        message = sanitise_text(dig(pod, "status", "message"))
+        return f"{reason}: {message}"
+    phase = str(dig(pod, "status", "phase") or "unknown")
+    return f"Pod status: {phase.lower()}."
 
 
 def build_drift_violation(workload: Workload, target_label: str) -> Verification:

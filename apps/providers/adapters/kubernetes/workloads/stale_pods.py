@@ -38,17 +38,18 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     summary = f"{pod_count or 'No'} pods remain from revision {call.parameters['deployment']}."
     state = ObservedState.OTHER if pod_count else ObservedState.DESIRED
     if pod_count and revision and argo_rollouts.is_idle(workload, revision.names):
-        summary, state = (
-            f"{summary} They receive no traffic, and Argo Rollouts will terminate them.",
-            ObservedState.DESIRED,
-        )
-    return Observation(state, summary, {"left": pod_count > 0}, {"pods": pod_count}, datetime.now(UTC))
+        summary += " They receive no traffic, and Argo Rollouts will terminate them."
+        state = ObservedState.DESIRED
+    return Observation(
+        state, summary, identity={"left": pod_count > 0}, readings={"pods": pod_count}, as_of=datetime.now(UTC)
+    )
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Delete the revision's pods gracefully. Rejected if it is the workload's current revision."""
     workload = fetch_workload(access)
     revision = find_revision(access, workload, call)
+    # The current revision has stale pods only if a rollback kept it and pinned another image digest.
     if revision and _is_in_spec(workload, revision) and not _get_replaced_digest(workload, revision, call):
         message = (
             f"{workload.ref} is still set to revision {revision.reference}, so its pods would be recreated. "
@@ -78,15 +79,15 @@ def delete_pods(
 
     Raises NotSentError or ResponseLostError.
     """
+    pods_path = workload.ref.get_collection_path("pods", "/api/v1")
     for index, pod in enumerate(pods):
-        name, uid = dig(pod, "metadata", "name"), dig(pod, "metadata", "uid")
-        path, delete_options = (
-            f"{workload.ref.get_collection_path('pods', '/api/v1')}/{name}",
-            {"preconditions": {"uid": uid}},
-        )
+        name = dig(pod, "metadata", "name")
+        path = f"{pods_path}/{name}"
+        delete_options = {"preconditions": {"uid": dig(pod, "metadata", "uid")}}
         response = client.API.mutate(client.resolve_config(access), attempt, "DELETE", path, body=delete_options)
         if not response.ok and response.status != 404:
-            return replace(outcomes.build_failure(access, response, f"delete pod {name}"), partial=index > 0)
+            failure = outcomes.build_failure(access, response, f"delete pod {name}")
+            return replace(failure, partial=index > 0)  # earlier pods are already deleted
     names = ", ".join(str(dig(pod, "metadata", "name")) for pod in pods)
     return Outcome(OutcomeKind.SUCCEEDED, f"Terminating pods: {names or 'none'}.")
 
@@ -116,7 +117,7 @@ def find_revision(access: ConnectionConfig, workload: Workload, call: ActionCall
     history = revisions.list_revisions(access, workload)
     if immutable_id := call.parameters.get(IMMUTABLE_ID.name):
         return revisions.find_by_immutable_id(immutable_id, workload, history)
-    return next((revision for revision in history if reference in (*revision.names, *map(str, revision.numbers))), None)
+    return revisions.find_by_name_or_number(reference, history)
 
 
 def _is_in_spec(workload: Workload, revision: Revision) -> bool:
@@ -126,13 +127,15 @@ def _is_in_spec(workload: Workload, revision: Revision) -> bool:
 def _get_replaced_digest(workload: Workload, revision: Revision, call: ActionCall) -> str:
     """Return the call's digest if a rollback kept the revision and pinned another digest, otherwise ""."""
     digest = str(call.parameters.get(IMAGE_DIGEST.name) or "")
-    is_replaced = _is_in_spec(workload, revision) and images.get_pinned_digest(workload.template) not in ("", digest)
-    return digest if is_replaced else ""
+    pinned_digest = images.get_pinned_digest(workload.template)
+    pins_other_digest = bool(pinned_digest) and pinned_digest != digest
+    return digest if pins_other_digest and _is_in_spec(workload, revision) else ""
 
 
 def _list_revision_pods(
     access: ConnectionConfig, workload: Workload, revision: Revision | None, call: ActionCall
 ) -> Sequence[Mapping[str, object]]:
+    """List the revision's pods. If a rollback replaced only its image digest, list those with the old digest."""
     if revision is None or not revision.pods:
         return []
     pods = [pod for pod in list_pods(access, workload) if revisions.owns_pod(pod, revision)]

@@ -36,20 +36,25 @@ def stuck_reason(access: ConnectionConfig, workload: Workload, desired: Revision
     if argo_rollouts.is_aborted(workload):
         return "The rollout was aborted."
     for pod in stale_pods.list_pods(access, workload):
-        if revisions.owns_pod(pod, desired) and (problem := rollout.get_pod_error(pod)) and _has_failed(pod, workload):
+        if not revisions.owns_pod(pod, desired):
+            continue
+        problem = rollout.get_pod_error(pod)
+        if problem and _has_failed(pod, workload):
             return f"Pod {rollout.get_pod_name(pod)}: {problem}"
-    return rollout.get_rollout_errors(workload).get(
-        "Degraded" if workload.ref.kind is ROLLOUT else rollout.DEADLINE_EXCEEDED_REASON, ""
-    )
+    failure_reason = "Degraded" if workload.ref.kind is ROLLOUT else rollout.DEADLINE_EXCEEDED_REASON
+    return rollout.get_rollout_errors(workload).get(failure_reason, "")
 
 
 def _has_failed(pod: Mapping[str, object], workload: Workload) -> bool:
     """Return whether a pod that is not ready has failed, rather than still starting."""
     for group in ("initContainerStatuses", "containerStatuses"):
         for container in dig(pod, "status", group) or []:
-            crash_looping = not dig(container, "ready") and (dig(container, "restartCount") or 0) >= CRASH_LOOP_RESTARTS
+            restart_count = dig(container, "restartCount") or 0
+            crash_looping = not dig(container, "ready") and restart_count >= CRASH_LOOP_RESTARTS
             if crash_looping or dig(container, "state", "waiting", "reason") in FAILURE_REASONS:
                 return True
+
+    # StatefulSets and DaemonSets have no progress deadline of their own, so the portal applies one.
     created_at = parse_timestamp(str(dig(pod, "metadata", "creationTimestamp")))
     overdue = created_at is not None and datetime.now(UTC) - created_at > PROGRESS_DEADLINE
     return overdue and workload.ref.kind in (STATEFUL_SET, DAEMON_SET)
