@@ -80,10 +80,13 @@ def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
 
 
 def _dispatch_workflow(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    dispatch = Dispatch(read_prerequisite(partial(_snapshot_run_ids, access, call)))
+    """Dispatch the workflow. The existing runs are recorded first, to identify the new one if no ID is returned."""
+    prior_run_ids = read_prerequisite(partial(_snapshot_run_ids, access, call))
+    dispatch = Dispatch(prior_run_ids)
     DISPATCHES.put(attempt.idempotency_key, dispatch)
     outcome = send_dispatch(access, call, attempt, serialize_inputs(call))
-    if isinstance(run_id := outcome.evidence.get("run"), int):
+    run_id = outcome.evidence.get("run")
+    if isinstance(run_id, int):
         DISPATCHES.put(attempt.idempotency_key, replace(dispatch, run_id=run_id))
     return outcome
 

@@ -40,15 +40,29 @@ def create_issue(world: World, request: Request, owner: str, repo: str) -> Respo
     if not str(body.get("title") or "").strip():
         raise _validation_error("title", "missing_field")
     validate_title_length(str(body["title"]))
-    assignees = list(body.get("assignees") or filter(None, [body.get("assignee")]))
-    if invalid_assignees := [login for login in assignees if login not in list_assignable_logins(repository)]:
-        raise _validation_error("assignees", "invalid", str(invalid_assignees[0]))
-    labels = [label if isinstance(label, str) else str(label["name"]) for label in body.get("labels") or []]
-    issue = {"number": next_number(repository), "title": str(body["title"]), "body": body.get("body"), "labels": labels}
-    issue |= {"assignees": assignees, "state": "open", "reason": None, "closed": None}
-    repository.setdefault("issues", []).append({**issue, "comments": [], "created": world.now()})
+    assignees = list(body.get("assignees") or [])
+    if not assignees and body.get("assignee"):
+        assignees = [body["assignee"]]
+    for login in assignees:
+        if login not in list_assignable_logins(repository):
+            raise _validation_error("assignees", "invalid", str(login))
+
+    labels = body.get("labels") or []
+    issue = {
+        "number": next_number(repository),
+        "title": str(body["title"]),
+        "body": body.get("body"),
+        "labels": [label if isinstance(label, str) else str(label["name"]) for label in labels],
+        "assignees": assignees,
+        "state": "open",
+        "reason": None,
+        "closed": None,
+        "comments": [],
+        "created": world.now(),
+    }
+    repository.setdefault("issues", []).append(issue)
     request.record_effect("issue", repository=repository["full_name"], number=issue["number"])
-    return json_response(201, serialize_issue(repository, get_issues(repository)[-1], request.base_url))
+    return json_response(201, serialize_issue(repository, issue, request.base_url))
 
 
 @ROUTES.add("GET", f"{ISSUES_PATH}/{{number}}")
@@ -63,13 +77,16 @@ def update_issue(world: World, request: Request, owner: str, repo: str, number: 
     """Update an issue. `state_reason` applies only when the state changes."""
     repository = require_repository(world, request, owner, repo)
     _require_issue_write_access(world, repository)
-    issue, body = get_issue_or_404(repository, number), request.json_object()
+    issue = get_issue_or_404(repository, number)
+    body = request.json_object()
     if body.get("state", "open") not in STATES or body.get("state_reason") not in STATE_REASONS:
         raise _validation_error("state", "invalid")
-    if body.get("state", issue["state"]) != issue["state"]:
-        close(issue, body.get("state_reason") or "completed", world.now()) if body["state"] == "closed" else reopen(
-            issue
-        )
+    new_state = body.get("state", issue["state"])
+    if new_state != issue["state"]:
+        if new_state == "closed":
+            close(issue, body.get("state_reason") or "completed", world.now())
+        else:
+            reopen(issue)
     issue.update({name: body[name] for name in ("title", "body") if name in body})
     request.record_effect(
         "change_issue", repository=repository["full_name"], number=issue["number"], state=issue["state"]
@@ -95,7 +112,8 @@ def list_comments(world: World, request: Request, owner: str, repo: str, number:
 def create_comment(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     repository = require_repository(world, request, owner, repo)
     _require_issue_write_access(world, repository)
-    issue, body = get_issue_or_404(repository, number), request.json_object()
+    issue = get_issue_or_404(repository, number)
+    body = request.json_object()
     if not str(body.get("body") or "").strip():
         raise _validation_error("body", "missing_field")
     new_comment = {"id": workflow_runs.next_id(world), "body": str(body["body"]), "at": world.now()}
@@ -151,9 +169,7 @@ def serialize_issue(repository: Repository, issue: Issue, base_url: str) -> dict
     updated_at = format_timestamp(issue["closed"] or issue["created"])
     assignees = [serialize_user(base_url, login) for login in issue["assignees"]]
     links = {f"{name}_url": f"{url}/{name}" for name in ("comments", "events", "timeline")}
-    pull_url = f"{repo_url}/pulls/{issue['number']}"
-    pull_links = {"url": pull_url, "html_url": html_url, "diff_url": html_url, "patch_url": html_url}
-    return {
+    payload: dict[str, object] = {
         "id": repository["id"] * 1000 + issue["number"],
         "node_id": f"I_{repository['id']}_{issue['number']}",
         "number": issue["number"],
@@ -178,8 +194,11 @@ def serialize_issue(repository: Repository, issue: Issue, base_url: str) -> dict
         "created_at": format_timestamp(issue["created"]),
         "updated_at": updated_at,
         "closed_at": format_timestamp(issue["closed"]),
-        **({"pull_request": pull_links} if issue.get("pull") else {}),
     }
+    if issue.get("pull"):
+        pull_url = f"{repo_url}/pulls/{issue['number']}"
+        payload["pull_request"] = {"url": pull_url, "html_url": html_url, "diff_url": html_url, "patch_url": html_url}
+    return payload
 
 
 def _pull_as_issue(pull: dict[str, Any]) -> Issue:
@@ -204,7 +223,8 @@ def _serialize_label(repo_url: str, name: str) -> dict[str, object]:
 def _serialize_comment(
     repository: Repository, issue: Issue, issue_comment: dict[str, Any], base_url: str
 ) -> dict[str, Any]:
-    repo_url, timestamp = get_repo_url(base_url, repository), format_timestamp(issue_comment["at"])
+    repo_url = get_repo_url(base_url, repository)
+    timestamp = format_timestamp(issue_comment["at"])
     html_url = to_html_url(f"{repo_url}/issues/{issue['number']}#issuecomment-{issue_comment['id']}")
     return {
         "id": issue_comment["id"],
@@ -229,5 +249,7 @@ def _require_issue_write_access(world: World, repository: Repository) -> None:
 
 
 def _validation_error(field: str, code: str, value: str = "") -> GitHubApiError:
-    error = {"resource": "Issue", "field": field, "code": code, **({"value": value} if value else {})}
+    error = {"resource": "Issue", "field": field, "code": code}
+    if value:
+        error["value"] = value
     return GitHubApiError(422, "Validation Failed", [error])

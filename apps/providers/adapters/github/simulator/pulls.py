@@ -22,15 +22,14 @@ def list_pulls(world: World, request: Request, owner: str, repo: str) -> Respons
     for pull in repository["pulls"]:
         advance_merge_queue(world, repository, pull)
     state = request.query_param("state", "open")
-    _, _, head = request.query_param("head").rpartition(":")
-    matches = [
-        pull
-        for pull in repository["pulls"]
-        if state in ("all", _get_state(pull))
-        and (":" not in request.query_param("head") or pull["head"] == head)
-        and request.query_param("base") in ("", pull["base"])
-    ]
-    matches.sort(key=lambda pull: pull["number"], reverse=request.query_param("direction", "desc") == "desc")
+    matches = [pull for pull in repository["pulls"] if state in ("all", pull["state"])]
+    _, separator, head = request.query_param("head").rpartition(":")
+    if separator:  # GitHub ignores a head filter without an owner
+        matches = [pull for pull in matches if pull["head"] == head]
+    if base := request.query_param("base"):
+        matches = [pull for pull in matches if pull["base"] == base]
+    is_descending = request.query_param("direction", "desc") == "desc"
+    matches.sort(key=lambda pull: pull["number"], reverse=is_descending)
     return paginated_response(request, [serialize_pull(repository, pull, request.base_url) for pull in matches])
 
 
@@ -39,18 +38,23 @@ def create_pull(world: World, request: Request, owner: str, repo: str) -> Respon
     """Open a pull request. It needs commits to merge and no open duplicate for the same branches."""
     repository = require_repository(world, request, owner, repo, "write")
     body = request.json_object()
-    head, base = str(body.get("head") or "").rpartition(":")[2], str(body.get("base") or "")
+    _, _, head = str(body.get("head") or "").rpartition(":")  # "branch" or "owner:branch"
+    base = str(body.get("base") or "")
     for name, branch in (("head", head), ("base", base)):
         if f"heads/{branch}" not in repository["refs"]:
             error = {"resource": "PullRequest", "field": name, "code": "invalid"}
             raise GitHubApiError(422, "Validation Failed", [error])
-    tips = [repository["refs"][f"heads/{branch}"] for branch in (head, base)]
-    if tips[0] in history.list_ancestors(repository, tips[1]):
+    head_sha = repository["refs"][f"heads/{head}"]
+    base_sha = repository["refs"][f"heads/{base}"]
+    if head_sha in history.list_ancestors(repository, base_sha):
         raise _validation_error(f"No commits between {base} and {head}")
-    if any(pull["state"] == "open" and (pull["head"], pull["base"]) == (head, base) for pull in repository["pulls"]):
+    open_pulls = [pull for pull in repository["pulls"] if pull["state"] == "open"]
+    if any(pull["head"] == head and pull["base"] == base for pull in open_pulls):
         raise _validation_error(f"A pull request already exists for {owner}:{head}.")
-    issues.validate_title_length(str(body.get("title") or ""))
-    new_pull = add_pull(world, request, repository, head, base, str(body.get("title") or ""), body.get("body"))
+    title = str(body.get("title") or "")
+    issues.validate_title_length(title)
+
+    new_pull = add_pull(world, request, repository, head, base, title, body.get("body"))
     new_pull["draft"] = bool(body.get("draft"))
     return json_response(201, serialize_pull(repository, new_pull, request.base_url, detailed=True))
 
@@ -81,7 +85,8 @@ def add_pull(
 def get_pull(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Return a pull request, including whether it is mergeable."""
     repository = require_repository(world, request, owner, repo)
-    advance_merge_queue(world, repository, pull := get_pull_or_404(repository, number))
+    pull = get_pull_or_404(repository, number)
+    advance_merge_queue(world, repository, pull)
     return json_response(200, serialize_pull(repository, pull, request.base_url, detailed=True))
 
 
@@ -89,7 +94,8 @@ def get_pull(world: World, request: Request, owner: str, repo: str, number: str)
 def update_pull(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Update the title, body or state."""
     repository = require_repository(world, request, owner, repo, "write")
-    pull, body = get_pull_or_404(repository, number), request.json_object()
+    pull = get_pull_or_404(repository, number)
+    body = request.json_object()
     pull.update({name: body[name] for name in ("title", "body", "state") if name in body})
     request.record_effect("change_pull_request", repository=repository["full_name"], number=pull["number"])
     return json_response(200, serialize_pull(repository, pull, request.base_url, detailed=True))
@@ -108,7 +114,8 @@ def check_merged(world: World, request: Request, owner: str, repo: str, number: 
 def merge_pull(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Merge the pull request. If `sha` is given, it must match the current head."""
     repository = require_repository(world, request, owner, repo, "write")
-    pull, body = get_pull_or_404(repository, number), request.json_object()
+    pull = get_pull_or_404(repository, number)
+    body = request.json_object()
     head = get_head_sha(repository, pull)
     if pull["state"] != "open" or pull["draft"]:
         raise GitHubApiError(405, "Pull Request is not mergeable")
@@ -130,13 +137,16 @@ def perform_merge(
     """Merge a pull request and return the new commit. `request` is None when the merge queue does it."""
     ref = f"heads/{pull['base']}"
     head = get_head_sha(repository, pull)
-    owner = repository["full_name"].split("/")[0]
-    base, method = repository["refs"][ref], body.get("merge_method") or "merge"
+    base = repository["refs"][ref]
+    owner, _, _ = repository["full_name"].partition("/")
+    method = body.get("merge_method") or "merge"
     title = body.get("commit_title") or f"Merge pull request #{pull['number']} from {owner}/{pull['head']}"
-    message = f"{title}\n\n{body.get('commit_message') or pull['title']}"
+    description = body.get("commit_message") or pull["title"]
+    message = f"{title}\n\n{description}"
     tree = history.write_merge_tree(repository, base, head)
     parents = [base, head] if method == "merge" else [base]
     sha = history.write_commit(repository, tree_sha=tree, parents=parents, message=message, timestamp=world.now())
+
     repository["refs"][ref] = sha
     pull.update({"state": "closed", "merged": world.now(), "merge_commit_sha": sha, "head_sha": head})
     if request:
@@ -175,18 +185,21 @@ def get_head_sha(repository: Repository, pull: Pull) -> str:
 def serialize_pull(repository: Repository, pull: Pull, base_url: str, *, detailed: bool = False) -> dict[str, Any]:
     """Serialize a pull request. Only the detailed form includes merge status."""
     repo_url = get_repo_url(base_url, repository)
-    url, owner = f"{repo_url}/pulls/{pull['number']}", repository["full_name"].split("/")[0]
+    url = f"{repo_url}/pulls/{pull['number']}"
+    owner, _, _ = repository["full_name"].partition("/")
     repo_payload = serialize_nested_repository(repository, base_url, include_merge_options=True)
     html_url = to_html_url(f"{repo_url}/pull/{pull['number']}")
-    tips = {
-        "head": (pull["head"], get_head_sha(repository, pull)),
-        "base": (pull["base"], _get_base_sha(repository, pull)),
-    }
-    repo_owner = repo_payload["owner"]
-    branch_fields = {
-        side: {"ref": branch, "sha": sha, "label": f"{owner}:{branch}", "repo": repo_payload, "user": repo_owner}
-        for side, (branch, sha) in tips.items()
-    }
+    head_sha = get_head_sha(repository, pull)
+
+    def serialize_branch(name: str, sha: str) -> dict[str, object]:
+        return {
+            "ref": name,
+            "sha": sha,
+            "label": f"{owner}:{name}",
+            "repo": repo_payload,
+            "user": repo_payload["owner"],
+        }
+
     merged_at = format_timestamp(pull["merged"])
     body = {
         "id": repository["id"] * 1000 + pull["number"],
@@ -201,8 +214,9 @@ def serialize_pull(repository: Repository, pull: Pull, base_url: str, *, detaile
         "author_association": "MEMBER",
         **dict.fromkeys(("milestone", "auto_merge", "assignee", "active_lock_reason")),
         **{name: [] for name in ("labels", "assignees", "requested_reviewers", "requested_teams")},
-        **_build_links(repo_url, url, html_url, pull, tips["head"][1]),
-        **branch_fields,
+        **_build_links(repo_url, url, html_url, pull, head_sha),
+        "head": serialize_branch(pull["head"], head_sha),
+        "base": serialize_branch(pull["base"], _get_base_sha(repository, pull)),
     }
     return {**body, **_build_detail_fields(pull, base_url)} if detailed else body
 
@@ -228,23 +242,20 @@ def _build_links(repo_url: str, url: str, html_url: str, pull: Pull, head: str) 
 
 def _build_detail_fields(pull: Pull, base_url: str) -> dict[str, object]:
     """Return the fields that lists omit: merge status and size."""
-    is_open = pull["state"] == "open"
-    counts = dict.fromkeys(("comments", "review_comments", "deletions"), 0)
-    merged_by = serialize_user(base_url) if pull["merged"] else None
-    merge_status = {"merged": pull["merged"] is not None, "mergeable": is_open or None, "mergeable_state": "clean"}
-    sizes = dict.fromkeys(("commits", "additions", "changed_files"), 1)
     return {
-        **merge_status,
-        **sizes,
-        **counts,
-        "merged_by": merged_by,
+        "merged": pull["merged"] is not None,
+        "mergeable": True if pull["state"] == "open" else None,
+        "mergeable_state": "clean",
+        "commits": 1,
+        "additions": 1,
+        "changed_files": 1,
+        "comments": 0,
+        "review_comments": 0,
+        "deletions": 0,
+        "merged_by": serialize_user(base_url) if pull["merged"] else None,
         "maintainer_can_modify": False,
         "rebaseable": None,
     }
-
-
-def _get_state(pull: Pull) -> str:
-    return pull["state"]
 
 
 def _get_base_sha(repository: Repository, pull: Pull) -> str:

@@ -19,7 +19,8 @@ Pull = dict[str, Any]
 def enqueue_pull(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Accept a pull request for asynchronous merging. Checks only its own state, not the branch rules."""
     repository = require_repository(world, request, owner, repo, "write")
-    pull, body = pulls.get_pull_or_404(repository, number), request.json_object()
+    pull = pulls.get_pull_or_404(repository, number)
+    body = request.json_object()
     if unknown_fields := set(body) - ALLOWED_FIELDS:
         raise GitHubApiError(422, f"Invalid request. No subschema matched: {', '.join(sorted(unknown_fields))}")
     queue_state = pulls.advance_merge_queue(world, repository, pull)

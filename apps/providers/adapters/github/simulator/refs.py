@@ -44,7 +44,8 @@ def create_ref(world: World, request: Request, owner: str, repo: str) -> Respons
     """Create a branch or tag. An existing ref is never moved."""
     repository = require_repository(world, request, owner, repo, "write")
     body = request.json_object()
-    name, sha = str(body.get("ref") or ""), str(body.get("sha") or "")
+    name = str(body.get("ref") or "")
+    sha = str(body.get("sha") or "")
     add_ref(world, request, repository, name, sha)
     return json_response(201, serialize_ref(repository, name.removeprefix("refs/"), request.base_url))
 
@@ -58,9 +59,8 @@ def add_ref(world: World, request: Request, repository: Repository, name: str, s
         raise GitHubApiError(422, "Object does not exist")
     if ref in repository["refs"]:
         raise GitHubApiError(422, "Reference already exists")
-    if any(
-        existing_ref.startswith(f"{ref}/") or ref.startswith(f"{existing_ref}/") for existing_ref in repository["refs"]
-    ):
+    # Git stores refs as files, so one ref cannot be the parent directory of another.
+    if any(other.startswith(f"{ref}/") or ref.startswith(f"{other}/") for other in repository["refs"]):
         raise GitHubApiError(422, "Reference update failed")
     rules.enforce(world, request, repository, ref, ["creation"])
     repository["refs"][ref] = sha
@@ -72,7 +72,8 @@ def update_ref(world: World, request: Request, owner: str, repo: str, ref: str) 
     """Move a ref. A non-fast-forward update requires `force`."""
     repository = require_repository(world, request, owner, repo, "write")
     body = request.json_object()
-    sha, force = str(body.get("sha") or ""), bool(body.get("force"))
+    sha = str(body.get("sha") or "")
+    force = bool(body.get("force"))
     if ref not in repository["refs"]:
         raise GitHubApiError(422, "Reference does not exist")
     if sha not in repository["commits"]:
@@ -98,7 +99,8 @@ def delete_ref(world: World, request: Request, owner: str, repo: str, ref: str) 
     if ref not in repository["refs"]:
         raise GitHubApiError(422, "Reference does not exist")
     rules.enforce(world, request, repository, ref, ["deletion"])
-    request.record_effect("delete_ref", repository=repository["full_name"], ref=ref, was=repository["refs"].pop(ref))
+    old_sha = repository["refs"].pop(ref)
+    request.record_effect("delete_ref", repository=repository["full_name"], ref=ref, was=old_sha)
     return empty_response(204)
 
 
@@ -108,7 +110,8 @@ def get_tag(world: World, request: Request, owner: str, repo: str, sha: str) -> 
     repository = require_repository(world, request, owner, repo)
     if sha not in repository["tags"]:
         raise GitHubApiError(404, "Not Found")
-    stored_tag, repo_url = repository["tags"][sha], get_repo_url(request.base_url, repository)
+    stored_tag = repository["tags"][sha]
+    repo_url = get_repo_url(request.base_url, repository)
     target = {"sha": stored_tag["object"], "type": "commit", "url": f"{repo_url}/git/commits/{stored_tag['object']}"}
     tagger = {**history.BOT_AUTHOR, "date": format_timestamp(stored_tag["at"])}
     body = {"sha": sha, "node_id": f"TA_{sha[:12]}", "url": f"{repo_url}/git/tags/{sha}", "tag": stored_tag["tag"]}
@@ -122,7 +125,8 @@ def get_tag(world: World, request: Request, owner: str, repo: str, sha: str) -> 
 def list_tags(world: World, request: Request, owner: str, repo: str) -> Response:
     """List all tags with their commits."""
     repository = require_repository(world, request, owner, repo)
-    repo_url, payloads = get_repo_url(request.base_url, repository), []
+    repo_url = get_repo_url(request.base_url, repository)
+    payloads = []
     for ref, sha in sorted(repository["refs"].items(), reverse=True):
         if ref.startswith("tags/"):
             commit = history.peel_tag(repository, sha)
@@ -135,7 +139,8 @@ def list_tags(world: World, request: Request, owner: str, repo: str) -> Response
 
 
 def serialize_ref(repository: Repository, ref: str, base_url: str) -> dict[str, object]:
-    repo_url, sha = get_repo_url(base_url, repository), repository["refs"][ref]
+    repo_url = get_repo_url(base_url, repository)
+    sha = repository["refs"][ref]
     object_type = "tag" if sha in repository["tags"] else "commit"
     target = {"type": object_type, "sha": sha, "url": f"{repo_url}/git/{object_type}s/{sha}"}
     return {"ref": f"refs/{ref}", "node_id": f"REF_{ref}", "url": f"{repo_url}/git/refs/{ref}", "object": target}

@@ -6,7 +6,15 @@ from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .access import GitHubApiError, error_response, format_timestamp, get_app_id, paginated_response, require_repository
+from .access import (
+    GitHubApiError,
+    error_response,
+    format_timestamp,
+    get_app_id,
+    get_token,
+    paginated_response,
+    require_repository,
+)
 from .history import resolve
 from .serializers import get_repo_url, serialize_authenticated_user, serialize_repository
 
@@ -24,7 +32,7 @@ def get_meta(world: World, request: Request) -> Response:
 @ROUTES.add("GET", "/user")
 def get_user(world: World, request: Request) -> Response:
     """Return the token's user. A GitHub App token has none and gets 403."""
-    token = request.headers.get("authorization", "").partition(" ")[2]
+    token = get_token(request)
     if "app_id" in world.state("github")["tokens"][token]:
         raise GitHubApiError(403, "Resource not accessible by integration")
     return json_response(200, serialize_authenticated_user(request.base_url))
@@ -39,11 +47,14 @@ def get_rate_limit(world: World, request: Request) -> Response:
 
 def redirect_if_renamed(world: World, request: Request) -> Response | None:
     """Redirect a request for a renamed repository to its stable ID."""
-    parts = request.path.split("/")
-    repository_id = world.state("github")["renamed"].get("/".join(parts[2:4]).lower()) if parts[1] == "repos" else None
+    _, resource, *segments = request.path.split("/")
+    if resource != "repos" or len(segments) < 2:
+        return None
+    owner, name, *subpath = segments
+    repository_id = world.state("github")["renamed"].get(f"{owner}/{name}".lower())
     if repository_id is None:
         return None
-    location = "/".join([request.base_url, "repositories", str(repository_id), *parts[4:]])
+    location = "/".join([request.base_url, "repositories", str(repository_id), *subpath])
     return error_response(301 if request.method == "GET" else 307, "Moved Permanently", location=location)
 
 
@@ -74,11 +85,12 @@ def get_repository(world: World, request: Request, owner: str, repo: str) -> Res
 def get_contents(world: World, request: Request, owner: str, repo: str, path: str) -> Response:
     """Return a workflow file, the only kind of file that is simulated."""
     repository = require_repository(world, request, owner, repo)
-    resolve(repository, request.query_param("ref") or repository["default_branch"])
+    resolve(repository, request.query_param("ref") or repository["default_branch"])  # raises for an unknown ref
     workflow = next((candidate for candidate in repository["workflows"] if candidate["path"] == path), None)
     if workflow is None:
         raise GitHubApiError(404, "Not Found")
-    text, name = workflow["text"], path.rpartition("/")[2]
+    text = workflow["text"]
+    _, _, name = path.rpartition("/")
     encoded = base64.encodebytes(text.encode()).decode()
     url = f"{get_repo_url(request.base_url, repository)}/contents/{path}"
     fields: dict[str, object] = {

@@ -29,16 +29,18 @@ def enforce(
     """Raise GitHubApiError if a ruleset or branch protection forbids the operation for this caller."""
     app_id = get_app_id(world, request)
     for ruleset in list_active_rulesets(repository, ref):
-        violations = [
-            rule_type for rule_type in rule_types if any(rule.get("type") == rule_type for rule in ruleset["rules"])
-        ]
+        enforced_types = [rule.get("type") for rule in ruleset["rules"]]
+        violations = [rule_type for rule_type in rule_types if rule_type in enforced_types]
         if violations and not can_bypass(ruleset, app_id):
             details = "\n\n".join(VIOLATION_MESSAGES[rule_type] for rule_type in violations)
             raise GitHubApiError(status, f"Repository rule violations found\n\n{details}\n\n")
+
     protection = repository["protections"].get(ref.removeprefix("heads/"))
-    if protection and protection["locked"] and "creation" not in rule_types:
+    if not protection:
+        return
+    if protection["locked"] and "creation" not in rule_types:
         raise GitHubApiError(status, "Cannot change this locked branch")
-    if protection and "non_fast_forward" in rule_types and not protection["force"]:
+    if "non_fast_forward" in rule_types and not protection["force"]:
         raise GitHubApiError(status, "Cannot force-push to this branch")
 
 
@@ -69,11 +71,14 @@ def list_branch_rules(world: World, request: Request, owner: str, repo: str, bra
         for ruleset in list_active_rulesets(repository, f"heads/{branch}")
         for rule in ruleset["rules"]
     ]
-    if (reviews := world.settings("github")["reviews"]) and branch == repository["default_branch"]:
-        parameters = {"required_approving_review_count": reviews}
-        branch_rules.append({"type": "pull_request", "parameters": parameters, **source, "ruleset_id": 0})
-    if world.settings("github")["merge_queue"] == "ruleset" and branch == repository["default_branch"]:
-        branch_rules.append({"type": "merge_queue", **source, "ruleset_id": 0})
+    if branch == repository["default_branch"]:
+        # These rules come from the simulator's settings, so they belong to no stored ruleset.
+        settings = world.settings("github")
+        if settings["reviews"]:
+            parameters = {"required_approving_review_count": settings["reviews"]}
+            branch_rules.append({"type": "pull_request", "parameters": parameters, **source, "ruleset_id": 0})
+        if settings["merge_queue"] == "ruleset":
+            branch_rules.append({"type": "merge_queue", **source, "ruleset_id": 0})
     return paginated_response(request, branch_rules)
 
 
@@ -82,10 +87,11 @@ def list_rulesets(world: World, request: Request, owner: str, repo: str) -> Resp
     """List ruleset summaries."""
     repository = _require_rulesets_plan(world, request, owner, repo)
     detail_keys = ("rules", "conditions", "bypass_actors", "current_user_can_bypass")
-    payloads = [serialize_ruleset(world, request, repository, ruleset) for ruleset in repository["rulesets"]]
-    return paginated_response(
-        request, [{key: value for key, value in payload.items() if key not in detail_keys} for payload in payloads]
-    )
+    summaries = []
+    for ruleset in repository["rulesets"]:
+        payload = serialize_ruleset(world, request, repository, ruleset)
+        summaries.append({key: value for key, value in payload.items() if key not in detail_keys})
+    return paginated_response(request, summaries)
 
 
 @ROUTES.add("POST", f"{REPO_PATH}/rulesets")
@@ -169,17 +175,19 @@ def _require_rulesets_plan(world: World, request: Request, owner: str, repo: str
 
 
 def _covers_ref(repository: Repository, ruleset: dict[str, Any], ref: str) -> bool:
-    ref_condition = (ruleset.get("conditions") or {}).get("ref_name") or {"include": ["~ALL"]}
-    default_ref = f"heads/{repository['default_branch']}"
+    conditions = ruleset.get("conditions") or {}
+    ref_condition = conditions.get("ref_name") or {"include": ["~ALL"]}
 
     def matches(pattern: str) -> bool:
-        if pattern in ("~ALL", "~DEFAULT_BRANCH"):
-            return ref.startswith("heads/") if pattern == "~ALL" else ref == default_ref
+        if pattern == "~ALL":
+            return ref.startswith("heads/")
+        if pattern == "~DEFAULT_BRANCH":
+            return ref == f"heads/{repository['default_branch']}"
         return fnmatch.fnmatchcase(f"refs/{ref}", pattern)
 
-    return any(matches(ref_pattern) for ref_pattern in ref_condition.get("include", [])) and not any(
-        matches(ref_pattern) for ref_pattern in ref_condition.get("exclude", [])
-    )
+    if not any(matches(pattern) for pattern in ref_condition.get("include", [])):
+        return False
+    return not any(matches(pattern) for pattern in ref_condition.get("exclude", []))
 
 
 def _get_ruleset_or_404(repository: Repository, number: str) -> dict[str, Any]:

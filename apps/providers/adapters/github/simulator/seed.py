@@ -187,12 +187,14 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
 
 def _seed_release(state: State, repository: dict[str, Any], release: Release, epoch: float) -> None:
     """Merge the release through a pull request, tag it (every second tag is annotated) and deploy it."""
-    timestamp, base = epoch - release.age, repository["refs"]["heads/main"]
+    timestamp = epoch - release.age
+    base = repository["refs"]["heads/main"]
     author = git.build_author(release.author)
     changes = sorted({*history.get_changes(repository, base), release.version})
     tree = history.write_tree(repository, changes)
     commits = release.branch_commits or [(release.author, release.message)]
     feature_commit = git.write_branch(repository, base, commits, tree_sha=tree, finished_at=timestamp - 3600)
+
     pull_number = FIRST_PULL_NUMBER + len(repository["pulls"])
     branch = f"feature/{release.version}"
     message = f"Merge pull request #{pull_number} from {branch}\n\n{release.message}"
@@ -227,7 +229,9 @@ def _seed_release(state: State, repository: dict[str, Any], release: Release, ep
 
 def _seed_tag(repository: dict[str, Any], release: Release, sha: str, timestamp: float) -> None:
     ref = f"tags/{release.version}"
-    if len(repository["tags"]) * 2 >= len(repository["pulls"]):
+    # Every second tag is lightweight. Only annotated tags are stored in "tags", and each release has one pull request.
+    is_lightweight = len(repository["tags"]) * 2 >= len(repository["pulls"])
+    if is_lightweight:
         repository["refs"][ref] = sha
         return
     tag_sha = history.compute_sha("tag", release.version, sha)
@@ -236,31 +240,38 @@ def _seed_tag(repository: dict[str, Any], release: Release, sha: str, timestamp:
 
 
 def _seed_deployment(state: State, repository: dict[str, Any], sha: str, timestamp: float, release: Release) -> None:
+    """Add a release's finished runs of the push workflows, and its production deployment."""
+    finished_at = timestamp + 90
     conclusion = "failure" if release.state == "ERROR" else "success"
     for workflow in repository["workflows"]:
         if "push" in workflow["on"]:
-            state["last_number"] += 1
-            run = {"id": state["last_number"], "workflow_id": workflow["id"], "run_number": len(repository["runs"]) + 1}
+            run = {"id": _allocate_id(state), "workflow_id": workflow["id"], "run_number": len(repository["runs"]) + 1}
             timing = {
                 "created": timestamp,
                 "listed": timestamp,
-                "ends": timestamp + 90,
+                "ends": finished_at,
                 "waits": False,
                 "attempt": 1,
                 "deployed": True,
             }
             details = {"branch": "main", "head_sha": sha, "event": "push", "title": release.message, "will": conclusion}
             repository["runs"].append({**run, **timing, **details})
-    state["last_number"] += 2
-    status = {"id": state["last_number"], "state": conclusion, "description": "", "at": timestamp + 90}
+
+    deployment_id = _allocate_id(state)
+    status = {"id": _allocate_id(state), "state": conclusion, "description": "", "at": finished_at}
     deployment = {
-        "id": state["last_number"] - 1,
+        "id": deployment_id,
         "sha": sha,
         "at": timestamp,
         "environment": "production",
         "statuses": [status],
     }
     repository["deployments"].append(deployment)
+
+
+def _allocate_id(state: State) -> int:
+    state["last_number"] += 1
+    return int(state["last_number"])
 
 
 def _build_issue(number: int, title: str, epoch: float) -> dict[str, object]:
@@ -270,7 +281,7 @@ def _build_issue(number: int, title: str, epoch: float) -> dict[str, object]:
 
 def _build_workflows() -> list[dict[str, object]]:
     def build_workflow(workflow_id: int, file_name: str, source: str, **overrides: object) -> dict[str, object]:
-        yaml_fields = {line.partition(": ")[0]: line.partition(": ")[2] for line in source.splitlines()}
+        yaml_fields = dict(line.split(": ", 1) for line in source.splitlines() if ": " in line)
         path = f".github/workflows/{file_name}"
         fields = {
             "id": workflow_id,
@@ -281,7 +292,8 @@ def _build_workflows() -> list[dict[str, object]]:
         return {**fields, "text": source, "state": "active", "deploys": False, "inputs": {}, **overrides}
 
     marker_input = {"rollback_portal": {"default": ""}}
-    push_or_manual, manual_only = ["push", "workflow_dispatch"], ["workflow_dispatch"]
+    push_or_manual = ["push", "workflow_dispatch"]
+    manual_only = ["workflow_dispatch"]
     return [
         build_workflow(101, "deploy.yml", DEPLOY_WORKFLOW, on=push_or_manual, inputs=marker_input, deploys=True),
         build_workflow(102, "ci.yml", CI_WORKFLOW, on=["push"]),

@@ -45,8 +45,9 @@ def serialize_user(
     url = f"{base_url}/users/{login}"
     links = {}
     for path in USER_URL_TEMPLATES:
-        name = path.partition("{")[0]
-        links[f"{URL_FIELD_NAMES.get(name, name)}_url"] = f"{url}/{path}"
+        name, _, _ = path.partition("{")  # drop the URI template suffix
+        field_name = URL_FIELD_NAMES.get(name, name)
+        links[f"{field_name}_url"] = f"{url}/{path}"
     fields = {"login": login, "id": user_id, "node_id": f"U_{user_id}", "type": user_type, "site_admin": False}
     return {
         **fields,
@@ -79,7 +80,9 @@ def serialize_nested_repository(
     repository: Repository, base_url: str, *, include_merge_options: bool = False
 ) -> dict[str, object]:
     """Serialize a repository nested in a commit or run. Pull requests also include the merge options."""
-    omitted = {"network_count", "subscribers_count", *(() if include_merge_options else MERGE_OPTION_FIELDS)}
+    omitted = {"network_count", "subscribers_count"}
+    if not include_merge_options:
+        omitted.update(MERGE_OPTION_FIELDS)
     return {name: value for name, value in serialize_repository(repository, base_url).items() if name not in omitted}
 
 
@@ -88,7 +91,8 @@ def serialize_repository(
 ) -> dict[str, object]:
     """Serialize a repository with every documented field. `permissions` are the caller's."""
     repo_url = get_repo_url(base_url, repository)
-    login, html_url = repository["full_name"].split("/")[0], to_html_url(repo_url)
+    html_url = to_html_url(repo_url)
+    login, _, _ = repository["full_name"].partition("/")
     false_fields = ("fork", "disabled", "has_pages", "has_discussions", "is_template", "web_commit_signoff_required")
     effective_permissions = permissions or {"admin": True, "push": True, "pull": True}
     return {

@@ -55,12 +55,12 @@ def start_run(
         "event": event,
         "title": title,
         "created": now,
-        "listed": now + settings["list_delay_seconds"],
+        "listed": now + settings["list_delay_seconds"],  # when it appears in run lists
         "ends": now + settings["run_seconds"],
         "will": settings["run_conclusion"],
-        "waits": settings["run_waits"],
+        "waits": settings["run_waits"],  # for a reviewer's approval
         "attempt": 1,
-        "deployed": False,
+        "deployed": False,  # whether its effects have been applied
         "inputs": inputs or {},
     }
     repository["runs"].append(run)
@@ -82,15 +82,16 @@ def apply_completed_runs(world: World, repository: Repository) -> None:
         workflow = next(candidate for candidate in repository["workflows"] if candidate["id"] == run["workflow_id"])
         if run["deployed"] or get_run_status(run, world.now()) != "completed":
             continue
-        run["deployed"], inputs = True, run.get("inputs", {})
-        if inputs.get("task") == "rollback" and run["will"] == "success":
+        run["deployed"] = True  # marks the effects as applied
+        has_succeeded = run["will"] == "success"
+        inputs = run.get("inputs", {})
+        if inputs.get("task") == "rollback" and has_succeeded:
             revert_migration(world, repository, str(inputs.get("migration")))
         if not workflow["deploys"]:
             continue
         new_deployment = add_deployment(world, repository, run["head_sha"], timestamp=run["ends"])
-        new_deployment["statuses"].append(
-            _build_deployment_status(world, "success" if run["will"] == "success" else "failure", run["ends"])
-        )
+        state = "success" if has_succeeded else "failure"
+        new_deployment["statuses"].append(_build_deployment_status(world, state, run["ends"]))
 
 
 def add_deployment(
@@ -115,8 +116,10 @@ def _build_deployment_status(world: World, state: str, timestamp: float) -> dict
 
 def serialize_run(world: World, repository: Repository, run: Run, repo_url: str) -> dict[str, object]:
     workflow = next(candidate for candidate in repository["workflows"] if candidate["id"] == run["workflow_id"])
-    state, url = get_run_status(run, world.now()), f"{repo_url}/actions/runs/{run['id']}"
-    base_url = repo_url.partition("/repos/")[0]
+    state = get_run_status(run, world.now())
+    url = f"{repo_url}/actions/runs/{run['id']}"
+    base_url, _, _ = repo_url.partition("/repos/")
+    ends_at = max(run["ends"], run["created"])
     return {
         "id": run["id"],
         "name": workflow["name"],
@@ -134,7 +137,7 @@ def serialize_run(world: World, repository: Repository, run: Run, repo_url: str)
         "check_suite_id": run["id"],
         "created_at": format_timestamp(run["created"]),
         "run_started_at": format_timestamp(run["created"]),
-        "updated_at": format_timestamp(min(world.now(), max(run["ends"], run["created"]))),
+        "updated_at": format_timestamp(min(world.now(), ends_at)),
         "check_suite_url": f"{repo_url}/check-suites/{run['id']}",
         "check_suite_node_id": f"CS_{run['id']}",
         "actor": serialize_user(base_url),
