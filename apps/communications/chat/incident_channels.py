@@ -189,7 +189,13 @@ def _attempt_creation(channel: IncidentChannel, may_exist: bool) -> None:
     except (DecryptionError, EncryptionKeysError) as error:
         _save_failure(channel, Outcome(OutcomeKind.NOT_SENT, str(error)), may_exist)
         return
-    attempt = AttemptContext(str(channel.pk), str(uuid4()), str(channel.pk), channel.name, TIMEOUT_SECONDS)
+    attempt = AttemptContext(
+        idempotency_key=str(channel.pk),
+        attempt_id=str(uuid4()),
+        marker=str(channel.pk),
+        reason=channel.name,
+        deadline_seconds=TIMEOUT_SECONDS,
+    )
     outcome = provider.create_channel(config, channel.name, attempt)
     if may_exist and outcome.evidence.get("error") == NAME_TAKEN:
         outcome = _reconcile(provider, config, channel, outcome)

@@ -68,7 +68,13 @@ def _open_dialog(
     """Open the dialog and return the response body. If that fails, tell the user why and how to retry."""
     if not isinstance(provider, SupportsDialogs):
         return provider.render_command_response(Message(f"{connection.name} does not support forms. Use the portal."))
-    attempt = AttemptContext(delivery, str(uuid4()), delivery, "Chat command", OPEN_DIALOG_TIMEOUT_SECONDS)
+    attempt = AttemptContext(
+        idempotency_key=delivery,
+        attempt_id=str(uuid4()),
+        marker=delivery,
+        reason="Chat command",
+        deadline_seconds=OPEN_DIALOG_TIMEOUT_SECONDS,
+    )
     try:
         outcome = provider.open_dialog(credentials.load_config(connection), interaction.trigger, dialog, attempt)
     except credentials.CredentialsWithheldError as error:

@@ -150,7 +150,11 @@ def _edit_message(live_message: LiveMessage, message: Message) -> Outcome:
         connection_name = notification.connection.name
         return Outcome(OutcomeKind.REJECTED, f"{connection_name} does not support editing messages.")
     attempt = AttemptContext(
-        str(notification.pk), str(uuid4()), str(notification.pk), notification.reason, TIMEOUT_SECONDS
+        idempotency_key=str(notification.pk),
+        attempt_id=str(uuid4()),
+        marker=str(notification.pk),
+        reason=notification.reason,
+        deadline_seconds=TIMEOUT_SECONDS,
     )
     try:
         config = credentials.load_config(notification.connection)

@@ -96,7 +96,9 @@ def fetch_triggered_incident(incident: Incident, connection: Connection) -> str:
     page = _get_delivered_pages(incident, connection).first()
     if page is None:
         return ""
-    attempt = AttemptContext(str(page.pk), str(uuid4()), str(page.pk), page.reason)
+    attempt = AttemptContext(
+        idempotency_key=str(page.pk), attempt_id=str(uuid4()), marker=str(page.pk), reason=page.reason
+    )
     trigger = ActionCall("trigger", {"summary": page.text[:MAX_SUMMARY_LENGTH]})
     provider = registry.get_provider(connection.provider)
     observation = provider.observe(credentials.load_config(connection), trigger, attempt)

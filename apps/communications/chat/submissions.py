@@ -231,7 +231,13 @@ def _update_dialog(stored: ChatSubmission, dialog: Dialog) -> None:
     provider = get_chat_provider(stored.connection)
     if not isinstance(provider, SupportsDialogs):
         return
-    attempt = AttemptContext(str(stored.pk), str(uuid4()), str(stored.pk), "Proposal result", TIMEOUT_SECONDS)
+    attempt = AttemptContext(
+        idempotency_key=str(stored.pk),
+        attempt_id=str(uuid4()),
+        marker=str(stored.pk),
+        reason="Proposal result",
+        deadline_seconds=TIMEOUT_SECONDS,
+    )
     try:
         outcome = provider.update_dialog(credentials.load_config(stored.connection), stored.dialog_id, dialog, attempt)
     except credentials.CredentialsWithheldError as error:
