@@ -24,6 +24,7 @@ from apps.deployments.schedule_models import ReleaseWindow
 from apps.timeline.audit_log import System
 
 KIND = "maintenance.announcement"
+MAX_TEXT_LENGTH = 300  # of a request's title and reason
 
 
 def get_required_approval(components: Sequence[Component]) -> PolicyDecision | None:
@@ -54,25 +55,26 @@ def request_approval(
         raise ForbiddenError(
             "This announcement requires approval, which only a user can request. Use a personal token."
         )
-    content = {
-        **{name: _to_json_value(value) for name, value in fields.items()},
-        "maintenance": _to_json_value(maintenance.pk if maintenance else None),
-        "window": _to_json_value(window.pk if window else None),
-    }
+
+    content = {name: _to_json_value(value) for name, value in fields.items()}
+    content["maintenance"] = str(maintenance.pk) if maintenance else None
+    content["window"] = str(window.pk) if window else None
     open_requests = ApprovalRequest.objects.filter(
         organisation=organisation, kind=KIND, state=ApprovalState.OPEN, requester=by
     )
-    if existing := open_requests.filter(content_hash=approval_requests.hash_content(content)).first():
+    existing = open_requests.filter(content_hash=approval_requests.hash_content(content)).first()
+    if existing:
         return existing
+
     approval_request = approval_requests.request_approval(
         organisation=organisation,
         kind=KIND,
-        title=f"Announce maintenance: {fields['title']}"[:300],
+        title=f"Announce maintenance: {fields['title']}"[:MAX_TEXT_LENGTH],
         subject=maintenance or organisation,
         requester=by,
         content=content,
-        environment=components[0].environment,
-        rule_reason=policy_decision.explanation[:300],
+        environment=components[0].environment,  # a request has a single scope
+        rule_reason=policy_decision.explanation[:MAX_TEXT_LENGTH],
         **policy_decision.as_request_kwargs(),
     )
     PendingMaintenance.objects.create(
@@ -94,18 +96,20 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
         ends_at=datetime.fromisoformat(pending.fields["ends_at"]),
         component_ids=tuple(UUID(component_id) for component_id in pending.fields["parts"]),
     )
-    component_count = Component.objects.filter(
-        organisation=pending.organisation, pk__in=announcement.component_ids
-    ).count()
-    if announcement.ends_at <= timezone.now() or component_count != len(announcement.component_ids):
+    components = Component.objects.filter(organisation=pending.organisation, pk__in=announcement.component_ids)
+    is_component_missing = components.count() != len(announcement.component_ids)
+    if announcement.ends_at <= timezone.now() or is_component_missing:
         raise ApplicationError(
             "The maintenance window has passed or a component was removed from the status page. Nothing was "
             "published. Create a new announcement."
         )
-    if pending.maintenance_id is None:
-        window = ReleaseWindow.objects.filter(pk=pending.fields["window"]).first() if pending.fields["window"] else None
+
+    if pending.maintenance_id is None:  # a new announcement rather than a revision
+        window_id = pending.fields["window"]
+        window = ReleaseWindow.objects.filter(pk=window_id).first() if window_id else None
         publish(pending.organisation, announcement, by=pending.author, window=window)
         return
+
     queryset = Maintenance.objects.select_for_update(of=("self",)).select_related("organisation")
     maintenance = queryset.get(pk=pending.maintenance_id)
     if maintenance.cancelled_at:
@@ -116,15 +120,14 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
 def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the text and times for approvers, as the public would see them."""
     pending = PendingMaintenance.objects.select_related("organisation").get(approval_request=approval_request)
-    since, until = (
-        format_local_time(pending.organisation, datetime.fromisoformat(pending.fields[field_name]))
-        for field_name in ("starts_at", "ends_at")
-    )
-    component_names = Component.objects.filter(pk__in=pending.fields["parts"]).values_list("name", flat=True)
+    start_text = format_local_time(pending.organisation, datetime.fromisoformat(pending.fields["starts_at"]))
+    end_text = format_local_time(pending.organisation, datetime.fromisoformat(pending.fields["ends_at"]))
+    component_ids = pending.fields["parts"]
+    component_names = Component.objects.filter(pk__in=component_ids).values_list("name", flat=True)
     return [
         Fact("Title", pending.fields["title"]),
         Fact("Message", pending.fields["text"] or "None (title only)"),
-        Fact("Schedule", f"{since} to {until}"),
+        Fact("Schedule", f"{start_text} to {end_text}"),
         Fact("Affected components", ", ".join(component_names)),
         Fact("On approval", "The announcement is published on the status page immediately and emailed to subscribers."),
     ]

@@ -32,26 +32,31 @@ def get_calendar(organisation_id: UUID, now: datetime, *, since: datetime) -> Ma
     )
     queryset = Maintenance.objects.filter(organisation_id=organisation_id, ends_at__gte=since)
     queryset = queryset.select_related("organisation", "window")
-    entries = list(queryset.prefetch_related(Prefetch("components", components)).order_by("-starts_at"))
-    by_state: dict[str, list[Maintenance]] = {"under_way": [], "ahead": [], "over": [], "cancelled": []}
-    for maintenance in entries:
-        by_state[maintenance.stage(now)].append(maintenance)
-    past = [maintenance for maintenance in entries if maintenance.stage(now) in ("over", "cancelled")]
-    return MaintenanceCalendar(in_progress=by_state["under_way"][::-1], upcoming=by_state["ahead"][::-1], past=past)
+    latest_first = list(queryset.prefetch_related(Prefetch("components", components)).order_by("-starts_at"))
+    earliest_first = list(reversed(latest_first))
+    return MaintenanceCalendar(
+        in_progress=[maintenance for maintenance in earliest_first if maintenance.stage(now) == "under_way"],
+        upcoming=[maintenance for maintenance in earliest_first if maintenance.stage(now) == "ahead"],
+        past=[maintenance for maintenance in latest_first if maintenance.stage(now) in ("over", "cancelled")],
+    )
 
 
 def format_announcement(maintenance: Maintenance) -> MessageText:
     """Return a title and a plain-text body (times, components and text) for use outside the status page."""
-    since, until = (
-        format_local_time(maintenance.organisation, timestamp)
-        for timestamp in (maintenance.starts_at, maintenance.ends_at)
-    )
+    start_text = format_local_time(maintenance.organisation, maintenance.starts_at)
+    end_text = format_local_time(maintenance.organisation, maintenance.ends_at)
     component_names = ", ".join(affected.component.name for affected in maintenance.components.all())
-    prefix = status_labels.MAINTENANCE_CANCELLED if maintenance.cancelled_at else status_labels.MAINTENANCE
-    if maintenance.revision > 1 and not maintenance.cancelled_at:
+    lines = [f"{start_text} – {end_text}", f"{status_labels.AFFECTS} {component_names}"]
+    if maintenance.text:
+        lines.append(maintenance.text)
+
+    if maintenance.cancelled_at:
+        prefix = status_labels.MAINTENANCE_CANCELLED
+    elif maintenance.revision > 1:
         prefix = status_labels.MAINTENANCE_CHANGED
-    lines = (f"{since} – {until}", f"{status_labels.AFFECTS} {component_names}", maintenance.text)
-    return MessageText(f"{prefix}: {maintenance.title}", "\n".join(filter(None, lines)))
+    else:
+        prefix = status_labels.MAINTENANCE
+    return MessageText(f"{prefix}: {maintenance.title}", "\n".join(lines))
 
 
 def render_ical(calendar_name: str, entries: Sequence[Maintenance], page_url: str) -> str:

@@ -86,9 +86,8 @@ def cancel(maintenance: Maintenance, *, by: Principal) -> Maintenance:
     Raises ForbiddenError, or ApplicationError if it has already ended.
     """
     maintenance = _lock(maintenance)
-    _require_permission(
-        by, [part.component for part in maintenance.components.select_related("component__environment")]
-    )
+    component_links = maintenance.components.select_related("component__environment")
+    _require_permission(by, [link.component for link in component_links])
     if maintenance.cancelled_at is None:
         _require_not_ended(maintenance)
         maintenance.cancelled_at = timezone.now()
@@ -117,15 +116,18 @@ def _validate_announcement(
     """Check the user's permission, the components and the times. Raises ForbiddenError or InvalidInputError."""
     queryset = Component.objects.active().filter(organisation=organisation, pk__in=announcement.component_ids)
     components = list(queryset.select_related("environment__service"))
-    if not components or len(components) != len(set(announcement.component_ids)):
+    has_unknown_component = len(components) != len(set(announcement.component_ids))
+    if not components or has_unknown_component:
         raise InvalidInputError("Select the affected status page components.", field="parts")
     _require_permission(by, components)
     if abs(announcement.starts_at - timezone.now()) > MAX_START_OFFSET:
         raise InvalidInputError("The start time must be within one year of today.", field="starts_at")
     if not announcement.starts_at < announcement.ends_at <= announcement.starts_at + MAX_DURATION:
         raise InvalidInputError("The end time must be after the start time and within 14 days of it.", field="ends_at")
+
+    title = clean_text(announcement.title, "title", limit=200)
     cleaned = Announcement(
-        title=" ".join(clean_text(announcement.title, "title", limit=200).split()),
+        title=" ".join(title.split()),
         text=clean_text(announcement.text, "text", limit=MAX_TEXT_LENGTH, required=False),
         starts_at=announcement.starts_at,
         ends_at=announcement.ends_at,

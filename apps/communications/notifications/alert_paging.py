@@ -24,6 +24,8 @@ from apps.detection.alert_incidents import format_title
 from apps.detection.models import Alert, IncidentDetection
 from apps.incidents.models import Incident
 
+MAX_SUBJECT_LENGTH = 200
+
 
 def get_recent_detections() -> QuerySet[IncidentDetection]:
     """Return the last hour's detections on unresolved incidents."""
@@ -44,7 +46,8 @@ def get_alerts_to_page() -> QuerySet[Alert]:
 def page_for_new_alerts() -> int:
     """Queue the due pages for alerts that joined or reopened an incident. Return the number of notifications."""
     due_pages = get_alerts_to_page().order_by("page_due_at").values_list("incident", "page_due_at").distinct()
-    return sum(process_each(due_pages, _page_for_alerts, key=itemgetter(0)))
+    get_incident_id = itemgetter(0)
+    return sum(process_each(due_pages, _page_for_alerts, key=get_incident_id))
 
 
 @transaction.atomic
@@ -53,8 +56,13 @@ def _page_for_alerts(due_page: tuple[UUID, datetime | None]) -> int:
     incident_id, due_at = due_page
     assert due_at is not None
     alerts = Alert.objects.filter(incident=incident_id, page_due_at=due_at)
-    relevant = alerts.filter(Q(ended_at=None) | Q(changed_at__gt=due_at), incident__resolved_at=None)
-    worst = relevant.select_related("rule", "connection", "incident__service").order_by("rule__severity", "pk").first()
+    was_firing_when_due = Q(ended_at=None) | Q(changed_at__gt=due_at)
+    relevant = alerts.filter(was_firing_when_due, incident__resolved_at=None)
+    most_severe_first = relevant.select_related("rule", "connection", "incident__service").order_by(
+        "rule__severity", "pk"
+    )
+    worst = most_severe_first.first()
+
     queued_count = 0
     if worst and worst.incident and worst.rule:
         queued_count = _queue_page(
@@ -64,11 +72,11 @@ def _page_for_alerts(due_page: tuple[UUID, datetime | None]) -> int:
             description=f"Alert from {worst.connection.name} in {worst.incident.reference}: {worst.incident.title}",
             reason=f"alarm:{incident_id}:{due_at.timestamp():.6f}",
         )
-    # A delivery may be updating some of the rows. They are cleared next time, and the outbox deduplicates the page.
+
+    # A webhook delivery may have locked some rows. They are cleared next time, and the outbox deduplicates the page.
     unlocked = alerts.order_by().select_for_update(skip_locked=True, no_key=True)
-    Alert.objects.filter(pk__in=unlocked.values("pk")).update(
-        page_due_at=None, paged_at=due_at if worst else F("paged_at")
-    )
+    paged_at = due_at if worst else F("paged_at")  # unchanged if there was nothing to page for
+    Alert.objects.filter(pk__in=unlocked.values("pk")).update(page_due_at=None, paged_at=paged_at)
     return queued_count
 
 
@@ -83,13 +91,18 @@ def _queue_alert_notifications(detection: IncidentDetection) -> int:
 
 
 def _queue_page(incident: Incident, *, severity: str, title: str, description: str, reason: str) -> int:
+    """Notify the incident's chats and, for an urgent severity, its pagers. Return the number queued."""
     headline = f"{severity} {incident.service.name}: {title}"
     text = f"{headline}\n{description}\n{settings.BASE_URL}{incident.get_absolute_url()}"
     roles = [CHAT_ROLE, PAGING_ROLE] if severity in URGENT_SEVERITIES else [CHAT_ROLE]
     connections = [find_connection(role, incident, incident.organisation_id) for role in roles]
-    connections += [connection for role in roles for connection in list_additional_connections(role, incident)]
-    return sum(
-        enqueue(connection, text, reason=reason, incident=incident, subject=headline[:200])
-        for connection in dict.fromkeys(connections)
-        if connection
-    )
+    for role in roles:
+        connections.extend(list_additional_connections(role, incident))
+    unique_connections = [connection for connection in dict.fromkeys(connections) if connection]
+
+    queued_count = 0
+    for connection in unique_connections:
+        queued_count += enqueue(
+            connection, text, reason=reason, incident=incident, subject=headline[:MAX_SUBJECT_LENGTH]
+        )
+    return queued_count

@@ -31,7 +31,8 @@ class ApprovalMessage:
     """The first message about requests that are decided together. Rendering it for a reader runs no queries."""
 
     def __init__(self, requests: Sequence[ApprovalRequest]) -> None:
-        self.requests, first = requests, requests[0]
+        self.requests = requests
+        first = requests[0]  # the requests share their organisation, joint approval and title
         self.status = group_progress.find_status(first) if first.joint_id else None
         self.role_names = get_role_names(first.organisation_id)
         self.code_changes = {request: find_fetched_changes(request) for request in requests}
@@ -44,34 +45,51 @@ class ApprovalMessage:
             self.subject = f"Approval needed by {deadline}: {first.decision_title}"
 
     def render(self, visibility: Visibility, *, is_in_thread: bool = False) -> str:
-        """Return the text. Of a joint approval, it describes only the requests within `visibility`.
+        """Return the message text. For a coordinated rollback, only the requests within `visibility` are described.
 
-        The title of an incident outside `visibility` is shown only in its thread, which starts with that title.
+        The incident's title is hidden if it is outside `visibility`, except in its thread, which already shows it.
         """
-        visible = [request for request in self.requests if not self.status or visibility.includes(get_scope(request))]
+        visible = self.requests
+        if self.status:  # set for a coordinated rollback
+            visible = [request for request in self.requests if visibility.includes(get_scope(request))]
+
         lines = [self.subject]
         if incident := self.requests[0].incident:
-            incident_label = get_label(incident, FULL_VISIBILITY if is_in_thread else visibility)
-            lines.append(f"{incident.severity}: {incident_label.title}")
-        for label, statements in (
-            ("Data loss", _deduplicate(loss for request in visible for loss in request.losses)),
-            ("Risk", _deduplicate(risk for request in visible for risk in request.risks)),
-        ):
-            if statements:
-                suffix = f" (and {len(statements) - 1} more)" if len(statements) > 1 else ""
-                lines.append(f"{label}: {statements[0].rstrip('.')}{suffix}")
-        remarks = (remark for request in visible for remark in self.remarks[request])
-        lines += _deduplicate(remarks)[:MAX_REMARKS]
+            title_visibility = FULL_VISIBILITY if is_in_thread else visibility
+            lines.append(f"{incident.severity}: {get_label(incident, title_visibility).title}")
+        lines += self._list_warnings(visible)
         if self.status:
             lines += group_progress.describe_stages(self.status, visibility)
+
         rules = [request.rule for request in visible if not needs_no_approvers(request)]
-        if approvers := _deduplicate(format_approvers(rule, self.role_names) for rule in rules):
+        approvers = _deduplicate(format_approvers(rule, self.role_names) for rule in rules)
+        if approvers:
             lines.append(f"Approvers: {'; '.join(approvers)}")
-        all_changes = filter(None, (self.code_changes[request] for request in visible))
-        lines += _deduplicate(changes.summary_with_url for changes in all_changes)[:MAX_CHANGE_SUMMARIES]
+
+        code_changes = [self.code_changes[request] for request in visible]
+        change_summaries = _deduplicate(changes.summary_with_url for changes in code_changes if changes)
+        lines += change_summaries[:MAX_CHANGE_SUMMARIES]
         if self.on_call_text:
             lines.append(f"On call: {self.on_call_text}.")
         return "\n".join(lines)
+
+    def _list_warnings(self, requests: Sequence[ApprovalRequest]) -> list[str]:
+        """Return the lines about the requests' data loss, risks and remarks."""
+        losses = _deduplicate(loss for request in requests for loss in request.losses)
+        risks = _deduplicate(risk for request in requests for risk in request.risks)
+        remarks = _deduplicate(remark for request in requests for remark in self.remarks[request])
+        lines = []
+        if losses:
+            lines.append(f"Data loss: {_summarise_statements(losses)}")
+        if risks:
+            lines.append(f"Risk: {_summarise_statements(risks)}")
+        return lines + remarks[:MAX_REMARKS]
+
+
+def _summarise_statements(statements: Sequence[str]) -> str:
+    first_statement, *other_statements = statements
+    suffix = f" (and {len(other_statements)} more)" if other_statements else ""
+    return first_statement.rstrip(".") + suffix
 
 
 def format_deadline(requests: Sequence[ApprovalRequest]) -> str:
@@ -97,21 +115,24 @@ def assign_approvers(
 def get_reminder_round(requests: Sequence[ApprovalRequest], event: Event) -> UUID:
     """Return the ID of the event that began this round of reminders.
 
-    A lapsed approval records a reminder for each request of a joint approval, and together these are one round.
+    A lapsed vote records a reminder for each request of a joint approval. Reminders within MIN_REMINDER_INTERVAL of
+    the first one count as the same round.
     """
     if len(requests) == 1:
         return event.pk
     reminders = Event.objects.filter(
         organisation_id=event.organisation_id,
         kind=REMINDER_SENT.name,
-        subject_kind="question",
+        subject_kind="question",  # the stored subject kind of approval requests
         subject_id__in=[str(request.pk) for request in requests],
         pk__lte=event.pk,
     )
-    (round_id, started_at), *later_reminders = reminders.order_by("pk").values_list("pk", "occurred_at")
+    first_reminder, *later_reminders = reminders.order_by("pk").values_list("pk", "occurred_at")
+    round_id, started_at = first_reminder
     for event_id, occurred_at in later_reminders:
         if occurred_at - started_at >= MIN_REMINDER_INTERVAL:
-            round_id, started_at = event_id, occurred_at
+            round_id = event_id
+            started_at = occurred_at
     return round_id
 
 

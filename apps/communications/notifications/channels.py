@@ -23,6 +23,7 @@ PURPOSE_BY_AUDIENCE = {
     "stakeholder": "stakeholder updates",
     "public": "public updates",
 }
+MAX_LISTED_RECIPIENTS = 3
 
 
 @dataclass
@@ -57,41 +58,54 @@ def get_channel_inventory(person: Principal) -> list[Channel]:
         if (key, purpose) not in seen_purposes:
             seen_purposes.add((key, purpose))
             channel.carries.append(purpose)
-    return sorted(channels_by_key.values(), key=lambda channel: (channel.name.lstrip("#").casefold(), channel.by))
+    return sorted(channels_by_key.values(), key=_get_sort_key)
+
+
+def _get_sort_key(channel: Channel) -> tuple[str, str]:
+    """Order by name, ignoring case and a leading #, then by connection name."""
+    return channel.name.lstrip("#").casefold(), channel.by
 
 
 def _iter_channel_uses(person: Principal) -> Iterator[ChannelUse]:
-    """Yield every source of messages."""
+    """Yield every source of messages: environment connections, playbooks and notification rules."""
     environment_links = filter_visible_to(EnvironmentConnection.objects.filter(role__in=PURPOSE_BY_ROLE), person)
-    scope_fields = ("environment__service__name", "environment__name")
-    uses = list(environment_links.order_by(scope_fields[0], "pk").values_list("connection", "role", *scope_fields))
-    connections_by_id = Connection.objects.in_bulk({connection_id for connection_id, *_ in uses})
-    channel_names = {
-        connection_id: format_channel_name(connection.settings.get("channel")) or connection.name
-        for connection_id, connection in connections_by_id.items()
-    }
-    chats = {}
-    for connection_id, role, *scope_names in uses:
-        if connection := connections_by_id.get(connection_id):  # unless deleted concurrently
-            yield ChannelUse(
-                channel_names[connection_id],
-                connection.name,
-                PURPOSE_BY_ROLE[role].format(place=" ".join(scope_names)),
-            )
-            if role == "chat":
-                chats[connection_id] = connection
+    ordered_links = environment_links.order_by("environment__service__name", "pk")
+    link_rows = list(ordered_links.values_list("connection", "role", "environment__service__name", "environment__name"))
+    connections_by_id = Connection.objects.in_bulk({connection_id for connection_id, *_ in link_rows})
+
+    chats = set()
+    for connection_id, role, service_name, environment_name in link_rows:
+        connection = connections_by_id.get(connection_id)
+        if connection is None:  # deleted concurrently
+            continue
+        purpose = PURPOSE_BY_ROLE[role].format(place=f"{service_name} {environment_name}")
+        yield ChannelUse(_get_default_channel_name(connection), connection.name, purpose)
+        if role == "chat":
+            chats.add(connection)
+
     # Playbooks name a role, not a connection, so their channels can be attributed only if there is a single chat.
-    chat = next(iter(chats.values()), None) if len(chats) == 1 else None
-    if chat:
-        default_name = format_channel_name(chat.settings.get("channel")) or chat.name
+    if len(chats) == 1:
+        (chat,) = chats
+        default_name = _get_default_channel_name(chat)
         for playbook in list_published(person.organisation_id):
             for name, purpose in _iter_playbook_channels(playbook.definition):
                 yield ChannelUse(name or default_name, chat.name, purpose)
+
     for route in filter_visible_to(Route.objects.filter(retired_at=None), person).select_related("connection"):
-        default_name = format_channel_name(route.connection.settings.get("channel")) or route.connection.name
-        name = ", ".join(route.recipients[:3]) + (" …" if len(route.recipients) > 3 else "")
-        purpose = f"{PURPOSE_BY_AUDIENCE[route.audience]} for {route.name}"
-        yield ChannelUse(name or default_name, route.connection.name, purpose)
+        yield _describe_route(route)
+
+
+def _describe_route(route: Route) -> ChannelUse:
+    recipients = ", ".join(route.recipients[:MAX_LISTED_RECIPIENTS])
+    if len(route.recipients) > MAX_LISTED_RECIPIENTS:
+        recipients += " …"
+    channel_name = recipients or _get_default_channel_name(route.connection)
+    purpose = f"{PURPOSE_BY_AUDIENCE[route.audience]} for {route.name}"
+    return ChannelUse(channel_name, route.connection.name, purpose)
+
+
+def _get_default_channel_name(connection: Connection) -> str:
+    return format_channel_name(connection.settings.get("channel")) or connection.name
 
 
 def _iter_playbook_channels(definition: Definition) -> Iterator[tuple[str, str]]:
@@ -107,4 +121,7 @@ def _iter_playbook_channels(definition: Definition) -> Iterator[tuple[str, str]]
 def format_channel_name(raw_name: object) -> str:
     """Return a channel name in its display form, such as `#incidents`."""
     name = str(raw_name or "").strip()
-    return name if not name or "{" in name or "@" in name else f"#{name.lstrip('#')}"
+    is_placeholder_or_address = "{" in name or "@" in name
+    if not name or is_placeholder_or_address:
+        return name
+    return "#" + name.lstrip("#")

@@ -17,23 +17,25 @@ from apps.timeline.models import Event
 
 @transaction.atomic
 def apply_update_correction(event: Event) -> int:
-    """Replace the text in a corrected update's chat notices and unsent notices. Return how many changed."""
+    """Replace a corrected update's text in its chat messages and unsent notifications. Return how many changed."""
     old_text = UpdateDetails.parse(event.revises.details).text if event.revises else ""
     new_text = UpdateDetails.parse(event.details).text
     queryset = Notification.objects.filter(
         organisation_id=event.organisation_id, update__pk=event.subject_id, connection__isnull=False
     )
-    notifications = [
-        notification
-        for notification in queryset.select_for_update(of=("self",)).select_related("connection")
-        if old_text
-        and old_text in notification.text
-        and (notification.state == "waiting" or get_chat_provider(notification.required_connection))
-    ]
-    for notification in notifications:
+
+    changed_count = 0
+    for notification in queryset.select_for_update(of=("self",)).select_related("connection"):
+        if not old_text or old_text not in notification.text:
+            continue
+        is_unsent = notification.state == "waiting"
+        is_editable = is_unsent or get_chat_provider(notification.required_connection)
+        if not is_editable:
+            continue
         notification.text = notification.text.replace(old_text, new_text)
         notification.save(update_fields=["text"])
-        if notification.state != "waiting":
+        changed_count += 1
+        if not is_unsent:
             # Clearing the fingerprint makes the live message refresh edit the posted message.
             LiveMessage.objects.update_or_create(
                 organisation_id=notification.organisation_id,
@@ -41,21 +43,20 @@ def apply_update_correction(event: Event) -> int:
                 kind=LiveMessageKind.INCIDENT,
                 defaults={"content_hash": "", "next_check_at": database_now()},
             )
-    return len(notifications)
+    return changed_count
 
 
 def notify_pagers_of_change(event: Event) -> int:
-    """Add a note to an incident's pages that its title or severity changed. Return the number queued."""
-    alert_notices = Notification.objects.filter(
-        incident=event.incident_id, reason__startswith="alarm:", state="delivered"
+    """Tell the pagers that were alerted that the incident's title or severity changed. Return the number queued."""
+    delivered_alerts = Notification.objects.filter(
+        incident=event.incident_id, reason__startswith="alarm:", state="delivered", connection__isnull=False
     )
-    sent_notices = alert_notices.filter(connection__isnull=False).select_related("connection")
-    pagers = {
-        notification.required_connection
-        for notification in sent_notices
-        if not get_chat_provider(notification.required_connection)
-    }
-    return sum(
-        bool(enqueue(pager, event.text, reason=f"{CORRECTION_PREFIX}{event.pk}", incident=event.incident))
-        for pager in pagers
-    )
+    connections = {notification.required_connection for notification in delivered_alerts.select_related("connection")}
+    pagers = [connection for connection in connections if not get_chat_provider(connection)]
+
+    queued_count = 0
+    for pager in pagers:
+        was_queued = enqueue(pager, event.text, reason=f"{CORRECTION_PREFIX}{event.pk}", incident=event.incident)
+        if was_queued:
+            queued_count += 1
+    return queued_count

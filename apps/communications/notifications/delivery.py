@@ -37,6 +37,9 @@ MAX_ATTEMPTS = 12
 MAX_THREAD_ROOT_ATTEMPTS = 200  # retried for each reply waiting on it
 REFERENCE_KEYS = ("ts", "incident", "id")
 MAX_URL_LENGTH = 500
+MAX_ERROR_LENGTH = 500
+MAX_REFERENCE_LENGTH = 200
+MAX_EXCERPT_LENGTH = 200
 MAX_LOOKUP_ATTEMPTS = 6  # after this, resend even though the duplicate check still fails
 # An incident's updates are delivered in order, even after an outage. Subscriber emails for the same update do not block
 # each other.
@@ -75,23 +78,26 @@ def deliver_due() -> int:
 
 def _deliver(notification_id: UUID) -> bool:
     notification = _claim(notification_id)
-    return notification is not None and _save_outcome(notification, _send(notification))
+    if notification is None:
+        return False
+    outcome = _send(notification)
+    return _save_outcome(notification, outcome)
 
 
 def mark_undelivered(connection: Connection, external_reference: str, reason: str) -> None:
-    """Mark a notice as failed because the provider accepted it but could not reach the recipient."""
+    """Mark a notification as failed because the provider accepted it but could not reach the recipient."""
     notifications = Notification.objects.filter(connection=connection, external_reference=external_reference)
-    notifications.update(state="given_up", last_error=reason[:500])
+    notifications.update(state="given_up", last_error=reason[:MAX_ERROR_LENGTH])
 
 
 def cancel_pending_notifications(person: Person, reason: str) -> None:
-    """Give up on all undelivered notices to `person`."""
+    """Give up on all undelivered notifications to `person`."""
     notifications = Notification.objects.filter(person=person, state__in=["waiting", "sending"])
     notifications.update(state="given_up", next_attempt_at=None, last_error=reason)
 
 
 def _claim(notification_id: UUID) -> Notification | None:
-    """Lease the notice if it is still due. A crashed worker's lease expires and is reclaimed."""
+    """Lease the notification if it is still due. A crashed worker's lease expires and is reclaimed."""
     now = database_now()
     with transaction.atomic():
         unlocked = get_due_notifications().select_for_update(skip_locked=True, of=("self",))
@@ -110,34 +116,36 @@ def _claim(notification_id: UUID) -> Notification | None:
 
 
 def _renew_lease(notification: Notification) -> bool:
-    """Extend the delivery lease. Return False if another worker has claimed the notice.
+    """Extend the delivery lease. Return False if another worker has claimed the notification.
 
     Every claim increments `attempts`, so it serves as a fencing token.
     """
-    still_ours = Notification.objects.filter(pk=notification.pk, state="sending", attempts=notification.attempts)
-    return bool(still_ours.update(next_attempt_at=database_now() + LEASE_DURATION))
+    claim = Notification.objects.filter(pk=notification.pk, state="sending", attempts=notification.attempts)
+    updated_count = claim.update(next_attempt_at=database_now() + LEASE_DURATION)
+    return updated_count > 0
 
 
 def _send(notification: Notification) -> Outcome:
-    """Send the notice, unless the provider shows that an earlier attempt delivered it.
+    """Send the notification, unless the provider shows that an earlier attempt delivered it.
 
     Provider and decryption failures are returned as outcomes, not raised. Searching a long channel can outlast the
     lease, so the lease is renewed before anything is sent.
     """
     attempt = AttemptContext(
-        str(notification.pk),
-        str(uuid4()),
-        str(notification.pk),
-        notification.reason,
-        TIMEOUT_SECONDS,
+        idempotency_key=str(notification.pk),
+        attempt_id=str(uuid4()),
+        marker=str(notification.pk),
+        reason=notification.reason,
+        deadline_seconds=TIMEOUT_SECONDS,
         permit=lambda: _renew_lease(notification),
         run_started_at=notification.created_at,
     )
     try:
         method = get_send_method(notification)
-        if notification.attempts > 1 and method.find_existing and not notification.unsent:
+        may_have_been_sent = notification.attempts > 1 and not notification.unsent
+        if may_have_been_sent and method.find_existing:
             observation = method.find_existing(attempt)
-            if observation.state is ObservedState.DESIRED:
+            if observation.state is ObservedState.DESIRED:  # the message is already there
                 permalink = str(observation.readings.get("page") or "")
                 evidence = dict(observation.readings)
                 return Outcome(OutcomeKind.SUCCEEDED, observation.summary, evidence=evidence, external_url=permalink)
@@ -162,7 +170,7 @@ def _resend_unverified(method: SendMethod, attempt: AttemptContext, notification
 
 @transaction.atomic
 def _save_outcome(notification: Notification, outcome: Outcome) -> bool:
-    """Save an attempt's outcome, and return True if the notice was delivered.
+    """Save an attempt's outcome, and return True if the notification was delivered.
 
     A worker that has lost its lease saves only a success, which is valid regardless of who holds the lease.
     """
@@ -173,12 +181,17 @@ def _save_outcome(notification: Notification, outcome: Outcome) -> bool:
     if locked is None:
         return False
     holds_lease = locked.state == "sending" and locked.attempts == notification.attempts
-    if not holds_lease and outcome.kind is not OutcomeKind.SUCCEEDED:
+    succeeded = outcome.kind is OutcomeKind.SUCCEEDED
+    if not holds_lease and not succeeded:
         return False
-    was_not_sent = outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
-    locked.unsent = was_not_sent and (notification.attempts == 1 or notification.unsent)
-    locked.last_error = "" if outcome.kind is OutcomeKind.SUCCEEDED else outcome.message[:500]
-    if outcome.kind is OutcomeKind.SUCCEEDED:
+
+    # `unsent` means that no attempt can have been delivered, so a retry may skip the duplicate check.
+    this_attempt_unsent = outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
+    earlier_attempts_unsent = notification.attempts == 1 or notification.unsent
+    locked.unsent = this_attempt_unsent and earlier_attempts_unsent
+    locked.last_error = "" if succeeded else outcome.message[:MAX_ERROR_LENGTH]
+
+    if succeeded:
         locked.state = "delivered"
         locked.delivered_at = database_now()
         locked.next_attempt_at = None
@@ -186,7 +199,8 @@ def _save_outcome(notification: Notification, outcome: Outcome) -> bool:
         locked.external_url = _get_permalink(outcome)
         _record_final_outcome(locked, outcome, events.NOTICE_DELIVERED)
     elif _should_give_up(locked, outcome):
-        locked.state, locked.next_attempt_at = "given_up", None
+        locked.state = "given_up"
+        locked.next_attempt_at = None
         _record_final_outcome(locked, outcome, events.NOTICE_FAILED)
     else:
         mailing.prepare_retry(locked, outcome)
@@ -202,13 +216,15 @@ def _defer_other_emails(notification: Notification, outcome: Outcome) -> None:
 
     Otherwise an unresponsive mail server would block every channel once per email.
     """
-    if notification.connection_id or notification.device_id or outcome.kind is not OutcomeKind.NOT_SENT:
+    is_portal_email = not notification.connection_id and not notification.device_id
+    if not is_portal_email or outcome.kind is not OutcomeKind.NOT_SENT:
         return
     waiting_emails = Notification.objects.filter(
         connection=None, delivery_channel=PersonalChannel.MAIL, state="waiting"
     ).exclude(pk=notification.pk)
     due = waiting_emails.filter(next_attempt_at__lt=notification.next_attempt_at).select_for_update(skip_locked=True)
-    Notification.objects.filter(pk__in=list(due.values_list("pk", flat=True))).update(
+    due_ids = list(due.values_list("pk", flat=True))
+    Notification.objects.filter(pk__in=due_ids).update(
         next_attempt_at=notification.next_attempt_at, last_error=notification.last_error
     )
 
@@ -218,13 +234,19 @@ def _record_final_outcome(notification: Notification, outcome: Outcome, event_ki
 
     Subscriber emails were already logged once as a batch, and their addresses are never logged.
     """
-    if not notification.subscribers or mailing.finalize_notification(notification, outcome):
-        _record_delivery_event(notification, event_kind, notification.last_error)
+    if notification.subscribers:
+        needs_event = mailing.finalize_notification(notification, outcome)
+        if not needs_event:
+            return
+    _record_delivery_event(notification, event_kind, notification.last_error)
 
 
 def _get_external_reference(outcome: Outcome) -> str:
     """Return the provider's id for the message, which follow-up messages refer to."""
-    return next((str(outcome.evidence[key])[:200] for key in REFERENCE_KEYS if outcome.evidence.get(key)), "")
+    for key in REFERENCE_KEYS:
+        if reference := outcome.evidence.get(key):
+            return str(reference)[:MAX_REFERENCE_LENGTH]
+    return ""
 
 
 def _get_permalink(outcome: Outcome) -> str:
@@ -248,18 +270,20 @@ def _get_retry_delay(notification: Notification, outcome: Outcome) -> float:
 
 def _record_delivery_event(notification: Notification, event_kind: EventKind, reason: str) -> None:
     """Write a delivery event to the audit log, except for private and routine personal messages."""
-    if notification.connection is None:
+    if notification.connection is None:  # a personal email or push notification
         if event_kind is events.NOTICE_DELIVERED or reason == REQUEST_CLOSED_MESSAGE:
-            return  # personal deliveries are shown with their request
+            return  # routine outcomes are shown with their request instead
     elif notification.recipients and get_chat_provider(notification.connection):
-        return  # ephemeral messages are private and may contain a personal token
+        return  # a chat message with recipients is ephemeral: it is private and may contain a personal token
+
+    first_line = notification.text.split("\n")[0]
     record_event(
         event_kind,
         notification,
         by=SYSTEM,
         incident=notification.incident_id,
         channel=_describe_recipient(notification),
-        message=notification.text.split("\n")[0][:200],
+        message=first_line[:MAX_EXCERPT_LENGTH],
         why=reason,
         attempts=notification.attempts,
     )
@@ -267,5 +291,8 @@ def _record_delivery_event(notification: Notification, event_kind: EventKind, re
 
 def _describe_recipient(notification: Notification) -> str:
     """Describe the recipient and transport, such as "Slack #incidents" or "Mia Castellano via Resend"."""
-    transport, recipient = get_transport_label(notification), get_recipient_label(notification)
-    return f"{recipient} via {transport}" if notification.person else " ".join(filter(None, (transport, recipient)))
+    transport = get_transport_label(notification)
+    recipient = get_recipient_label(notification)
+    if notification.person:
+        return f"{recipient} via {transport}"
+    return " ".join(label for label in (transport, recipient) if label)

@@ -39,6 +39,7 @@ from apps.timeline.models import Event
 REMINDER_LEAD_TIME = timedelta(minutes=3)
 OVERDUE_GRACE_PERIOD = timedelta(minutes=5)
 OVERDUE_EVENT_KINDS = frozenset({events.OVERDUE.name, events.ESCALATED.name})
+MAX_SUBJECT_LENGTH = 200
 
 
 @dataclass(frozen=True)
@@ -69,7 +70,9 @@ def notify_of_event(event: Event) -> int:
     link = RecipientDetails.parse(event.details).url or default_link
     subject = _get_event_subject(event)
     summary, reason = _describe_event(event, subject)
-    text = f"{summary}\n{link if link.startswith('http') else settings.BASE_URL + link}"
+    absolute_link = link if link.startswith("http") else settings.BASE_URL + link
+    text = f"{summary}\n{absolute_link}"
+
     related: RelatedObjects = {"incident": incident}
     recipients = _list_recipients(event, subject)
     scope = incident or subject
@@ -81,11 +84,15 @@ def notify_of_event(event: Event) -> int:
     if isinstance(subject, ApprovalRequest) and is_overdue:
         related["approval_request"] = subject  # the remaining notifications are dropped once it is decided
         should_page = urgent and event.kind == events.ESCALATED.name
-        if should_page and (pager := find_connection(PAGING_ROLE, scope, event.organisation_id)):
-            pager_reason = f"called:{subject.joint_id or subject.pk}"
-            queued_count += enqueue(pager, text, reason=pager_reason, subject=summary[:200], **related)
+        pager = find_connection(PAGING_ROLE, scope, event.organisation_id) if should_page else None
+        if pager:
+            decision_id = subject.joint_id or subject.pk
+            queued_count += enqueue(
+                pager, text, reason=f"called:{decision_id}", subject=summary[:MAX_SUBJECT_LENGTH], **related
+            )
+
     urgent_ids = {person.pk for person in recipients} if urgent else set()
-    return queued_count + notify_people(
+    queued_count += notify_people(
         RecipientChannels(recipients, scope, event.organisation_id),
         summary,
         reason=reason,
@@ -95,6 +102,7 @@ def notify_of_event(event: Event) -> int:
         phone_alert_ids=urgent_ids if is_overdue else (),
         **related,
     )
+    return queued_count
 
 
 def post_and_mention(
@@ -132,19 +140,23 @@ def post_and_mention(
 
 def _describe_event(event: Event, subject: ApprovalRequest | Reservation | None) -> EventMessage:
     """Return the event's message. The requests of a joint approval share one."""
-    if not (isinstance(subject, ApprovalRequest) and subject.joint_id):
+    if not isinstance(subject, ApprovalRequest) or not subject.joint_id:
         return EventMessage(event.text, f"event:{event.pk}")
-    values = {**event.details, "actor": event.actor_name, "title": subject.decision_title}
+
+    # Events of one kind are duplicates if they concern the same person or, failing that, the same escalation level.
     details = RecipientDetails.parse(event.details)
-    minutes = "" if details.escalated_after_minutes is None else details.escalated_after_minutes
-    key = f"{subject.joint_id}:{event.kind}:{details.person_id or minutes}"
-    digest = sha256(key.encode()).hexdigest()[:32]  # fits in `reason`
-    return EventMessage(EVENT_KINDS[event.kind].render(values), f"joint:{digest}")
+    escalation_minutes = "" if details.escalated_after_minutes is None else details.escalated_after_minutes
+    discriminator = details.person_id or escalation_minutes
+    deduplication_key = f"{subject.joint_id}:{event.kind}:{discriminator}"
+    digest = sha256(deduplication_key.encode()).hexdigest()[:32]  # short enough for `Notification.reason`
+
+    values = {**event.details, "actor": event.actor_name, "title": subject.decision_title}
+    return EventMessage(summary=EVENT_KINDS[event.kind].render(values), reason=f"joint:{digest}")
 
 
 def _get_event_subject(event: Event) -> ApprovalRequest | Reservation | None:
     """Return the approval request or reservation that the event refers to."""
-    if event.subject_kind == "occupancy":
+    if event.subject_kind == "occupancy":  # the stored subject kind of reservations
         return Reservation.objects.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
     return ApprovalRequest.objects.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
 
@@ -179,13 +191,7 @@ def _send_update_reminder(incident: Incident, now: datetime) -> int:
     if chat is None or due_at is None:
         return 0
     due_text = format_local_time(incident.organisation, due_at)
-    on_call_name = next((duty.person.name for duty in schedule.list_on_call(incident.organisation_id)), "")
-    if incident.commander:
-        lead_text = f"Commander: {incident.commander.name}."
-    elif on_call_name:
-        lead_text = f"No commander is assigned. {on_call_name} is on call."
-    else:
-        lead_text = "No commander is assigned."
+    lead_text = _describe_lead(incident)
     link = f"{settings.BASE_URL}{incident.get_absolute_url()}#update"
     if due_at > now:
         text = f"Status update for {incident.reference} is due at {due_text}. {lead_text}"
@@ -194,11 +200,22 @@ def _send_update_reminder(incident: Incident, now: datetime) -> int:
         text = f"Status update for {incident.reference} is overdue (due at {due_text}). Post an update now. {lead_text}"
         stage = "late"
     else:
-        return 0
-    leads = [incident.commander] if incident.commander else []
-    return post_and_mention(
-        chat, leads, f"{text}\n{link}", reason=f"{stage}:{incident.pk}:{due_at:%H%M%S}", incident=incident
-    )
+        return 0  # overdue, but within the grace period
+
+    mentioned_people = [incident.commander] if incident.commander else []
+    deduplication_key = f"{stage}:{incident.pk}:{due_at:%H%M%S}"
+    return post_and_mention(chat, mentioned_people, f"{text}\n{link}", reason=deduplication_key, incident=incident)
+
+
+def _describe_lead(incident: Incident) -> str:
+    """Name the incident's commander or, if it has none, the first person on call."""
+    on_call = schedule.list_on_call(incident.organisation_id)
+    on_call_name = on_call[0].person.name if on_call else ""
+    if incident.commander:
+        return f"Commander: {incident.commander.name}."
+    if on_call_name:
+        return f"No commander is assigned. {on_call_name} is on call."
+    return "No commander is assigned."
 
 
 DIRECT_MESSAGE_HANDLERS: dict[str, Callable[[Event], int]] = {
