@@ -54,6 +54,9 @@ PLACEHOLDER_PATTERNS = (
 TIME_LABEL_RE = re.compile(r"\bdate|time\b|timestamp|scheduled", re.IGNORECASE)
 VARIABLE_LABEL_RE = re.compile(r"(?:[a-z]|x{2,3}) ?%?", re.IGNORECASE)  # [X], [Y], [XX%]
 GENERIC_LABEL_RE = re.compile(r"date/time|time|name|summary|text|value", re.IGNORECASE)
+WORD_SEPARATOR_RE = re.compile(r"[_-]+")
+CAMEL_CASE_BOUNDARY_RE = re.compile(r"(?<=[a-z])(?=[A-Z])")
+MAX_INPUT_NAME_LENGTH = 40
 
 
 @dataclass
@@ -63,11 +66,13 @@ class BlankConverter:
     inputs: dict[str, dict[str, object]] = field(default_factory=dict)
 
     def to_template(self, text: str) -> str:
-        """Return a message as a template: blanks become placeholders and other braces are escaped."""
-        text = SEVERITY_CHOICE_RE.sub("[severity]", text)
-        parts, end = [], 0
+        """Return a message as a template: blanks such as `[ETA]` become placeholders, and other braces are escaped."""
+        text = SEVERITY_CHOICE_RE.sub("[severity]", text)  # “P0/P1/P2” is a blank too
+        parts = []
+        end = 0
         for blank in BLANK_RE.finditer(text):
-            parts += [escape_braces(text[end : blank.start()]), self._convert_message_blank(blank)]
+            parts.append(escape_braces(text[end : blank.start()]))
+            parts.append(self._convert_message_blank(blank))
             end = blank.end()
         return "".join(parts) + escape_braces(text[end:])
 
@@ -77,49 +82,82 @@ class BlankConverter:
         A `<BLANK>` becomes a release placeholder if that is the value its command needs. Otherwise it becomes an
         optional input that defaults to the blank itself, or stays literal.
         """
-        escaped, inputs = escape_braces(markdown), dict(self.inputs)
+        inputs = dict(self.inputs)  # a copy, in case the conversion is abandoned
         closed_tags = set(re.findall(r"</([\w-]{1,40})>", markdown))
         is_gitops = bool(GITOPS_RE.search(markdown))
 
         def convert(blank: re.Match[str]) -> str:
-            tag = (blank["label"] or "").partition(" ")[0]
-            if not tag or tag in closed_tags or HTML_TAG_RE.fullmatch(tag):
-                return blank[0]
-            label = re.sub(r"[_-]+", " ", re.sub(r"(?<=[a-z])(?=[A-Z])", " ", blank["label"])).strip().lower()
-            placeholder = _find_release_placeholder(label, blank)
-            if placeholder and not (is_gitops and placeholder.endswith(".commit")):
-                return f"{{{placeholder}}}"
-            name = label.replace(" ", "_")
-            if LITERAL_LABEL_RE.fullmatch(label) or not INPUT_NAME_RE.fullmatch(name):
-                return blank[0]
-            title = re.sub(r"[_-]+", " ", blank["label"])  # keeps the author's capitals, as in “ECR URL”
-            if name not in inputs and sum("default" in spec for spec in inputs.values()) < MAX_INSTRUCTION_INPUTS:
-                inputs[name] = {"title": title[:1].upper() + title[1:], "default": blank[0]}
-            return f"{{inputs.{name}}}" if "default" in inputs.get(name, ()) else blank[0]
+            if not blank["label"]:  # a link or code that the pattern matches only to skip it
+                return blank.group()
+            first_word, _, _ = blank["label"].partition(" ")
+            is_markup = first_word in closed_tags or HTML_TAG_RE.fullmatch(first_word)
+            if is_markup:
+                return blank.group()
+            return _convert_instruction_blank(blank, inputs, is_gitops=is_gitops)
 
+        escaped = escape_braces(markdown)
         template = INSTRUCTION_BLANK_RE.sub(convert, escaped)
-        if len(escaped) <= MAX_TEXT_LENGTH < len(template):
+        if len(escaped) <= MAX_TEXT_LENGTH < len(template):  # only the placeholders make it too long
             return escaped
         self.inputs.update(inputs)
         return template
 
     def _convert_message_blank(self, blank: re.Match[str]) -> str:
         """Return the placeholder for a blank. An unrecognised blank is declared as a new input."""
-        label = next(filter(None, blank.groups()))
-        before, after = _get_text_before(blank), _get_text_after(blank)
-        if label.lower() == "time" and before.rstrip().lower().endswith(" at"):
+        label = next(group for group in blank.groups() if group)  # there is one group for each bracket style
+        text_before = _get_text_before(blank)
+        text_after = _get_text_after(blank)
+        if label.lower() == "time" and text_before.rstrip().lower().endswith(" at"):
             return "{time.now}"
         for pattern, placeholder in PLACEHOLDER_PATTERNS:
             if re.fullmatch(pattern, label, re.IGNORECASE):
                 return f"{{{placeholder}}}"
-        if blank[0].startswith("[") and label.isupper() and before[-1:] in ("", "\n") and re.match(r" \w", after):
-            return blank[0]  # a tag such as “[RESOLVED] Checkout works again”
-        title = _derive_input_title(label, before, after)
-        name = re.sub(r"[^a-z0-9]+", "_", title.lower()).strip("_")[:40].strip("_")
-        name = name if INPUT_NAME_RE.fullmatch(name) else "value"
-        kind = {"kind": "time"} if TIME_LABEL_RE.search(title) and not VARIABLE_LABEL_RE.fullmatch(label) else {}
-        self.inputs.setdefault(name, {"title": title[:1].upper() + title[1:], **kind})
+
+        # A tag, as in “[RESOLVED] Checkout works again”, is not a blank.
+        looks_like_tag = blank.group().startswith("[") and label.isupper()
+        starts_line = not text_before or text_before.endswith("\n")
+        precedes_word = re.match(r" \w", text_after)
+        if looks_like_tag and starts_line and precedes_word:
+            return blank.group()
+
+        title = _derive_input_title(label, text_before, text_after)
+        name = _derive_input_name(title)
+        spec: dict[str, object] = {"title": _capitalise_first(title)}
+        if TIME_LABEL_RE.search(title) and not VARIABLE_LABEL_RE.fullmatch(label):
+            spec["kind"] = "time"
+        self.inputs.setdefault(name, spec)
         return f"{{inputs.{name}}}"
+
+
+def _convert_instruction_blank(blank: re.Match[str], inputs: dict[str, dict[str, object]], *, is_gitops: bool) -> str:
+    """Return a release placeholder or an input for a `<blank>`, or else its own text. New inputs go into `inputs`."""
+    title = WORD_SEPARATOR_RE.sub(" ", blank["label"])  # keeps the author's capitals, as in “ECR URL”
+    label = CAMEL_CASE_BOUNDARY_RE.sub(" ", title).strip().lower()
+    placeholder = _find_release_placeholder(label, blank)
+    is_in_other_repository = is_gitops and placeholder.endswith(".commit")
+    if placeholder and not is_in_other_repository:
+        return f"{{{placeholder}}}"
+
+    name = label.replace(" ", "_")
+    if LITERAL_LABEL_RE.fullmatch(label) or not INPUT_NAME_RE.fullmatch(name):
+        return blank.group()
+    # Inputs from instructions have a default, unlike those of messages and actions, which cannot be reused here.
+    instruction_inputs = [input_name for input_name, spec in inputs.items() if "default" in spec]
+    if name not in instruction_inputs:
+        if name in inputs or len(instruction_inputs) >= MAX_INSTRUCTION_INPUTS:
+            return blank.group()
+        inputs[name] = {"title": _capitalise_first(title), "default": blank.group()}
+    return f"{{inputs.{name}}}"
+
+
+def _capitalise_first(text: str) -> str:
+    return text[:1].upper() + text[1:]
+
+
+def _derive_input_name(title: str) -> str:
+    snake_case = re.sub(r"[^a-z0-9]+", "_", title.lower()).strip("_")
+    name = snake_case[:MAX_INPUT_NAME_LENGTH].rstrip("_")
+    return name if INPUT_NAME_RE.fullmatch(name) else "value"
 
 
 def _get_text_before(blank: re.Match[str]) -> str:
@@ -131,46 +169,65 @@ def _get_text_after(blank: re.Match[str]) -> str:
 
 
 def _derive_input_title(label: str, before: str, after: str) -> str:
-    """Name a blank by its label or, if that says nothing, by the text around it."""
-    is_variable = VARIABLE_LABEL_RE.fullmatch(label)
-    if (is_variable or GENERIC_LABEL_RE.fullmatch(label)) and (field_label := PRECEDING_LABEL_RE.search(before)):
+    """Return a title for a fill-in blank: its label or, if that is vague, words from the text before or after it."""
+    is_variable = VARIABLE_LABEL_RE.fullmatch(label)  # such as [X] or [XX%]
+    is_vague = is_variable or GENERIC_LABEL_RE.fullmatch(label)
+    field_label = PRECEDING_LABEL_RE.search(before)  # such as “Start time:”
+    if is_vague and field_label:
         return field_label[1]
     if not is_variable:
         return label.replace("_", " ").replace("-", " ")
     if unit := re.match(r" (seconds|minutes|hours|days|users|customers|requests)\b", after):
         return f"Number of {unit[1]}"
-    noun = "Percentage" if "%" in label + after[:1] else "Text"
-    words = re.findall(r"\w+", re.split(r"[\n.,;\]>}]", before)[-1])[-3:]
-    return f"{noun} after “{' '.join(words)}”" if words else noun
+
+    is_percentage = "%" in label or after.startswith("%")
+    noun = "Percentage" if is_percentage else "Text"
+    last_clause = re.split(r"[\n.,;\]>}]", before)[-1]
+    last_words = " ".join(re.findall(r"\w+", last_clause)[-3:])
+    return f"{noun} after “{last_words}”" if last_words else noun
 
 
 def _find_release_placeholder(label: str, blank: re.Match[str]) -> str:
-    """Return the placeholder that is certain to hold the value of a blank, or an empty string."""
+    """Return the placeholder for a blank such as `<last-good-commit>`, or "" unless its meaning is certain.
+
+    `target.*` is the good release to return to, and `release.*` is the bad one that is being rolled back.
+    """
     for name, printed_label in PLACEHOLDER_LABELS.items():
         if label == printed_label and name.startswith(("target.", "release.")):
             return name
+
     words = set(label.split())
-    before, after = _get_text_before(blank), _get_text_after(blank)
-    is_good, is_bad = bool(words & GOOD_WORDS), bool(words & BAD_WORDS)
-    is_ambiguous = words - GOOD_WORDS - BAD_WORDS - NEUTRAL_WORDS or (is_good and is_bad)
-    is_part_of_word = before.endswith(("v", "-", "_"))
-    if is_ambiguous or is_part_of_word:
+    text_before = _get_text_before(blank)
+    text_after = _get_text_after(blank)
+    is_good = any(word in GOOD_WORDS for word in words)
+    is_bad = any(word in BAD_WORDS for word in words)
+    is_contradictory = is_good and is_bad
+    unknown_words = words - GOOD_WORDS - BAD_WORDS - NEUTRAL_WORDS
+    is_part_of_word = text_before.endswith(("v", "-", "_"))
+    if unknown_words or is_contradictory or is_part_of_word:
         return ""
-    if REFERENCE_COMMAND_RE.search(before):
-        return "" if is_bad or re.match(r"=(?!100\b)|[-.\w]", after) else "target.reference"
-    if not words & COMMIT_WORDS:
+
+    if REFERENCE_COMMAND_RE.search(text_before):  # the command takes a deployment ID
+        is_partial_traffic = re.match(r"=(?!100\b)", text_after)
+        has_suffix = re.match(r"[-.\w]", text_after)
+        return "" if is_bad or is_partial_traffic or has_suffix else "target.reference"
+
+    if not any(word in COMMIT_WORDS for word in words):
         return ""
-    git_command = GIT_COMMAND_RE.search(before)
-    if git_command and git_command[1] == "revert":
-        return _find_revert_placeholder(after, is_good=is_good)
+    git_command = GIT_COMMAND_RE.search(text_before)
+    subcommand = git_command[1] if git_command else ""
+    if subcommand == "revert":
+        return _find_revert_placeholder(text_after, is_good=is_good)
     if is_bad:
         return "release.commit"
-    is_checked_out = git_command and not after.startswith(("^", "~"))
+    selects_ancestor = text_after.startswith(("^", "~"))
+    is_checked_out = subcommand in ("checkout", "reset") and not selects_ancestor
     return "target.commit" if is_good or is_checked_out else ""
 
 
 def _find_revert_placeholder(after: str, *, is_good: bool) -> str:
-    """Return the placeholder for the commit in `git revert`. A range starts at the last good commit."""
-    if after.startswith((".", "^", "~")) and after[1:2].strip():
-        return "target.commit" if is_good and after.startswith("..") else ""
-    return "" if is_good else "release.commit"
+    """Return the placeholder for the commit in `git revert <commit>`, or "" if unsure. `after` follows the commit."""
+    if is_good:  # a good commit can only start a range, as in `<good>..HEAD`
+        return "target.commit" if after.startswith("..") else ""
+    has_revision_suffix = re.match(r"[.^~]\S", after)  # such as `~1` or `..HEAD`
+    return "" if has_revision_suffix else "release.commit"

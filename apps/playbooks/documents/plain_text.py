@@ -41,10 +41,12 @@ def block_to_text(block: Block) -> str:
         return strip_markdown(block.text)
     text = strip_markdown(block.cells[0])
     for header, cell in zip(block.headers[1:], block.cells[1:], strict=False):
-        if cell:
-            label = "" if THRESHOLD_HEADER_RE.fullmatch(header) else f", {strip_markdown(header)}"
-            text += f"{label}: {strip_markdown(cell)}"
-    return text.lstrip(",: ")
+        if not cell:
+            continue
+        if not THRESHOLD_HEADER_RE.fullmatch(header):  # a threshold needs no label, as in “Error rate: 5%”
+            text += f", {strip_markdown(header)}"
+        text += f": {strip_markdown(cell)}"
+    return text.lstrip(",: ")  # in case the first cell is empty
 
 
 def strip_markdown(text: str) -> str:
@@ -52,15 +54,24 @@ def strip_markdown(text: str) -> str:
     parts: list[str] = []
     in_list = False
     for line in _iter_content_lines(text):
-        is_listed = line.is_code or (line.is_item and bool(parts))
-        if parts and line.is_code and parts[-1].endswith("\\"):
-            parts[-1] = parts[-1].removesuffix("\\").rstrip()
-        elif parts and is_listed and not parts[-1].endswith((":", ".", ",", "?")):
-            separator = ";" if line.is_code else ","
-            parts[-1] += separator if in_list else ":"
-        in_list = in_list or is_listed
+        is_nested_item = line.is_item and bool(parts)
+        if line.is_code or is_nested_item:
+            if parts:
+                parts[-1] = _add_separator(parts[-1], before_code=line.is_code, in_list=in_list)
+            in_list = True
         parts.append(line.text)
     return " ".join(parts)
+
+
+def _add_separator(text: str, *, before_code: bool, in_list: bool) -> str:
+    """Punctuate the end of `text` so that a list item or a line of code can follow on the same line."""
+    if before_code and text.endswith("\\"):  # the same command continues
+        return text.removesuffix("\\").rstrip()
+    if text.endswith((":", ".", ",", "?")):
+        return text
+    if not in_list:
+        return f"{text}:"
+    return f"{text};" if before_code else f"{text},"
 
 
 class _Line(NamedTuple):
@@ -72,7 +83,8 @@ class _Line(NamedTuple):
 def _iter_content_lines(text: str) -> Iterator[_Line]:
     """Yield the lines without their markup, leaving out blank lines, fences and code comments."""
     in_code = False
-    for line in filter(None, map(str.strip, text.split("\n"))):
+    lines = [line.strip() for line in text.split("\n") if line.strip()]
+    for line in lines:
         if line.startswith(("```", "~~~")):
             in_code = not in_code
         elif not in_code:

@@ -72,28 +72,35 @@ def preprocess_document(lines: Sequence[str]) -> PreprocessedDocument:
 
 def _lengthen_outer_fences(lines: list[str]) -> None:
     """Lengthen the fences of a Markdown sample, in place, so that a code block inside it does not end it."""
-    open_fences: list[re.Match[str]] = []
-    start = 0
+    depth = 0
+    outer_index = 0
+    outer_marker = ""
+    is_markdown_sample = False
     has_inner_fence = False
     for index, line in enumerate(lines):
         fence = FENCE_RE.fullmatch(line)
         if fence is None:
             continue
-        if not open_fences:
-            open_fences, start, has_inner_fence = [fence], index, False
+        _prefix, marker, language = fence.groups()
+        if depth == 0:
+            depth = 1
+            outer_index = index
+            outer_marker = marker
+            is_markdown_sample = language.lower() in MARKDOWN_LANGUAGES
+            has_inner_fence = False
             continue
-        outer = open_fences[0]
-        if not fence[2].startswith(outer[2]):
+        if not marker.startswith(outer_marker):  # a shorter or different marker cannot end the outer block
             continue
-        if not fence[3]:
-            open_fences.pop()
-        elif outer[3].lower() in MARKDOWN_LANGUAGES:
-            open_fences.append(fence)
+
+        if not language:  # a closing fence
+            depth -= 1
+        elif is_markdown_sample:
+            depth += 1
             has_inner_fence = True
-        if not open_fences and has_inner_fence:
-            marker = outer[2] + outer[2][0]
-            lines[start] = lines[start].replace(outer[2], marker, 1)
-            lines[index] = line.replace(fence[2], marker, 1)
+        if depth == 0 and has_inner_fence:
+            longer_marker = outer_marker + outer_marker[0]
+            lines[outer_index] = lines[outer_index].replace(outer_marker, longer_marker, 1)
+            lines[index] = line.replace(marker, longer_marker, 1)
 
 
 class _Line(NamedTuple):
@@ -105,17 +112,22 @@ class _Line(NamedTuple):
 
 def _transform_non_code_lines(document: PreprocessedDocument, transform: Callable[[int, str], _Line]) -> None:
     """Apply `transform` in place to each line outside code fences."""
-    fence = ""
+    open_marker = ""  # the backticks or tildes of the open code fence
     for index, line in enumerate(document.lines):
-        if fence:
-            marker = line.strip(" \t>")
-            fence = "" if marker.startswith(fence) and not marker.strip(fence) else fence
+        if open_marker:
+            content = line.strip(" \t>")
+            has_only_fence_characters = not content.strip(open_marker)
+            if has_only_fence_characters and content.startswith(open_marker):
+                open_marker = ""
             continue
-        document.lines[index], reason = transform(index + 1, line)
-        if reason and line.strip():
-            document.skip_reasons.setdefault(index + 1, reason)
-        if opening := FENCE_RE.fullmatch(document.lines[index]):
-            fence = opening[2]
+
+        line_number = index + 1
+        transformed = transform(line_number, line)
+        document.lines[index] = transformed.text
+        if transformed.skip_reason and line.strip():
+            document.skip_reasons.setdefault(line_number, transformed.skip_reason)
+        if opening := FENCE_RE.fullmatch(transformed.text):
+            _prefix, open_marker, _language = opening.groups()
 
 
 class _CommentStripper:
@@ -126,8 +138,9 @@ class _CommentStripper:
     def __call__(self, line_number: int, line: str) -> _Line:
         if not self.in_comment and not line.lstrip().startswith("<!--"):
             return _Line(line)
-        self.in_comment = "-->" not in line
-        return _Line(line.partition("-->")[2], "HTML comment.")
+        _comment, terminator, remainder = line.partition("-->")
+        self.in_comment = not terminator
+        return _Line(remainder, skip_reason="HTML comment.")
 
 
 class _WrapperTagStripper:
@@ -138,8 +151,8 @@ class _WrapperTagStripper:
     def __call__(self, line_number: int, line: str) -> _Line:
         if not (self.in_tag or WRAPPER_TAG_RE.match(line)):
             return _Line(line)
-        self.in_tag = ">" not in line
-        return _Line("", "Wrapper tag.")
+        self.in_tag = ">" not in line  # the tag continues on the next line
+        return _Line("", skip_reason="Wrapper tag.")
 
 
 class _HtmlConverter:
@@ -147,45 +160,61 @@ class _HtmlConverter:
 
     def __init__(self, details_ends: dict[int, int]) -> None:
         self.details_ends = details_ends
-        self.ordered_stack: list[bool] = []
+        self.open_lists: list[str] = []  # "ol" or "ul", outermost first
         self.summary_lines: list[int] = []  # of the open `<details>` elements
 
     def __call__(self, line_number: int, line: str) -> _Line:
+        """Convert the line's HTML to Markdown. A line with nothing but layout is blanked."""
         if ADMONITION_RE.match(line):
             return _Line("", LAYOUT_MESSAGE)
         line = self._normalise_list_marker(line)
         if not HTML_TAG_RE.search(line):
             return _Line(line)
         text = HTML_TAG_RE.sub(lambda tag: self._convert_tag(line_number, tag), line).rstrip()
-        text = INVISIBLE_CHARACTER_RE.sub("", re.sub(r"[\r\n]", " ", unescape(text)))  # “&#10;” must not add a line
+        text = re.sub(r"[\r\n]", " ", unescape(text))  # an entity such as “&#10;” must not add a line
+        text = INVISIBLE_CHARACTER_RE.sub("", text)
         return _Line(text) if text.strip() else _Line("", LAYOUT_MESSAGE)
 
     def _normalise_list_marker(self, line: str) -> str:
+        """Replace a non-ASCII list marker, such as “①” or “•”, with its Markdown equivalent."""
         for pattern in (KEYCAP_NUMBER_RE, FULLWIDTH_NUMBER_RE, CIRCLED_NUMBER_RE):
             if match := pattern.match(line):
-                return f"{match[1]}{int(unicodedata.normalize('NFKC', match[2]))}. {line[match.end() :]}"
+                indentation, numeral = match.groups()
+                number = int(unicodedata.normalize("NFKC", numeral))
+                text = line[match.end() :]
+                return f"{indentation}{number}. {text}"
         return BULLET_RE.sub(r"\1- ", line)
 
     def _convert_tag(self, line_number: int, tag: re.Match[str]) -> str:
         """Return the Markdown for an HTML tag, and track open lists and `<details>` elements."""
-        name, is_closing = tag["name"].lower(), tag[0].startswith("</")
-        if DETAILS_TAG_RE.match(tag[0]) and not DETAILS_LINE_RE.match(tag.string):
-            return tag[0]  # in the middle of a sentence, it is a blank to fill in
-        if name in ("ol", "ul"):
-            self.ordered_stack = self.ordered_stack[:-1] if is_closing else [*self.ordered_stack, name == "ol"]
-        elif name == "details" and is_closing and self.summary_lines:
-            self.details_ends[self.summary_lines.pop()] = line_number
-        elif name == "li" and not is_closing:
-            return "1. " if self.ordered_stack and self.ordered_stack[-1] else "- "
-        elif name in ("b", "strong"):
+        name = tag["name"].lower()
+        markup = tag.group()
+        if DETAILS_TAG_RE.match(markup) and not DETAILS_LINE_RE.match(tag.string):
+            return markup  # in the middle of a sentence, `<summary>` or `<details>` is a blank to fill in
+        if name in ("b", "strong"):
             return "**"
-        elif name in ("code", "kbd"):
+        if name in ("code", "kbd"):
             return "`"
-        elif name == "summary" and not is_closing:
+
+        if markup.startswith("</"):
+            if name in ("ol", "ul") and self.open_lists:
+                self.open_lists.pop()
+            elif name == "details" and self.summary_lines:
+                summary_line = self.summary_lines.pop()
+                self.details_ends[summary_line] = line_number
+            return ""
+
+        if name in ("ol", "ul"):
+            self.open_lists.append(name)
+        elif name == "li":
+            is_ordered = self.open_lists and self.open_lists[-1] == "ol"
+            return "1. " if is_ordered else "- "
+        elif name == "summary":
             self.summary_lines.append(line_number)
             return "###### "
-        elif re.fullmatch(r"h[1-6]", name) and not is_closing:
-            return "#" * int(name[1]) + " "
+        elif re.fullmatch(r"h[1-6]", name):
+            level = int(name.removeprefix("h"))
+            return "#" * level + " "
         return ""
 
 
@@ -200,12 +229,18 @@ def _extract_front_matter(document: PreprocessedDocument) -> None:
     end = next((index for index in content_indexes[1:] if document.lines[index].rstrip() in ("---", "...")), None)
     if end is None:
         return
+
     yaml_lines = document.lines[start + 1 : end]
+    padding = "\n" * (start + 1)  # makes the parser's line numbers match the document's
     try:
-        root = reader.parse_yaml("\n" * (start + 1) + "\n".join(yaml_lines)).value
+        root = reader.parse_yaml(padding + "\n".join(yaml_lines)).value
     except InvalidPlaybookError:
-        root = {} if all(FRONT_MATTER_LINE_RE.match(line) for line in yaml_lines) else None
-    if isinstance(root, dict):
-        document.front_matter = root
-        document.skip_reasons |= dict.fromkeys(range(start + 1, end + 2), "Front matter. Kept in the source document.")
-        document.lines[start : end + 1] = [""] * (end + 1 - start)
+        looks_like_front_matter = all(FRONT_MATTER_LINE_RE.match(line) for line in yaml_lines)
+        root = {} if looks_like_front_matter else None
+    if not isinstance(root, dict):  # ordinary text between two horizontal rules
+        return
+
+    document.front_matter = root
+    for index in range(start, end + 1):
+        document.lines[index] = ""
+        document.skip_reasons[index + 1] = "Front matter. Kept in the source document."

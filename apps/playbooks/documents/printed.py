@@ -42,12 +42,14 @@ def parse_embedded_playbook(lines: tuple[str, ...], report: LineReport) -> tuple
     match = EMBEDDED_YAML_RE.search(text)
     if match is None:
         return None
+    _fence, yaml_text = match.groups()
     first_line = text.count("\n", 0, match.start()) + 1
     # Pad with blank lines so that parse errors report the document's line numbers.
-    definition = _parse("\n" * first_line + match[2], error_prefix="The embedded playbook YAML is invalid")
-    last_line = first_line + match[0].count("\n")
+    definition = _parse("\n" * first_line + yaml_text, error_prefix="The embedded playbook YAML is invalid")
+    last_line = first_line + match.group().count("\n")
     report.mark_understood("Playbook YAML, imported unchanged.", *range(first_line, last_line + 1))
-    return definition, _report_edits(lines, definition, text, report)
+    missing_step_messages = _report_edits(lines, definition, text, report)
+    return definition, missing_step_messages
 
 
 def parse_yaml_playbook(lines: tuple[str, ...], report: LineReport) -> Definition | None:
@@ -84,15 +86,20 @@ def find_origin_lines(lines: tuple[str, ...]) -> range:
 
 def _report_edits(lines: tuple[str, ...], definition: Definition, text: str, report: LineReport) -> tuple[str, ...]:
     """Record whether each line still matches the embedded playbook, and return a message per missing step."""
-    origin = ORIGIN_RE.search(text)
-    origin_text = origin[2] if origin else ""
-    origin_line = origin[0] if origin and origin[1] == definition.slug else None
+    # Print the playbook again, with the document's own footer and connections, to compare the two.
+    origin_text = ""
+    footer_line = None
+    if footer := ORIGIN_RE.search(text):
+        printed_slug, origin_text = footer.groups(default="")
+        if printed_slug == definition.slug:
+            footer_line = footer.group()  # accepted as it is, because earlier versions worded it differently
     connections_block = CONNECTIONS_RE.search(text)
     connections = load_connections(connections_block[1]) if connections_block else []
-    expected = to_markdown(definition, origin=origin_text or "", connections=connections)
+    expected = to_markdown(definition, origin=origin_text, connections=connections)
     expected_lines = {line.strip() for line in expected.split("\n")}
+
     for line_number, line in enumerate(lines, start=1):
-        if line.strip() in expected_lines or line == origin_line:
+        if line.strip() in expected_lines or line == footer_line:
             report.mark_understood("Generated from the embedded YAML.", line_number)
         else:
             report.mark_needs_decision(

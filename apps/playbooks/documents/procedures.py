@@ -33,47 +33,72 @@ class ProcedureIndex:
     """The procedures of a document, in document order, and the sections that belong to each."""
 
     def __init__(self, root: Section) -> None:
-        procedures = (Procedure(heads) for section in filter(_stands_alone, root.walk()) for heads in _expand(section))
-        self.procedures = sorted(procedures, key=lambda procedure: procedure.section.line)
-        self.heads = {head for procedure in self.procedures for head in procedure.heads}
-        self.containers = {ancestor for procedure in self.procedures for ancestor in procedure.section.path}
+        self.procedures: list[Procedure] = []
+        for section in root.walk():
+            if _stands_alone(section):
+                self.procedures.extend(Procedure(heads) for heads in _expand(section))
+        self.procedures.sort(key=lambda procedure: procedure.section.line)
+
+        self.heads: set[Section] = set()  # the sections that start a procedure or one of its alternatives
+        self.containers: set[Section] = set()  # the sections that are or enclose a procedure
+        for procedure in self.procedures:
+            self.heads.update(procedure.heads)
+            self.containers.update(procedure.section.path)
 
     def includes(self, procedure: Procedure, section: Section) -> bool:
         """Return True if the section's content belongs in the procedure's draft.
 
-        Steps belong to their own procedure. Anything else applies to all procedures in the nearest section with any.
+        Steps belong only to their own procedure. Other content is shared by all procedures under the nearest enclosing
+        section that has a procedure.
         """
-        while section.role in (Role.STEPS, Role.ALTERNATIVE) and section.parent and section not in self.heads:
-            section = section.parent
-        if section in self.heads:
-            return section in procedure.heads
-        scope = next((ancestor for ancestor in reversed(section.path) if ancestor in self.containers), None)
-        return scope in procedure.section.path
+        # Climb from nested steps to the section that starts their procedure, which is called its head.
+        owner = section
+        while owner.parent and owner not in self.heads:
+            if owner.role not in (Role.STEPS, Role.ALTERNATIVE):
+                break
+            owner = owner.parent
+        if owner in self.heads:
+            return owner in procedure.heads
+        for ancestor in reversed(owner.path):
+            if ancestor in self.containers:
+                return ancestor in procedure.section.path
+        return False
 
 
 def _stands_alone(section: Section) -> bool:
     """Return True if the section starts a procedure that takes no steps from an enclosing one."""
-    if section.role is not Role.ALTERNATIVE or section.parent is None:
-        return section.role in (Role.PROCEDURE, Role.ALTERNATIVE)
-    if section.parent.role not in STEP_ROLES:
+    if section.role is not Role.ALTERNATIVE:
+        return section.role is Role.PROCEDURE
+    parent = section.parent
+    if parent is None or parent.role not in STEP_ROLES:  # there are no enclosing steps
         return True
-    if section.parent.role in (Role.SHARED, Role.VERIFICATION) or len(section.parent.alternatives) > 1:
+    if parent.role in (Role.SHARED, Role.VERIFICATION) or len(parent.alternatives) > 1:
         return False
-    # An only alternative replaces the rest of the procedure, provided that the rest is a rollback.
-    siblings = (sibling for sibling in section.parent.sections if sibling.role is Role.STEPS)
-    return bool(section.parent.own_effects) or any(sibling.effects for sibling in siblings)
+    # A sole alternative replaces the rest of the procedure, provided that the rest has rollback commands (effects).
+    step_siblings = [sibling for sibling in parent.sections if sibling.role is Role.STEPS]
+    return bool(parent.own_effects) or any(sibling.effects for sibling in step_siblings)
 
 
 def _expand(head: Section) -> Iterator[tuple[Section, ...]]:
+    """Yield each variant of a procedure as `head` followed by the nested alternatives that the variant takes."""
+    alternatives = _find_alternatives_to_expand(head)
+    if not alternatives:
+        yield (head,)
+    for alternative in alternatives:
+        for nested_heads in _expand(alternative):
+            yield (head, *nested_heads)
+
+
+def _find_alternatives_to_expand(head: Section) -> list[Section]:
+    """Return the one set of a procedure's alternatives that become separate drafts, preferring one that rolls back."""
     parts = list(_walk_steps(head))
     groups = [part.alternatives for part in parts if len(part.alternatives) > 1]
-    rolling_back = [group for group in groups if any(section.effects for section in group)]
-    # Ways to prepare or verify a rollback do not need playbooks of their own.
-    expanded = rolling_back or ([] if any(part.own_effects for part in parts) else groups)
-    if not expanded:
-        yield (head,)
-    for alternative in expanded[0] if expanded else ():
-        yield from ((head, *heads) for heads in _expand(alternative))
+    for group in groups:
+        if any(section.effects for section in group):
+            return group
+    # If the rollback is elsewhere, the alternatives only prepare or verify it, and need no drafts of their own.
+    rolls_back_elsewhere = any(part.own_effects for part in parts)
+    return groups[0] if groups and not rolls_back_elsewhere else []
 
 
 def _walk_steps(section: Section) -> Iterator[Section]:
@@ -85,37 +110,53 @@ def _walk_steps(section: Section) -> Iterator[Section]:
 
 def name_procedures(procedures: Sequence[Procedure], document_title: str) -> dict[Procedure, str]:
     """Name each procedure by its heading, with as many enclosing headings as it takes to be clear and unique."""
-    titles = {procedure: _list_specific_titles(procedure, document_title) for procedure in procedures}
     if len(procedures) == 1 and ROLLBACK_RE.search(document_title):
         return {procedures[0]: document_title}
-    depths = {procedure: 1 if _is_clear_alone(procedure, titles[procedure][-1]) else 2 for procedure in procedures}
+    titles = {procedure: _list_specific_titles(procedure, document_title) for procedure in procedures}
+
+    # A name's depth is the number of innermost titles that it uses.
+    depths = {}
+    for procedure in procedures:
+        own_title = titles[procedure][-1]
+        depths[procedure] = 1 if _is_clear_alone(procedure, own_title) else 2
+
+    # Each round adds one more enclosing title to the names that still clash.
     names: dict[Procedure, str] = {}
-    for _ in range(max(map(len, titles.values()), default=0)):
-        names = {procedure: ": ".join(titles[procedure][-depths[procedure] :]) for procedure in procedures}
+    clashing: list[Procedure] = []
+    max_depth = max((len(path) for path in titles.values()), default=0)
+    for _ in range(max_depth):
+        for procedure, depth in depths.items():
+            names[procedure] = ": ".join(titles[procedure][-depth:])
         counts = Counter(names.values())
-        depths = {procedure: depth + (counts[names[procedure]] > 1) for procedure, depth in depths.items()}
-    counts = Counter(names.values())
-    return {
-        procedure: name if counts[name] == 1 else f"{name} (line {procedure.section.line})"
-        for procedure, name in names.items()
-    }
+        clashing = [procedure for procedure, name in names.items() if counts[name] > 1]
+        for procedure in clashing:
+            depths[procedure] += 1
+
+    for procedure in clashing:
+        names[procedure] += f" (line {procedure.section.line})"
+    return names
 
 
 def _list_specific_titles(procedure: Procedure, document_title: str) -> list[str]:
-    """Return the document's title, then the headings down to the procedure that name a subject."""
-    sections = (*procedure.heads[0].path, *procedure.heads[1:])
-    titles = [_get_distinct_title(section) for section in sections if not section.is_document]
-    specific = [title for title in titles if not is_generic_title(title)]
-    named = [document_title or DEFAULT_NAME, *specific]
-    is_rollback = any(map(ROLLBACK_RE.search, named))
-    return named if is_rollback else named + [title for title in titles[-1:] if ROLLBACK_RE.search(title)]
+    """Return the document's title, then the non-generic headings on the path down to the procedure."""
+    first_head, *nested_alternatives = procedure.heads
+    sections = (*first_head.path, *nested_alternatives)
+    headings = [_get_distinct_title(section) for section in sections if not section.is_document]
+    titles = [document_title or DEFAULT_NAME]
+    titles += [heading for heading in headings if not is_generic_title(heading)]
+
+    # Keep a generic last heading if nothing else says that this is a rollback.
+    mentions_rollback = any(ROLLBACK_RE.search(title) for title in titles)
+    if not mentions_rollback and headings and ROLLBACK_RE.search(headings[-1]):
+        titles.append(headings[-1])
+    return titles
 
 
 def _get_distinct_title(section: Section) -> str:
-    """Return the short title, unless only the full title tells the section from its parent."""
-    return (
-        section.title if section.parent and section.parent.short_title == section.short_title else section.short_title
-    )
+    """Return the short title, or the full one if the parent has the same short title."""
+    if section.parent and section.parent.short_title == section.short_title:
+        return section.title
+    return section.short_title
 
 
 def _is_clear_alone(procedure: Procedure, title: str) -> bool:

@@ -31,12 +31,13 @@ BYSTANDER_RE = re.compile(r"(?:announce|communicate|inform|monitor|notify|tell|w
 def ask_which_step_restores(
     section: Section, steps: Sequence[DraftStep], choices: Choices, *, key: int, name: str
 ) -> ImportQuestion | None:
-    """Return the question for the draft `key` of the procedure in `section`, or None if it needs none.
+    """Ask which step restores the database, if the procedure's wording implies a restore that no command shows.
 
     The default is the most likely step, so that the approval rules for restores apply until the author answers.
     """
     if any(step.restores for step in steps):
         return None
+    # A step that an action replaces entirely cannot be marked as the restore.
     candidates = [step for step in steps if not step.accepted_offer or step.has_commands_to_replace]
     promised_steps = [step for step in _iter_promised_steps(section, steps) if step in candidates]
     if not promised_steps:
@@ -64,11 +65,14 @@ def flag_restore(steps: Sequence[DraftStep], question: ImportQuestion) -> tuple[
 
 
 def _iter_promised_steps(section: Section, steps: Sequence[DraftStep]) -> Iterator[DraftStep]:
-    """Yield the steps under a heading that promises a restore, and those that press a backup's restore button."""
-    subject = next((ancestor for ancestor in reversed(section.path) if not is_generic_title(ancestor.title)), section)
-    scopes = [part for part in section.walk() if _promises_restore(part.title) and not _is_supporting(part.title)]
-    if _promises_restore(subject.title) or _promises_restore(section.title):
+    """Yield the steps under a heading about a database restore, and those that press a backup's restore button."""
+    specific_titles = [ancestor.title for ancestor in section.path if not is_generic_title(ancestor.title)]
+    nearest_specific_title = specific_titles[-1] if specific_titles else section.title
+    if _promises_restore(nearest_specific_title) or _promises_restore(section.title):
         scopes = [section]
+    else:
+        scopes = [part for part in section.walk() if _promises_restore(part.title) and not _is_supporting(part.title)]
+
     mentions_backup = any(BACKUP_RE.search(step.markdown) for step in steps)
     for step in steps:
         presses_button = mentions_backup and RESTORE_BUTTON_RE.search(step.markdown)
@@ -81,20 +85,23 @@ def _promises_restore(title: str) -> bool:
     if not DATABASE_RESTORE_RE.search(title):
         return False
     for word in RESTORE_WORD_RE.finditer(title):
-        clause_start = CLAUSE_BREAK_RE.split(title[: word.start()])[-1]
-        if not NEGATION_RE.search(clause_start) and not NEGATED_PREDICATE_RE.match(title, word.end()):
+        preceding_text = title[: word.start()]
+        clause_start = CLAUSE_BREAK_RE.split(preceding_text)[-1]
+        is_negated = NEGATION_RE.search(clause_start) or NEGATED_PREDICATE_RE.match(title, word.end())
+        if not is_negated:
             return True
     return False
 
 
 def _guess_step(steps: Sequence[DraftStep]) -> DraftStep | None:
-    """Return the step that most likely restores. There is none if the only changes roll back the application."""
+    """Return the step that most likely restores the database, or None if the steps only roll back the application."""
     undecided = [step for step in steps if not _is_ruled_out(step)]
-    rollbacks = [step for step in undecided if step.effects and Effect.DATA not in step.effects]
-    candidates = [step for step in undecided if step not in rollbacks or BACKUP_RE.search(step.markdown)]
-    if rollbacks:
+    app_rollbacks = [step for step in undecided if step.effects and Effect.DATA not in step.effects]
+    # An application rollback remains a candidate only if it mentions a backup.
+    candidates = [step for step in undecided if step not in app_rollbacks or BACKUP_RE.search(step.markdown)]
+    if app_rollbacks:  # preparation and verification then belong to that rollback
         candidates = [step for step in candidates if not _is_supporting(step.name)]
-    return max(reversed(candidates), key=_rate_step, default=None)
+    return max(reversed(candidates), key=_rate_step, default=None)  # reversed, so that the later step wins a tie
 
 
 def _is_ruled_out(step: DraftStep) -> bool:
@@ -102,7 +109,7 @@ def _is_ruled_out(step: DraftStep) -> bool:
 
 
 def _rate_step(step: DraftStep) -> list[bool]:
-    """Return the signs that a step restores, strongest first."""
+    """Return a sort key for how likely the step is to restore the database. Stronger signs come first."""
     return [
         step.is_answered_restore,
         bool(RESTORE_BUTTON_RE.search(step.markdown)),

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from itertools import pairwise
 
 from apps.playbooks.commands.risk import assess
 from apps.playbooks.commands.shell import changes_something, find_commands, parse
@@ -50,9 +51,11 @@ class Section:
     @cached_property
     def lines(self) -> range:
         """The line numbers of the section and its subsections."""
+        if self.sections:
+            return range(self.line, self.sections[-1].lines.stop)
         last_block = self.blocks[-1] if self.blocks else self.heading
-        stop = self.sections[-1].lines.stop if self.sections else last_block.last_line + 1 if last_block else 1
-        return range(self.line, stop)
+        last_line = last_block.last_line if last_block else 0
+        return range(self.line, last_line + 1)
 
     @cached_property
     def full_title(self) -> str:
@@ -77,9 +80,10 @@ class Section:
     @cached_property
     def is_document(self) -> bool:
         """True for the root section, and for a title that holds the whole document."""
-        if self.parent is None or self.parent.parent is not None:
-            return self.parent is None
-        return self.parent.filled_sections == [self]
+        if self.parent is None:
+            return True
+        is_top_level = self.parent.parent is None
+        return is_top_level and self.parent.filled_sections == [self]
 
     @cached_property
     def filled_sections(self) -> list[Section]:
@@ -112,14 +116,17 @@ class Section:
     @cached_property
     def title_role(self) -> Role | None:
         """The role that the heading's keywords indicate, if any."""
-        role = None if self.is_document or self.is_step or self.is_option else detect_role(self.title)
-        is_about_drills = self.title.lower().startswith("test") and any(
-            child.title_role is Role.BACKGROUND for child in self.sections
-        )
-        if role is Role.VERIFICATION and is_about_drills:
-            return Role.BACKGROUND
-        is_rollback_checklist = role is Role.CHECKLIST and has_rollback_title(self) and self.effects
-        return None if is_rollback_checklist else role
+        if self.is_document or self.is_step or self.is_option:
+            return None
+        role = detect_role(self.title)
+        if role is Role.VERIFICATION and self.title.lower().startswith("test"):
+            # “Testing” with background subsections describes drills, not how to verify a rollback.
+            is_about_drills = any(child.title_role is Role.BACKGROUND for child in self.sections)
+            if is_about_drills:
+                return Role.BACKGROUND
+        if role is Role.CHECKLIST and has_rollback_title(self) and self.effects:
+            return None  # a “Rollback checklist” with rollback commands may be the procedure itself
+        return role
 
     @property
     def guidance_role(self) -> Role | None:
@@ -130,9 +137,14 @@ class Section:
     def body(self) -> tuple[Section, ...]:
         """This section and the descendants whose headings do not set them apart as guidance."""
         is_verification = not self.is_document and detect_role(self.title) is Role.VERIFICATION
-        roles = (None, Role.STEPS, Role.VERIFICATION, *([Role.CHECKLIST] if is_verification else []))
-        steps = (child for child in self.sections if child.title_role in roles)
-        return (self, *(descendant for child in steps for descendant in child.body))
+        included_roles = [None, Role.STEPS, Role.VERIFICATION]  # None: the heading indicates no role
+        if is_verification:
+            included_roles.append(Role.CHECKLIST)
+        sections = [self]
+        for child in self.sections:
+            if child.title_role in included_roles:
+                sections.extend(child.body)
+        return tuple(sections)
 
     @cached_property
     def text(self) -> str:
@@ -141,11 +153,15 @@ class Section:
 
     @cached_property
     def has_own_instructions(self) -> bool:
-        """True if it has a numbered list or commands, or a rollback described in bullets or inline commands."""
-        if any(map(is_instruction, self.blocks)):
+        """True if the section's own text, without its subsections, tells the reader what to do."""
+        if any(is_instruction(block) for block in self.blocks):
+            # Without commands, a numbered list under a title such as “Options” is only an overview.
             return self.has_own_commands or not WAYS_RE.search(self.title)
-        if self.title_role is Role.STEPS or self.is_step or self.is_option:
-            return self.has_own_list or self.has_own_commands or bool(self.blocks and self.title_role is None)
+        if self.is_step or self.is_option:  # under “Step 2” or “Option B”, any text counts
+            return bool(self.blocks)
+        if self.title_role is Role.STEPS:
+            return self.has_own_list or self.has_own_commands
+
         siblings = self.parent.sections if self.parent else []
         if self.own_effects and any(sibling.effects for sibling in siblings if sibling is not self):
             return True  # siblings with rollback commands are alternatives, however the commands are formatted
@@ -179,8 +195,13 @@ class Section:
     @cached_property
     def command_names(self) -> frozenset[str]:
         """The first words, such as `gh workflow`, of its commands that change something."""
-        commands = (command for line in find_commands(self.text) for command in parse(line) if not command.is_read_only)
-        return frozenset(" ".join(command.text.split()[:COMMAND_NAME_WORDS]) for command in commands)
+        names = set()
+        for line in find_commands(self.text):
+            for command in parse(line):
+                if not command.is_read_only:
+                    first_words = command.text.split()[:COMMAND_NAME_WORDS]
+                    names.add(" ".join(first_words))
+        return frozenset(names)
 
     @cached_property
     def is_read_only(self) -> bool:
@@ -206,66 +227,108 @@ class Section:
 def build_section_tree(blocks: Sequence[Block], details_ends: Mapping[int, int]) -> Section:
     """Return the root section. A collapsed section ends with its `<details>` element."""
     root = Section()
-    path: list[tuple[int, int, Section]] = [(0, END_OF_DOCUMENT, root)]  # level, last line, section
+    current = root
     for block in blocks:
-        while path[-1][1] < block.first_line or (block.kind is BlockKind.HEADING and path[-1][0] >= block.level):
-            path.pop()
-        parent = path[-1][2]
-        if block.kind is not BlockKind.HEADING:
-            parent.blocks.append(block)
-            continue
-        parent.sections.append(Section(block, parent))
-        path.append((block.level, details_ends.get(block.first_line, END_OF_DOCUMENT), parent.sections[-1]))
+        while current.parent and _ends_before(current, block, details_ends):
+            current = current.parent
+        if block.kind is BlockKind.HEADING:
+            subsection = Section(heading=block, parent=current)
+            current.sections.append(subsection)
+            current = subsection
+        else:
+            current.blocks.append(block)
+
     for section in list(root.walk()):
         _split_at_labels(section, LABEL_LEVEL)
     return root
 
 
+def _ends_before(section: Section, block: Block, details_ends: Mapping[int, int]) -> bool:
+    """Return True if the block is past the section's `</details>`, or is a heading of the same or a higher rank."""
+    assert section.heading is not None
+    if block.first_line > details_ends.get(section.line, END_OF_DOCUMENT):
+        return True
+    return block.kind is BlockKind.HEADING and block.level <= section.heading.level
+
+
 def _split_at_labels(section: Section, level: int) -> None:
     """Turn labels such as “**Option A**” into subsections if they divide the section as headings would."""
-    starts = _find_label_starts(section.blocks) if level <= LABEL_LEVEL + 1 else []
+    if level > LABEL_LEVEL + 1:  # labels nest at most two deep
+        return
+    starts = _find_label_starts(section.blocks)
     if not starts:
         return
-    blocks = section.blocks
-    subsections = [
-        Section(replace(blocks[start], kind=BlockKind.HEADING, level=level), section, blocks[start + 1 : stop])
-        for start, stop in zip(starts, [*starts[1:], len(blocks)], strict=True)
-    ]
-    section.blocks, section.sections = blocks[: starts[0]], subsections + section.sections
+
+    subsections = []
+    for start, stop in pairwise([*starts, len(section.blocks)]):
+        label, *content = section.blocks[start:stop]
+        heading = replace(label, kind=BlockKind.HEADING, level=level)
+        subsections.append(Section(heading, parent=section, blocks=content))
+    section.blocks = section.blocks[: starts[0]]
+    section.sections = subsections + section.sections
     for subsection in subsections:
         _split_at_labels(subsection, level + 1)
 
 
 def _find_label_starts(blocks: Sequence[Block]) -> list[int]:
     """Return the indexes of the labels that start subsections: two or more steps, options or lists of instructions."""
-    lines = {index: block for index, block in enumerate(blocks) if block.is_paragraph and "\n" not in block.text}
-    titles = {index: strip_markup(block.text) for index, block in lines.items()}
+    titles = {}  # of the one-line paragraphs, by index
+    for index, block in enumerate(blocks):
+        if block.is_paragraph and "\n" not in block.text:
+            titles[index] = strip_markup(block.text)
     labels = {index: title for index, title in titles.items() if is_lead_in(blocks[index])}
     roles = {index: detect_role(clean_title(title)) for index, title in labels.items()}
+
     steps = [index for index, title in titles.items() if STEP_PREFIX_RE.match(title)]
-    steps = steps or [index for index, title in labels.items() if NUMBER_PREFIX_RE.match(title)]
+    if not steps:
+        steps = [index for index, title in labels.items() if NUMBER_PREFIX_RE.match(title)]
     options = [index for index, title in labels.items() if OPTION_RE.match(title)]
-    lists = [index for index in labels if roles[index] in (None, Role.STEPS) and _titles_instructions(blocks, index)]
-    starts = min((indexes for indexes in (steps, options) if len(indexes) > 1), default=[])
-    follows_rollback = bool(lists) and any(
-        find_effects(block.text) or (is_instruction(block) and FALLBACK_RE.match(labels[lists[0]]))
-        for block in blocks[: lists[0]]
-    )
-    if not starts and (len(lists) > 1 or follows_rollback):
-        starts = lists
+    # If there are several of both, whichever kind starts first encloses the other.
+    candidates = [indexes for indexes in (steps, options) if len(indexes) > 1]
+    if candidates:
+        starts = min(candidates)
+        if starts == steps:
+            return steps
+    else:
+        possible_titles = [index for index in labels if roles[index] in (None, Role.STEPS)]
+        starts = _find_instruction_titles(blocks, possible_titles)
+    if not starts:
+        return []
+
     # Verification after the last option applies to all of them, unless the other options have their own.
-    closing = [index for index in labels if starts and index > starts[0] and roles[index] in CLOSING_ROLES]
-    return starts + closing if closing and closing[0] > starts[-1] and starts is not steps else starts
+    closing = [index for index in labels if index > starts[0] and roles[index] in CLOSING_ROLES]
+    is_closing_shared = all(index > starts[-1] for index in closing)
+    return starts + closing if is_closing_shared else starts
+
+
+def _find_instruction_titles(blocks: Sequence[Block], label_indexes: Sequence[int]) -> list[int]:
+    """Return the labels that introduce instructions. A lone one counts only if another procedure precedes it."""
+    indexes = [index for index in label_indexes if _titles_instructions(blocks, index)]
+    if len(indexes) != 1:
+        return indexes
+    [label_index] = indexes
+    earlier_blocks = blocks[:label_index]
+    follows_rollback = any(find_effects(block.text) for block in earlier_blocks)
+    is_fallback = FALLBACK_RE.match(strip_markup(blocks[label_index].text))
+    replaces_instructions = is_fallback and any(is_instruction(block) for block in earlier_blocks)
+    return indexes if follows_rollback or replaces_instructions else []
 
 
 def _titles_instructions(blocks: Sequence[Block], index: int) -> bool:
     """Return True if the label at `index` is bold and precedes instructions, or precedes a new numbered list."""
-    is_bold = blocks[index].text.startswith(("**", "__"))
-    following = blocks[index + 1 : index + 3]
-    has_intro = any(block.is_paragraph and not BOLD_LABEL_RE.match(block.text) for block in following[:1])
-    if has_intro and (ROLLBACK_RE.search(blocks[index].text) or FALLBACK_RE.search(blocks[index].text)):
+    label = blocks[index].text
+    following = blocks[index + 1 : index + 3]  # at most an introduction and the first instruction
+    if not following:
+        return False
+    # A label about a rollback or a fallback may have one paragraph before its instructions.
+    has_intro = following[0].is_paragraph and not BOLD_LABEL_RE.match(following[0].text)
+    allows_intro = ROLLBACK_RE.search(label) or FALLBACK_RE.search(label)
+    if has_intro and allows_intro:
         following = following[1:]
-    return any(is_instruction(block) and (is_bold or block.number == 1) for block in following[:1])
+    if not following or not is_instruction(following[0]):
+        return False
+    is_bold = label.startswith(("**", "__"))
+    return is_bold or following[0].number == 1
 
 
 def has_rollback_title(section: Section) -> bool:

@@ -40,10 +40,12 @@ class Alternatives:
 
 
 def find_sequence(parent: Section) -> set[Section]:
-    """Return the numbered subsections if they are consecutive steps, rather than chapters or a list of ways."""
+    """Return the numbered subsections if they are consecutive steps, rather than chapters or alternative methods."""
     steps = _find_filled_steps(parent)
-    headings = {child for child in list_numbered_steps(parent) if not child.blocks and not child.sections}
-    return steps | headings if steps else set()
+    if not steps:
+        return set()
+    heading_only_steps = {child for child in list_numbered_steps(parent) if not child.blocks and not child.sections}
+    return steps | heading_only_steps
 
 
 def list_numbered_steps(parent: Section) -> list[Section]:
@@ -53,68 +55,104 @@ def list_numbered_steps(parent: Section) -> list[Section]:
 
 
 def _find_filled_steps(parent: Section) -> set[Section]:
+    """Return the numbered subsections that have content if they read as consecutive steps, else an empty set."""
     numbered = [child for child in parent.filled_sections if child.is_numbered]
-    named_steps = {child for child in numbered if child.is_step}
-    if len(named_steps) > 1:  # but “Phase 1: Database rollback” with its own “Steps” is a whole procedure
+    named_steps = {child for child in numbered if child.is_step}  # such as “Step 1” or “Phase 1”
+    if len(named_steps) > 1:
+        # “Phase 1: Database rollback” with its own “Steps” subsection is a whole procedure, not a step.
         procedures = [child for child in named_steps if _find_body(child.sections) and _names_rollback(child)]
         return named_steps if len(procedures) < 2 else set()
+
     steps = set(list_numbered_steps(parent)).intersection(numbered)
-    mains = [step for step in steps if not _is_supporting(step)]
-    if len(steps) < 2 or (len(mains) > 1 and all(map(_names_rollback, mains))):
+    main_steps = [step for step in steps if not _is_supporting(step)]
+    are_separate_rollbacks = len(main_steps) > 1 and all(_names_rollback(step) for step in main_steps)
+    if len(steps) < 2 or are_separate_rollbacks:
         return set()
-    if sum(map(_is_imperative, steps)) * 2 > len(steps):
+    imperative_steps = [step for step in steps if _is_imperative(step)]
+    if len(imperative_steps) > len(steps) / 2:
         return steps
     if _read_as_methods(steps):
         return set()
-    are_chapters = any(
-        child.is_subchapter or (child not in steps and child.title_role in CHAPTER_ROLES) for child in numbered
-    )
+
+    # Numbers such as 4.2, or a numbered section such as “Contacts”, show that these are chapters.
+    has_subchapter = any(child.is_subchapter for child in numbered)
+    has_guidance_chapter = any(child.title_role in CHAPTER_ROLES for child in numbered if child not in steps)
+    if has_subchapter or has_guidance_chapter or _is_group(parent):
+        return set()
     is_procedure = is_about_rollback(parent) or parent.title_role is Role.STEPS
-    return steps if is_procedure and not are_chapters and not _is_group(parent) else set()
+    return steps if is_procedure else set()
 
 
 def find_alternatives(parent: Section, candidates: Sequence[Section], sequence: Collection[Section]) -> Alternatives:
-    """Return the subsections whose headings suggest that they exclude each other."""
-    mains = [child for child in candidates if not _is_supporting(child)]
+    """Return the candidate subsections that appear to exclude each other. `sequence` has the consecutive steps."""
+    main_sections = [child for child in candidates if not _is_supporting(child)]
     if parent.role is Role.GROUP:
-        return Alternatives(mains)
-    options = [child for child in mains if child.is_option or (not sequence and recovers(child))]
-    if len(options) > 1 and any(child.is_option for child in options):
-        return Alternatives(options, is_certain=sum(child.is_option for child in options) > 1)
-    if sequence or parent.is_step:
-        steps = [child for child in mains if child in sequence or not sequence]
+        return Alternatives(main_sections)
+
+    # Outside a sequence, any rollback next to a section called “Option …” is an option too.
+    labelled_options = [child for child in main_sections if child.is_option]
+    options = labelled_options
+    if not sequence:
+        options = [child for child in main_sections if child.is_option or recovers(child)]
+    if labelled_options and len(options) > 1:
+        return Alternatives(options, is_certain=len(labelled_options) > 1)
+
+    if sequence:
+        steps = [child for child in main_sections if child in sequence]
         guess = Alternatives(_find_competing(steps), is_certain=False)
+    elif parent.is_step:
+        guess = Alternatives(_find_competing(main_sections), is_certain=False)
     else:
-        guess = _guess_alternatives(parent, mains)
-    separate = guess.sections
-    if len(separate) < 2:
+        guess = _guess_alternatives(parent, main_sections)
+    if len(guess.sections) < 2:
         return Alternatives()
+
     # The author may want several rollback commands, or all numbered sections, to run in order.
-    has_several_rollbacks = sum(bool(child.effects) for child in separate) > 1
-    skips_steps = separate[0].is_numbered and not set(list_numbered_steps(parent)) <= set(separate)
-    return Alternatives(separate, is_certain=guess.is_certain and not has_several_rollbacks and not skips_steps)
+    rollbacks = [child for child in guess.sections if child.effects]
+    is_numbered = guess.sections[0].is_numbered
+    skips_steps = is_numbered and any(step not in guess.sections for step in list_numbered_steps(parent))
+    if len(rollbacks) > 1 or skips_steps:
+        return Alternatives(guess.sections, is_certain=False)
+    return guess
 
 
 def _guess_alternatives(parent: Section, mains: list[Section]) -> Alternatives:
     """Return the main subsections that may be separate procedures, where no heading says “Option” or “Step”."""
-    recoveries = [child for child in mains if recovers(child)]
+    recoveries = [child for child in mains if recovers(child)]  # rollbacks and hotfixes
+    non_imperative = [child for child in mains if not _is_imperative(child)]  # imperative titles suggest steps
+
+    # The parent's title announces several procedures.
     if _is_group(parent):
-        separate = [child for child in mains if recovers(child) or not (recoveries and _is_imperative(child))]
+        separate = mains
+        if recoveries:
+            separate = [child for child in mains if child in recoveries or child in non_imperative]
         return Alternatives(separate, is_certain=separate == recoveries)
-    if all(child.is_numbered for child in mains) and _read_as_methods(mains) and not parent.is_document:
-        return Alternatives(mains, is_certain=mains == recoveries and all(map(_names_rollback, mains)))
-    if recoveries or is_complete(parent) or _find_body(mains):
-        is_beside_rollback = bool(recoveries) and has_rollback_title(parent) and not parent.is_document
-        separate = [child for child in mains if recovers(child) or (is_beside_rollback and _is_self_contained(child))]
-        return Alternatives(separate, is_certain=all(map(_names_rollback, separate)))
-    return Alternatives([child for child in mains if not _is_imperative(child)], is_certain=False)
+
+    # The subsections are a numbered list of methods.
+    are_numbered = all(child.is_numbered for child in mains)
+    if are_numbered and _read_as_methods(mains) and not parent.is_document:
+        all_name_rollbacks = all(_names_rollback(child) for child in mains)
+        return Alternatives(mains, is_certain=mains == recoveries and all_name_rollbacks)
+
+    has_known_procedure = recoveries or is_complete(parent) or _find_body(mains)
+    if not has_known_procedure:
+        return Alternatives(non_imperative, is_certain=False)
+
+    # Next to a rollback in a rollback chapter, a section with its own numbered steps is another procedure.
+    separate = recoveries
+    is_rollback_chapter = has_rollback_title(parent) and not parent.is_document
+    if recoveries and is_rollback_chapter:
+        separate = [child for child in mains if child in recoveries or _is_self_contained(child)]
+    return Alternatives(separate, is_certain=all(_names_rollback(child) for child in separate))
 
 
 def find_fallbacks(candidates: Sequence[Section]) -> Alternatives:
-    """Return the parts of a step that are called a fallback, and the part that they replace."""
-    pairs = (pair for pair in pairwise(candidates) if FALLBACK_RE.match(pair[1].title))
-    sections = dict.fromkeys(section for pair in pairs for section in pair)
-    return Alternatives(list(sections), is_certain=False)
+    """Return each section that is titled as a fallback, together with the preceding section that it replaces."""
+    sections = []
+    for previous, section in pairwise(candidates):
+        if FALLBACK_RE.match(section.title):
+            sections += [previous, section]
+    return Alternatives(list(dict.fromkeys(sections)), is_certain=False)
 
 
 def are_checkout_and_deployment(sections: Sequence[Section]) -> bool:
@@ -137,32 +175,41 @@ def may_hold_steps(section: Section, parent: Section) -> bool:
     if parent.role is Role.GROUP:
         return bool(section.blocks or section.sections)
     has_text = any(descendant.blocks for descendant in section.body)
-    is_action = bool(IMPERATIVE_RE.match(section.title)) and not parent.is_document
-    return section.has_instructions or (has_text and (is_action or section.title_role is Role.VERIFICATION))
+    has_imperative_title = bool(IMPERATIVE_RE.match(section.title)) and not parent.is_document
+    title_implies_step = has_imperative_title or section.title_role is Role.VERIFICATION
+    is_prose_step = has_text and title_implies_step
+    return section.has_instructions or is_prose_step
 
 
 def recovers(section: Section) -> bool:
     """Return True if the section's headings or commands show that it is a rollback or a hotfix."""
-    if section.title_role not in (None, Role.STEPS) or not section.has_instructions:
+    has_other_role = section.title_role not in (None, Role.STEPS)
+    if has_other_role or not section.has_instructions:
         return False
-    if PREPARATION_RE.search(section.title) and not section.effects:
+    is_only_preparation = PREPARATION_RE.search(section.title) and not section.effects
+    if is_only_preparation:
         return False
     headings = [descendant for descendant in section.body if descendant.title_role is not Role.VERIFICATION]
     if any(map(has_rollback_title, headings)) or HOTFIX_RE.search(section.title):
         return True
     if FORWARD_CHANGE_RE.search(section.title):
         return False
-    return bool(section.effects - {Effect.DEPLOYMENT} or (section.effects and is_about_rollback(section)))
+    if section.effects == {Effect.DEPLOYMENT}:  # deploying is a rollback only under a heading that says so
+        return is_about_rollback(section)
+    return bool(section.effects)
 
 
 def continues(section: Section, parent: Section, mains: Sequence[Section]) -> bool:
     """Return True if an unnumbered section reads as the next thing to do in its parent's procedure."""
     is_deployment = FORWARD_CHANGE_RE.search(section.title) or "deploy" in section.title.lower().split()
-    if is_deployment and mains and section.line < mains[0].line:
+    precedes_rollback = bool(mains) and section.line < mains[0].line
+    if is_deployment and precedes_rollback:
         return False  # a deployment can only follow the rollback
-    # A handbook's other chapters are not part of its rollback.
-    is_handbook = parent.is_document and not has_rollback_title(parent) and parent.has_rollback_subsection
-    return _is_imperative(section) and section.title_role in (None, Role.STEPS) and not is_handbook
+    # A general document with a rollback chapter is a handbook, whose other chapters are not part of the rollback.
+    is_general_document = parent.is_document and not has_rollback_title(parent)
+    if is_general_document and parent.has_rollback_subsection:
+        return False
+    return _is_imperative(section) and section.title_role in (None, Role.STEPS)
 
 
 def has_own_steps(section: Section) -> bool:
@@ -183,29 +230,40 @@ def is_about_rollback(section: Section) -> bool:
 
 
 def _read_as_methods(numbered: Collection[Section]) -> bool:
-    """Return True if numbered sections have numbered parts, or if one is “a rollback” and none is an instruction."""
-    if sum(any(child.is_subchapter for child in section.sections) for section in numbered) > 1:
+    """Return True if numbered sections read as alternative methods rather than as consecutive steps."""
+    chapters = [section for section in numbered if any(child.is_subchapter for child in section.sections)]
+    if len(chapters) > 1:  # several have numbered parts of their own, such as 2.1
         return True
-    has_instruction = any(_is_imperative(section) or _is_supporting(section) for section in numbered)
-    return not has_instruction and any(section.short_title.lower().endswith(" rollback") for section in numbered)
+    has_step_title = any(_is_imperative(section) or _is_supporting(section) for section in numbered)
+    has_method_title = any(section.short_title.lower().endswith(" rollback") for section in numbered)
+    return has_method_title and not has_step_title
 
 
 def _find_competing(steps: Sequence[Section]) -> list[Section]:
-    """Return the steps that may each be a whole rollback, if no command shows it for some. Last resorts stand apart."""
+    """Return the steps that may each be a whole rollback, and so may be alternatives. Last resorts are ignored."""
     regular = [step for step in steps if not LAST_RESORT_RE.search(step.title)]
     rollbacks = [step for step in regular if step.effects or _reads_as_rollback(step)]
-    if len(rollbacks) > 1 and not all(step.effects for step in rollbacks):
+    # Steps that all have rollback commands (effects) are compared later, by those commands.
+    has_rollback_without_command = any(not step.effects for step in rollbacks)
+    if len(rollbacks) > 1 and has_rollback_without_command:
         return rollbacks
+
+    # Otherwise look for variants of one rollback: those that run the same command, or that each name a platform.
     recoveries = [step for step in regular if recovers(step) and not step.is_step]
-    return _find_same_command(recoveries) or [step for step in recoveries if PLATFORM_RE.search(step.title)]
+    if variants := _find_same_command(recoveries):
+        return variants
+    return [step for step in recoveries if PLATFORM_RE.search(step.title)]
 
 
 def _reads_as_rollback(step: Section) -> bool:
-    """Return True if the heading names a means instead of an action, and the section may roll back by that means."""
-    if step.is_step or _is_imperative(step) or (step.has_commands and step.is_read_only):
+    """Return True if the section reads as a method of rolling back, such as “Via the dashboard”, not as one action."""
+    only_inspects = step.has_commands and step.is_read_only
+    if step.is_step or _is_imperative(step) or only_inspects:
         return False
     says_to_roll_back = any(_says_to_roll_back(block.text) for block in step.blocks if block.kind is BlockKind.ITEM)
-    return step.is_option or says_to_roll_back or (has_rollback_title(step) and step.has_instructions)
+    if step.is_option or says_to_roll_back:
+        return True
+    return has_rollback_title(step) and step.has_instructions
 
 
 def _says_to_roll_back(item: str) -> bool:
@@ -218,8 +276,9 @@ def _find_same_command(sections: Sequence[Section]) -> list[Section]:
     """Return the sections whose titles start with the same word and that run the same command."""
     groups = defaultdict(list)
     for section in sections:
+        first_word, _, _ = section.title.partition(" ")
         for name in sorted(section.command_names):
-            groups[section.title.partition(" ")[0].lower(), name].append(section)
+            groups[first_word.lower(), name].append(section)
     return next((group for group in groups.values() if len(group) > 1), [])
 
 
@@ -236,10 +295,13 @@ def _find_body(sections: Sequence[Section]) -> list[Section]:
 
 def _is_supporting(section: Section) -> bool:
     """Return True if the section prepares or verifies a rollback, or describes a normal release."""
-    if section.title_role not in (None, Role.STEPS):
+    if section.title_role not in (None, Role.STEPS):  # the title indicates guidance or verification
         return True
     is_other_work = PREPARATION_RE.search(section.title) or FORWARD_CHANGE_RE.search(section.title)
-    return bool(is_other_work) and not section.is_option and not recovers(section)
+    if not is_other_work:
+        return False
+    is_rollback_despite_title = section.is_option or recovers(section)
+    return not is_rollback_despite_title
 
 
 def _is_group(section: Section) -> bool:

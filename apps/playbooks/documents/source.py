@@ -45,10 +45,15 @@ def read_source(data: bytes) -> DocumentSource:
     text = _normalise(decode_text(data))
     if not text.strip():
         raise UnreadableDocumentError("The document is empty.")
-    if "\x00" in text or len(CONTROL_CHARACTER_RE.findall(text)) * 100 > len(text):  # tolerate stray control characters
+    control_count = len(CONTROL_CHARACTER_RE.findall(text))
+    is_binary = "\x00" in text or control_count > len(text) / 100  # up to 1% may be stray control characters
+    if is_binary:
         raise UnreadableDocumentError("Unsupported file type. Save the document as Markdown or plain text.")
     source = decode_source(data)
-    if (line_count := len(source.lines) - (source.lines[-1] == "")) > MAX_LINES:
+    line_count = len(source.lines)
+    if source.lines[-1] == "":  # a final line break does not start another line
+        line_count -= 1
+    if line_count > MAX_LINES:
         raise UnreadableDocumentError(
             f"The document has {line_count} lines, which exceeds the limit of {MAX_LINES}. Split it into smaller files."
         )
@@ -59,12 +64,10 @@ def decode_source(data: bytes) -> DocumentSource:
     """Return the cleaned lines without applying the upload limits, which a document may exceed after redaction."""
     text = _normalise(decode_text(data))
     repaired = INVISIBLE_CHARACTER_RE.sub("", repair_mojibake(text))
-    original_lines, repaired_lines = text.split("\n"), repaired.split("\n")
-    pairs = enumerate(zip(original_lines, repaired_lines, strict=True), start=1)  # repair keeps the line count
-    return DocumentSource(
-        tuple(repaired_lines),
-        frozenset(line_number for line_number, (original, cleaned) in pairs if original != cleaned),
-    )
+    repaired_lines = repaired.split("\n")
+    pairs = zip(text.split("\n"), repaired_lines, strict=True)  # repair keeps the line count
+    changed_numbers = {number for number, (original, cleaned) in enumerate(pairs, start=1) if original != cleaned}
+    return DocumentSource(tuple(repaired_lines), frozenset(changed_numbers))
 
 
 def _normalise(text: str) -> str:
@@ -77,8 +80,10 @@ def decode_text(data: bytes) -> str:
     for bom, encoding in BYTE_ORDER_MARKS:
         if data.startswith(bom):
             return data.removeprefix(bom).decode(encoding, "replace")
-    if b"\x00" in data[:400] and data[:400].count(b"\x00") * 3 > len(data[:400]):  # UTF-16 without a BOM
-        return data.decode("utf-16-be" if data[:1] == b"\x00" else "utf-16-le", "replace")
+    sample = data[:400]
+    if sample.count(b"\x00") > len(sample) / 3:  # this many null bytes indicate UTF-16 without a BOM
+        is_big_endian = data.startswith(b"\x00")
+        return data.decode("utf-16-be" if is_big_endian else "utf-16-le", "replace")
     try:
         return data.decode("utf-8")
     except UnicodeDecodeError:
@@ -94,19 +99,26 @@ def repair_mojibake(text: str) -> str:
 
 
 def _repair_encoding(text: str, encoding: str) -> str:
-    characters = _decode_all_bytes(encoding)
+    """Repair UTF-8 symbols and accented letters that were wrongly decoded with the single-byte `encoding`."""
+    characters = _decode_all_bytes(encoding)  # indexed by byte value
 
     def redecode(garbled: re.Match[str]) -> str:
-        return bytes(map(characters.index, garbled[0])).decode("utf-8", "replace")
+        original_bytes = bytes(characters.index(character) for character in garbled.group())
+        return original_bytes.decode("utf-8", "replace")
 
     def repair_symbol(garbled: re.Match[str]) -> str:
         symbol = redecode(garbled)
-        return symbol if len(symbol) == 1 and unicodedata.category(symbol) in SYMBOL_CATEGORIES else garbled[0]
+        is_symbol = len(symbol) == 1 and unicodedata.category(symbol) in SYMBOL_CATEGORIES
+        return symbol if is_symbol else garbled.group()
 
+    # A garbled character is a UTF-8 lead byte and its continuation bytes, each decoded as a character of its own.
     continuation = f"[{characters[CONTINUATION_BYTES]}]"
-    symbol_pattern = "|".join(f"{characters[lead]}{continuation}{{{count}}}" for lead, count in SYMBOL_LEAD_BYTES)
+    symbol_pattern = "|".join(characters[lead] + continuation * count for lead, count in SYMBOL_LEAD_BYTES)
     repaired = re.sub(symbol_pattern, repair_symbol, text)
-    return text if repaired == text else re.sub(f"[{characters[LATIN_LEAD_BYTES]}]{continuation}", redecode, repaired)
+    if repaired == text:  # letters are repaired only if a garbled symbol confirms the encoding
+        return text
+    letter_pattern = f"[{characters[LATIN_LEAD_BYTES]}]{continuation}"
+    return re.sub(letter_pattern, redecode, repaired)
 
 
 @cache

@@ -39,10 +39,15 @@ from apps.playbooks.markdown import CHECKBOX_RE
 Fields = dict[str, Any]
 DEFAULT_NAME = "Follow the instructions"
 MAX_CHUNK_LENGTH = 9_000  # leaves room for escaped braces
-FENCED_CODE_RE = re.compile(r"^(`{3,}(?!`)|~{3,}(?!~))[^\n]*\n(.*?)\n\1[ \t]*$", re.MULTILINE | re.DOTALL)
+MIN_SENTENCE_LENGTH = 20
+MAX_SUFFIX_LENGTH = len(" and 999 more commands")
+FENCED_CODE_RE = re.compile(r"^(`{3,}(?!`)|~{3,}(?!~))[^\n]*\n(?P<code>.*?)\n\1[ \t]*$", re.MULTILINE | re.DOTALL)
+CODE_COMMENT_RE = re.compile(r"#|--\s|//|::|REM\b")
 TITLED_COMMAND_RE = re.compile(r"(?P<title>[^`\n.,:;]{3,60}):(?:\*\*)?\s+(?P<command>`[^`\n]+`)\.?")
 ROW_NUMBER_RE = re.compile(r"\W*\d+\W*")
+SOLE_ITEM_MARKER_RE = re.compile(r"\A(?:[-*+]|1[.)]) (?=[^\n]+\Z)")
 PARAGRAPH_END_RE = re.compile(r"\n[ \t]{0,40}(?:\n|(?:[-*+]|\d{1,9}[.)])\s|```)")
+SENTENCE_END_RE = re.compile(r"[.:;!?。](?=\s|$)")
 GROUPED_KINDS = (BlockKind.ITEM, BlockKind.HEAD, BlockKind.ROW)
 ANSWERED_RISKS = {
     RESTORES: Assessment(destructive=True, loses_data=True, restores=True),
@@ -67,17 +72,26 @@ class DraftStep:
 
     @cached_property
     def markdown(self) -> str:
-        opening, *rest = (classified.block for classified in self.blocks)
-        # An item that continues a step of the same numbered list is a remark, not the start of another list.
-        rest = [replace(block, number=0) if block.group == opening.group else block for block in rest]
-        return "\n\n".join(filter(None, (_format_opening(self.blocks[0]), join_markdown(rest))))
+        """The step's blocks as one Markdown text."""
+        opening, *other_parts = self.blocks
+        body = []
+        for part in other_parts:
+            # An item from the step's own numbered list is a remark, so it loses its number and becomes a bullet.
+            is_from_same_list = part.block.group == opening.block.group
+            body.append(replace(part.block, number=0) if is_from_same_list else part.block)
+        passages = (_format_opening(opening), join_markdown(body))
+        return "\n\n".join(passage for passage in passages if passage)
 
     @cached_property
     def name(self) -> str:
+        """The assigned name, the heading or the title in “Title: `command`”. Otherwise it is derived from the text."""
         first = self.blocks[0]
-        title = first.name or (first.block.text if first.block.kind is BlockKind.HEADING else "")
-        if titled := TITLED_COMMAND_RE.fullmatch(self.markdown):
-            title = title or titled["title"]
+        title = first.name
+        if not title and first.block.kind is BlockKind.HEADING:
+            title = first.block.text
+        titled_command = TITLED_COMMAND_RE.fullmatch(self.markdown)
+        if not title and titled_command:
+            title = titled_command["title"]
         return truncate_name(clean_title(title)) if title else derive_step_name(self.markdown)
 
     @cached_property
@@ -101,10 +115,12 @@ class DraftStep:
 
     @cached_property
     def assessment(self) -> Assessment:
-        """The risk before the author's answer about it."""
+        """The risk that the step's text shows, before the author's answer is applied."""
         if self.is_named_restore:
             return ANSWERED_RISKS[RESTORES]
-        return assess(f"{self.name}\n\n{self.instructions}" if not is_command(self.name) else self.instructions)
+        if is_command(self.name):  # the name only repeats a command from the instructions
+            return assess(self.instructions)
+        return assess(f"{self.name}\n\n{self.instructions}")
 
     @cached_property
     def risk(self) -> Assessment:
@@ -119,7 +135,9 @@ class DraftStep:
     def restores(self) -> bool:
         """True if the approval rules for restores apply to what the step becomes."""
         offer = self.accepted_offer
-        return (self.risk.restores and self.has_manual_part) or bool(offer and offer.restores)
+        restores_manually = self.risk.restores and self.has_manual_part
+        restores_automatically = offer is not None and offer.restores
+        return restores_manually or restores_automatically
 
     @cached_property
     def has_manual_part(self) -> bool:
@@ -136,19 +154,26 @@ class DraftStep:
 
     @cached_property
     def accepted_offer(self) -> Offer | None:
-        """The offer that the author accepted, or else one for a lone, unconditional and exactly equivalent command."""
-        if chosen_offer := next((offer for offer in self.offers if offer.key == self.choice), None):
-            return chosen_offer
-        if self.is_named_restore:
+        """The automation that replaces this step: the author's choice, or else an exact equivalent of its command."""
+        for offer in self.offers:
+            if offer.key == self.choice:
+                return offer
+        if self.is_named_restore:  # it stays manual, so that it remains marked as the restore
             return None
         if requested_offer := build_requested_offer(self.choice, self.name, self.script, self.surroundings):
             return requested_offer
+        return None if self.choice == MANUAL_CHOICE else self._find_exact_offer()
+
+    def _find_exact_offer(self) -> Offer | None:
+        """Return an offer that is safe to apply without asking, because the step is just one unconditional command."""
         context = f"{self.name}\n{self.blocks[0].label}"
-        if self.choice == MANUAL_CHOICE or NEGATION_RE.search(context) or CONDITIONAL_RE.search(context):
+        has_second_task = " and " in self.name
+        if has_second_task or NEGATION_RE.search(context) or CONDITIONAL_RE.search(context):
             return None
-        titled = TITLED_COMMAND_RE.fullmatch(self.instructions)
-        offers = filter(self._keeps_restore_flag, find_offers(titled["command"])) if titled else self.offers
-        return next((offer for offer in offers if offer.exact and " and " not in self.name), None)
+        offers = self.offers
+        if titled := TITLED_COMMAND_RE.fullmatch(self.instructions):  # ignore the title in “Title: `command`”
+            offers = tuple(offer for offer in find_offers(titled["command"]) if self._keeps_restore_flag(offer))
+        return next((offer for offer in offers if offer.exact), None)
 
     def build_fields(self, converter: BlankConverter) -> list[Fields]:
         """Return the playbook steps for this step. `converter` collects the inputs that they need."""
@@ -156,18 +181,22 @@ class DraftStep:
         if offer:
             converter.inputs.update({name: dict(spec) for name, spec in offer.inputs.items()})
             steps = apply_offer(self.name, self.instructions, offer)
-        elif self.covered:
+        elif self.covered:  # a nearby step's action makes some of its commands unnecessary
             steps = remove_covered(self.covered)
         else:
             return list(self._iter_manual_fields(converter))
-        texts = [step["human"] for step in steps if "human" in step]
-        shows_restore = (offer and offer.restores) or any(assess(text).restores for text in texts)
+
+        # If the step restores a database but none of its parts shows that, its manual parts inherit the risk.
+        manual_texts = [step["human"] for step in steps if "human" in step]
+        action_restores = offer is not None and offer.restores
+        shows_restore = action_restores or any(assess(text).restores for text in manual_texts)
         inherits_restore = self.risk.restores and not shows_restore
         return [self._build_remainder(step, converter, inherits_restore) if "human" in step else step for step in steps]
 
     def _build_remainder(self, step: Fields, converter: BlankConverter, inherits_restore: bool) -> Fields:
-        """Return a manual step for what an action leaves, with the risk that the author stated for the whole."""
-        name, text = step["name"], step["human"]
+        """Return a manual step for instructions that were not automated, with the author's answer about their risk."""
+        name = step["name"]
+        text = step["human"]
         risk = self.risk if inherits_restore else self._apply_risk_answer(assess(text), text)
         return {"name": name, "human": converter.convert_instructions(text)} | risk.to_step_fields(name)
 
@@ -180,11 +209,13 @@ class DraftStep:
             yield {"name": name, "human": human} | evidence | self.risk.to_step_fields(self.name)
 
     def _apply_risk_answer(self, assessment: Assessment, text: str) -> Assessment:
-        """Resolve an unsure assessment of `text`. An answer cannot clear a command that is known to be destructive."""
-        if self.is_named_restore or not (assessment.unsure and self.risk_answer):
+        """Replace an unsure assessment with the author's answer. Risks that the commands prove are not cleared."""
+        if self.is_named_restore or not assessment.unsure or not self.risk_answer:
             return assessment
-        known = assess(text, assumes_worst=False)
-        return known if known.restores else ANSWERED_RISKS.get(self.risk_answer, known)
+        proven_risk = assess(text, assumes_worst=False)
+        if proven_risk.restores:
+            return proven_risk
+        return ANSWERED_RISKS.get(self.risk_answer, proven_risk)  # the answer "safe" has no entry
 
     def _keeps_restore_flag(self, offer: Offer) -> bool:
         return not self.risk.restores or offer.restores or self._leaves_manual_step(offer)
@@ -194,16 +225,20 @@ class DraftStep:
 
 
 def link_steps(steps: Sequence[DraftStep]) -> tuple[DraftStep, ...]:
-    """Return a draft's steps with their surroundings, and without the commands that an accepted offer covers."""
+    """Give each step its neighbours, and mark the commands that a neighbour's automation makes unnecessary."""
     nearby_steps = [NearbyStep(step.name, step.script, is_pinned=_is_pinned(step)) for step in steps]
-    linked = [
-        replace(step, surroundings=Surroundings.around(nearby_steps, index)) if step.script.matches else step
-        for index, step in enumerate(steps)
-    ]
+    linked = list(steps)
+    for index, step in enumerate(steps):
+        if step.script.matches:  # only a step with provider commands needs its neighbours
+            linked[index] = replace(step, surroundings=Surroundings.around(nearby_steps, index))
+
     offers = [step.accepted_offer for step in linked]
     for index, offer in enumerate(offers):
-        for covered in offer.covered_steps if offer else ():
-            linked[index + covered.offset] = replace(linked[index + covered.offset], covered=covered)
+        if offer is None:
+            continue
+        for covered in offer.covered_steps:
+            neighbour_index = index + covered.offset
+            linked[neighbour_index] = replace(linked[neighbour_index], covered=covered)
     return tuple(linked)
 
 
@@ -216,42 +251,63 @@ def _format_opening(opening: ClassifiedBlock) -> str:
     """Format the first block of a step. A heading that becomes the step's name in full is left out."""
     block = opening.block
     if block.kind is BlockKind.HEADING:
-        is_whole_name = not opening.name and len(block.text) <= MAX_NAME_LENGTH and "`" not in block.text
-        return "" if is_whole_name else join_markdown([block])
+        is_usable_as_name = len(block.text) <= MAX_NAME_LENGTH and "`" not in block.text
+        return "" if is_usable_as_name and not opening.name else join_markdown([block])
     cells = [(header, cell) for header, cell in zip(block.headers, block.cells, strict=False) if cell]
-    cells = [(header, cell) for header, cell in cells[:-1] if not ROW_NUMBER_RE.fullmatch(cell)] + cells[-1:]
-    return f"{cells[0][1]}\n\n{_label_cells(cells[1:])}".strip() if cells else block.text
+    if not cells:
+        return block.text
+
+    # In a table row, drop row numbers. The first remaining cell is the action, and the others are its details.
+    *leading_cells, last_cell = cells
+    content_cells = [(header, cell) for header, cell in leading_cells if not ROW_NUMBER_RE.fullmatch(cell)]
+    content_cells.append(last_cell)
+    _header, action = content_cells[0]
+    details = _label_cells(content_cells[1:])
+    return f"{action}\n\n{details}".strip()
 
 
 def _strip_leading_name(name: str, text: str) -> str:
     """Remove the first paragraph if it repeats the step name and more text follows."""
     opening = _get_first_paragraph(text)
     remainder = text.removeprefix(opening).strip("\n")
-    if remainder.strip() and "`" not in opening and _clean_name(" ".join(opening.split())) == name:
+    single_line_opening = " ".join(opening.split())
+    repeats_name = "`" not in opening and _clean_name(single_line_opening) == name  # code must not be removed
+    if repeats_name and remainder.strip():
         text = remainder
-    return re.sub(r"\A(?:[-*+]|1[.)]) (?=[^\n]+\Z)", "", text)  # unwrap a single-item list
+    return SOLE_ITEM_MARKER_RE.sub("", text)  # a list of one item needs no marker
 
 
 def join_markdown(blocks: Sequence[Block]) -> str:
     """Join blocks into Markdown. Lists and tables are preserved, and headings become bold text."""
+
+    def get_passage_key(block: Block) -> int:
+        """Return the same key for all blocks of a list or table, and a unique negative key for any other block."""
+        return block.group if block.kind in GROUPED_KINDS else -block.first_line
+
     passages = []
-    for _, group in groupby(blocks, lambda block: block.group if block.kind in GROUPED_KINDS else -block.first_line):
+    for _, group in groupby(blocks, get_passage_key):
         members = list(group)
         is_table = members[0].kind is BlockKind.HEAD
-        lines = (block.text if is_table else _format_block(block, number) for number, block in enumerate(members, 1))
+        if is_table:
+            lines = [block.text for block in members]
+        else:
+            lines = [_format_block(block, number) for number, block in enumerate(members, start=1)]
         passages.append("\n".join(lines))
     return "\n\n".join(passages)
 
 
 def _format_block(block: Block, number: int) -> str:
     if block.kind is BlockKind.HEADING:
-        return f"**{re.sub(r'[*_]{2}', '', block.text).strip()}**"
-    if block.kind is BlockKind.ROW:  # without its header row
-        return f"- {_label_cells(zip(block.headers, block.cells, strict=False))}"
+        title = re.sub(r"[*_]{2}", "", block.text).strip()  # without any bold markers of its own
+        return f"**{title}**"
+    if block.kind is BlockKind.ROW:  # separated from its table, so each cell gets its header as a label
+        cells = zip(block.headers, block.cells, strict=False)
+        return f"- {_label_cells(cells)}"
     if block.kind is not BlockKind.ITEM:
         return block.text
     marker = f"{number}. " if block.ordered else "- "
-    return marker + block.text.replace("\n", "\n" + " " * len(marker))
+    indentation = " " * len(marker)
+    return marker + block.text.replace("\n", "\n" + indentation)
 
 
 def _label_cells(cells: Iterable[tuple[str, str]]) -> str:
@@ -260,22 +316,32 @@ def _label_cells(cells: Iterable[tuple[str, str]]) -> str:
 
 def derive_step_name(text: str) -> str:
     """Derive a step name from the first paragraph of `text`, or from its first command."""
-    if not text.lstrip().startswith(("```", "~~~")):
-        opening = _get_first_paragraph(text.strip())
-        return truncate_name(_clean_name(" ".join(opening.split()))) or DEFAULT_NAME
-    return _derive_name_from_code(text)
+    if text.lstrip().startswith(("```", "~~~")):
+        return _derive_name_from_code(text)
+    opening = _get_first_paragraph(text.strip())
+    single_line = " ".join(opening.split())
+    return truncate_name(_clean_name(single_line)) or DEFAULT_NAME
 
 
 def _derive_name_from_code(text: str) -> str:
-    code = FENCED_CODE_RE.search(text)
-    code_lines = [code_line.strip() for code_line in (code[2] if code else "").split("\n") if code_line.strip()]
-    commands = [code_line for code_line in code_lines if not re.match(r"#|--\s|//|::|REM\b", code_line)]
-    first_command = re.sub(r"^\$ +|\\$", "", (commands or code_lines or [DEFAULT_NAME])[0])
-    if any(ALTERNATIVE_COMMENT_RE.match(code_line) for code_line in code_lines):
+    """Name a step after the first command of its code block, as in “git fetch and 2 more commands”."""
+    fence = FENCED_CODE_RE.search(text)
+    code = fence["code"] if fence else ""
+    lines = [line.strip() for line in code.split("\n") if line.strip()]
+    if not lines:
+        return DEFAULT_NAME
+    commands = [line for line in lines if not CODE_COMMENT_RE.match(line)]
+    first_line = commands[0] if commands else lines[0]
+    first_command = re.sub(r"^\$ +|\\$", "", first_line)  # without a prompt or a line continuation
+    if any(ALTERNATIVE_COMMENT_RE.match(line) for line in lines):
         return truncate_name(f"Choose one: {first_command}")
-    extra_count = sum(map(is_command, commands[1:]))
-    suffix = f" and {extra_count} more command{'s' if extra_count > 1 else ''}" if extra_count else ""
-    return truncate_name(first_command, MAX_NAME_LENGTH - 22) + suffix  # leaves room for any suffix
+
+    name = truncate_name(first_command, MAX_NAME_LENGTH - MAX_SUFFIX_LENGTH)
+    other_commands = [line for line in commands[1:] if is_command(line)]
+    if not other_commands:
+        return name
+    noun = "command" if len(other_commands) == 1 else "commands"
+    return f"{name} and {len(other_commands)} more {noun}"
 
 
 def _get_first_paragraph(text: str) -> str:
@@ -295,21 +361,29 @@ def truncate_name(text: str, max_length: int = MAX_NAME_LENGTH) -> str:
     text = " ".join(text.split())
     if len(text) <= max_length:
         return text
-    sentence = re.match(rf".{{20,{max_length - 1}}}?[.:;!?。](?=\s|$)", text)
-    if sentence:
-        return sentence[0].rstrip(".:;")
-    return text[: max_length - 1].rsplit(" ", 1)[0].rstrip(" ,;:–-") + "…"
+    limit = max_length - 1  # leaves room for the closing punctuation or an ellipsis
+    sentence_end = SENTENCE_END_RE.search(text, pos=MIN_SENTENCE_LENGTH)
+    if sentence_end and sentence_end.start() <= limit:
+        return text[: sentence_end.end()].rstrip(".:;")
+    whole_words = text[:limit].rsplit(" ", 1)[0]
+    return whole_words.rstrip(" ,;:–-") + "…"
 
 
 def _split_long_text(text: str) -> list[str]:
     """Split text into chunks of at most `MAX_CHUNK_LENGTH`, at paragraph boundaries where possible."""
-    chunks = [""]
-    for paragraph in re.split(r"\n\n(?=\S)", text):
-        if chunks[-1] and len(chunks[-1]) + len(paragraph) > MAX_CHUNK_LENGTH:
-            chunks.append("")
-        chunks[-1] = f"{chunks[-1]}\n\n{paragraph}" if chunks[-1] else paragraph
-    return [
-        chunk[offset : offset + MAX_CHUNK_LENGTH]
-        for chunk in chunks
-        for offset in range(0, max(len(chunk), 1), MAX_CHUNK_LENGTH)
-    ]
+    if not text:
+        return [""]
+    passages = [""]
+    for paragraph in re.split(r"\n\n(?=\S)", text):  # an indented paragraph stays with the one before it
+        if not passages[-1]:
+            passages[-1] = paragraph
+        elif len(passages[-1]) + len(paragraph) > MAX_CHUNK_LENGTH:
+            passages.append(paragraph)
+        else:
+            passages[-1] += f"\n\n{paragraph}"
+
+    chunks = []
+    for passage in passages:  # a single paragraph may still be too long
+        for offset in range(0, len(passage), MAX_CHUNK_LENGTH):
+            chunks.append(passage[offset : offset + MAX_CHUNK_LENGTH])
+    return chunks
