@@ -14,7 +14,7 @@ from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
-STATE_BY_INSTRUCTION = {"turnFlagOn": True, "turnFlagOff": False}
+EFFECT_BY_INSTRUCTION = {"turnFlagOn": "turn on", "turnFlagOff": "turn off"}
 
 
 def get_warnings(access: ConnectionConfig, flag: str, turn_on: bool) -> list[str]:
@@ -23,30 +23,32 @@ def get_warnings(access: ConnectionConfig, flag: str, turn_on: bool) -> list[str
     Read errors produce no warnings; some LaunchDarkly plans have no scheduled changes.
     """
     try:
-        return [
-            *_get_schedule_warnings(access, flag, turn_on),
-            *(_get_prerequisite_warnings(access, flag) if turn_on else []),
-        ]
+        warnings = _get_schedule_warnings(access, flag, turn_on)
+        if turn_on:
+            warnings += _get_prerequisite_warnings(access, flag)
     except ProviderError:
         return []
+    return warnings
 
 
 def _get_schedule_warnings(access: ConnectionConfig, flag: str, turn_on: bool) -> list[str]:
+    """Warn about each scheduled change of the flag, except those that toggle it as this step does."""
     key = quote_path_segment(flag, "a flag key", MAX_KEY_LENGTH)
     path = f"/api/v2/projects/{get_project_key(access)}/flags/{key}/environments/{get_environment_key(access)}"
     response = API.read(access, f"{path}/scheduled-changes")
     if not response.ok:
         return []
+
+    own_effect = "turn on" if turn_on else "turn off"
     warnings = []
     for change in dig(response.json(), "items") or []:
-        scheduled_state = None
-        for instruction in dig(change, "instructions") or []:
-            scheduled_state = STATE_BY_INSTRUCTION.get(dig(instruction, "kind"), scheduled_state)
-        if scheduled_state is not turn_on:
-            effect = {True: "turn on", False: "turn off", None: "update"}[scheduled_state]
+        effect = "update"
+        for instruction in dig(change, "instructions") or []:  # the last toggle wins
+            effect = EFFECT_BY_INSTRUCTION.get(dig(instruction, "kind"), effect)
+        if effect != own_effect:
+            time_suffix = format_time_suffix(dig(change, "executionDate"))
             warnings.append(
-                f"A scheduled change in LaunchDarkly will {effect} "
-                f"{flag}{format_time_suffix(dig(change, 'executionDate'))}. This step does not cancel the "
+                f"A scheduled change in LaunchDarkly will {effect} {flag}{time_suffix}. This step does not cancel the "
                 "scheduled change."
             )
     return warnings
@@ -55,6 +57,10 @@ def _get_schedule_warnings(access: ConnectionConfig, flag: str, turn_on: bool) -
 def _get_prerequisite_warnings(access: ConnectionConfig, flag: str) -> list[str]:
     environment = get_environment_key(access)
     prerequisites: list[object] = dig(fetch_flag(access, flag), "environments", environment, "prerequisites") or []
-    keys = [str(dig(prerequisite, "key")) for prerequisite in prerequisites]
-    disabled_keys = [key for key in keys if dig(fetch_flag(access, key), "environments", environment, "on") is False]
-    return [f"{flag} serves its off variation while its prerequisite {key} is off." for key in disabled_keys]
+    warnings = []
+    for prerequisite in prerequisites:
+        key = str(dig(prerequisite, "key"))
+        prerequisite_flag = fetch_flag(access, key)
+        if dig(prerequisite_flag, "environments", environment, "on") is False:
+            warnings.append(f"{flag} serves its off variation while its prerequisite {key} is off.")
+    return warnings

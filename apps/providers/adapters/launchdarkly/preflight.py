@@ -26,7 +26,8 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 
 
 def _check_environment(access: ConnectionConfig) -> list[Finding]:
-    project, environment = get_project_key(access), get_environment_key(access)
+    project = get_project_key(access)
+    environment = get_environment_key(access)
     response = API.read(access, f"/api/v2/projects/{project}/environments/{environment}")
     if response.ok:
         findings = [Finding("ok", f"Authenticated. Found environment {project}/{environment}.", "environment")]
@@ -40,36 +41,38 @@ def _check_via_flag_list(access: ConnectionConfig, project: str, environment: st
     """Fall back to the flag list when the environment endpoint returns 404."""
     query: dict[str, str | int | None] = {"env": environment, "filter": f"filterEnv:{environment}", "limit": 1}
     response: Response = API.read(access, f"/api/v2/flags/{project}", query)
-    if response.ok:
-        findings = [Finding("ok", f"Authenticated. Found project {project}.", "project")]
-        environments = dig(response.json(), "items", 0, "environments")
-        if isinstance(environments, dict) and environment in environments:
-            return [*findings, _check_permissions(access)]
-        level = "error" if environments else "warning"
-        message = f"Environment {environment} not found in the project. Check the environment key."
-        return [*findings, Finding(level, message, "environment")]
-    if response.status != 404:
+    if response.status == 404:
+        message = f"Environment {environment} not found in project {project}, or the token cannot access it."
+        return [Finding("error", message, "environment")]
+    if not response.ok:
         raise API.build_read_error(access, response, f"Project {project}")
-    message = f"Environment {environment} not found in project {project}, or the token cannot access it."
-    return [Finding("error", message, "environment")]
+
+    project_finding = Finding("ok", f"Authenticated. Found project {project}.", "project")
+    environments = dig(response.json(), "items", 0, "environments")
+    if isinstance(environments, dict) and environment in environments:
+        return [project_finding, _check_permissions(access)]
+    level = "error" if environments else "warning"  # inconclusive if no flag lists any environment
+    message = f"Environment {environment} not found in the project. Check the environment key."
+    return [project_finding, Finding(level, message, "environment")]
 
 
 def _check_permissions(access: ConnectionConfig) -> Finding:
     """Check the token's role. Custom roles cannot be evaluated, and the API reports no expiry date."""
     try:
         identity_response = API.read(access, "/api/v2/caller-identity")
-        token_id = quote_path_segment(
-            dig(identity_response.json(), "tokenId") if identity_response.ok else "", "a token ID", MAX_KEY_LENGTH
-        )
+        identity = identity_response.json() if identity_response.ok else {}
+        token_id = quote_path_segment(dig(identity, "tokenId"), "a token ID", MAX_KEY_LENGTH)  # raises if missing
         response = API.read(access, f"/api/v2/tokens/{token_id}")
         token = response.json() if response.ok else {}
     except ProviderError:
         return Finding("ok", UNKNOWN_PERMISSIONS_MESSAGE, "rights")  # reading the token needs a separate permission
+
     role = dig(token, "role")
     if role == "reader" and not dig(token, "customRoleIds"):
         message = "The token is read-only (role “reader”). Assign a role that allows “updateOn” in this environment."
         return Finding("error", message, "rights", may_write=False)
-    if role in WRITER_ROLES and not dig(token, "inlineRole") and not dig(token, "customRoleIds"):
+    has_custom_policy = dig(token, "inlineRole") or dig(token, "customRoleIds")
+    if role in WRITER_ROLES and not has_custom_policy:
         return Finding("ok", f"The token can toggle flags (role “{role}”).", "rights", may_write=True)
     return Finding("ok", UNKNOWN_PERMISSIONS_MESSAGE, "rights")
 

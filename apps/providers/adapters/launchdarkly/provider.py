@@ -148,11 +148,9 @@ class LaunchDarkly(Provider):
         """Resolve the targeting version to restore, or warn about scheduled changes and prerequisites."""
         if call.action == targeting.RESTORE_TARGETING.name:
             return targeting.resolve_parameters(access, call)
-        warnings = [
-            message
-            for flag in _get_flag_keys(call)
-            for message in pending.get_warnings(access, flag, _is_turning_on(call))
-        ]
+        warnings: list[str] = []
+        for flag in _get_flag_keys(call):
+            warnings += pending.get_warnings(access, flag, _is_turning_on(call))
         return ResolvedParameters(notes=tuple(("warning", message) for message in warnings))
 
     @always_returns_check_result
@@ -165,8 +163,10 @@ class LaunchDarkly(Provider):
         """Read each flag's state. The desired state is reached when all of them match the action."""
         if call.action == targeting.RESTORE_TARGETING.name:
             return targeting.observe(access, call)
-        turn_on, environment = _is_turning_on(call), access.settings.get("environment_key", "")
-        states, readings = {}, {}
+
+        environment = access.settings.get("environment_key", "")
+        states = {}
+        readings = {}
         for flag in _get_flag_keys(call):
             flag_data = fetch_flag(access, flag)
             states[flag] = dig(flag_data, "environments", environment, "on")
@@ -176,9 +176,10 @@ class LaunchDarkly(Provider):
             readings[flag] = outcomes.describe_flag_state(flag_data, environment)
         if not states:
             return Observation(ObservedState.DESIRED, "No flags specified. Nothing to change.")
-        observed_state = (
-            ObservedState.DESIRED if all(is_on is turn_on for is_on in states.values()) else ObservedState.OTHER
-        )
+
+        turn_on = _is_turning_on(call)
+        all_match = all(is_on == turn_on for is_on in states.values())
+        observed_state = ObservedState.DESIRED if all_match else ObservedState.OTHER
         summary = "; ".join(f"{flag} is {'on' if is_on else 'off'}" for flag, is_on in states.items())
         return Observation(observed_state, f"In {environment}: {summary}.", states, readings)
 
@@ -193,29 +194,34 @@ class LaunchDarkly(Provider):
             return Outcome(OutcomeKind.SUCCEEDED, message)
         if len(flags) > 1:
             return rejected_outcome("Only one flag can be changed per request. Nothing was sent.", needs_operator=True)
-        environment, turn_on = access.settings.get("environment_key", ""), _is_turning_on(call)
-        instruction_kind, state_name = ("turnFlagOn", "on") if turn_on else ("turnFlagOff", "off")
+
+        flag = flags[0]
+        environment = access.settings.get("environment_key", "")
+        turn_on = _is_turning_on(call)
+        instruction_kind = "turnFlagOn" if turn_on else "turnFlagOff"
         body: dict[str, object] = {
             "environmentKey": environment,
             "comment": attempt.reason,
             "instructions": [{"kind": instruction_kind}],
         }
         headers = {"Content-Type": SEMANTIC_PATCH_CONTENT_TYPE}
-        path = get_flag_path(access, flags[0])
+        path = get_flag_path(access, flag)
         response = API.mutate(access, attempt, "PATCH", path, IGNORE_CONFLICTS_QUERY, body=body, headers=headers)
         if response.ok:
-            return outcomes.build_toggle_outcome(response, flags[0], environment, turn_on)
-        request_approval = partial(approvals.request_approval, access, attempt, flags[0], instruction_kind)
+            return outcomes.build_toggle_outcome(response, flag, environment, turn_on)
+
+        state_name = "on" if turn_on else "off"
+        request_approval = partial(approvals.request_approval, access, attempt, flag, instruction_kind)
         return outcomes.build_failure(
-            access, response, flags[0], f"turn {flags[0]} {state_name}", f"turned {state_name}", request_approval
+            access, response, flag, f"turn {flag} {state_name}", f"turned {state_name}", request_approval
         )
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
         """Return the call that restores the flags changed by this one, or None."""
         if call.action == targeting.RESTORE_TARGETING.name:
             return targeting.build_inverse(call, baseline)
-        turn_on = _is_turning_on(call)
-        changed_flags = [flag for flag in _get_flag_keys(call) if baseline.identity.get(flag) is (not turn_on)]
+        opposite_state = not _is_turning_on(call)
+        changed_flags = [flag for flag in _get_flag_keys(call) if baseline.identity.get(flag) is opposite_state]
         return ActionCall(self.action(call.action).inverse, {"flags": changed_flags}) if changed_flags else None
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
@@ -230,7 +236,9 @@ class LaunchDarkly(Provider):
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
         """Return the URL of the first flag's page."""
-        if not (flags := _get_flag_keys(call)) or access.base_url not in ("", self.default_base_url):
+        flags = _get_flag_keys(call)
+        has_custom_url = access.base_url not in ("", self.default_base_url)
+        if not flags or has_custom_url:
             return ""
         project = access.settings.get("project_key")
         environment = access.settings.get("environment_key")
@@ -254,4 +262,7 @@ def _is_turning_on(call: ActionCall) -> bool:
 def _get_flag_keys(call: ActionCall) -> list[str]:
     if "flag" in call.parameters:
         return [call.parameters["flag"]]
-    return [call.part] if call.part else list(dict.fromkeys(call.parameters.get("flags") or ()))
+    if call.part:  # a step with several flags is split into one call per flag
+        return [call.part]
+    flags = call.parameters.get("flags") or ()
+    return list(dict.fromkeys(flags))

@@ -78,27 +78,25 @@ class FlagVersion:
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     """Resolve the version to restore, by default the latest that differs. Raises ProviderError if there is none."""
-    flag, version = call.parameters["flag"], call.parameters.get("version")
+    flag = call.parameters["flag"]
+    version = call.parameters.get("version")
     if version is not None:
         change_summary = _resolve_target(access, call).change_summary
         message = f"Version {version:g} of {flag} was current until {change_summary}."
         return ResolvedParameters(notes=(("ok", message),))
+
     current = _get_environment_settings(access, fetch_flag(access, flag))
-    previous = next(
-        (candidate for candidate in iter_versions(access, flag) if _list_changed_fields(current, candidate.settings)),
-        None,
-    )
-    if previous is None:
-        raise ProviderError(
-            f"No earlier targeting for {flag} in this environment was found in the LaunchDarkly audit log."
-        )
-    message = f"{flag} will be restored to version {previous.version}, from before {previous.change_summary}."
-    return ResolvedParameters({"version": previous.version}, (("ok", message),))
+    for previous in iter_versions(access, flag):
+        if _list_changed_fields(current, previous.settings):
+            message = f"{flag} will be restored to version {previous.version}, from before {previous.change_summary}."
+            return ResolvedParameters({"version": previous.version}, notes=(("ok", message),))
+    raise ProviderError(f"No earlier targeting for {flag} in this environment was found in the LaunchDarkly audit log.")
 
 
 def observe(access: ConnectionConfig, call: ActionCall) -> Observation:
     """Report whether the flag's settings match the target version. Raises ProviderError."""
-    flag, target = call.parameters["flag"], _resolve_target(access, call)
+    flag = call.parameters["flag"]
+    target = _resolve_target(access, call)
     current = _get_environment_settings(access, fetch_flag(access, flag))
     identity = {"version": dig(current, "version")}
     changed_fields = _list_changed_fields(current, target.settings)
@@ -119,17 +117,20 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     target = _resolve_target(access, call)
     environment = get_environment_key(access)
     current = _get_environment_settings(access, fetch_flag(access, flag))
-    if not (changed_fields := _list_changed_fields(current, target.settings)):
+    changed_fields = _list_changed_fields(current, target.settings)
+    if not changed_fields:
         return Outcome(OutcomeKind.SUCCEEDED, f"{flag} already matches version {target.version}. Nothing was sent.")
+
     patch = [
         _build_patch_operation(f"/environments/{environment}/{name}", current.get(name), target.settings.get(name))
         for name in changed_fields
     ]
     body = {"comment": attempt.reason, "patch": patch}
     response = API.mutate(access, attempt, "PATCH", get_flag_path(access, flag), IGNORE_CONFLICTS_QUERY, body=body)
+
     operation = f"restore {flag} to version {target.version}"
     if not response.ok:
-        describe_approval = partial(approvals.describe_open_request, access, flag, "")
+        describe_approval = partial(approvals.describe_open_request, access, flag, instruction_kind="")  # any kind
         return outcomes.build_failure(
             access, response, flag, operation, f"restored to version {target.version}", describe_approval
         )
@@ -159,27 +160,31 @@ def iter_versions(access: ConnectionConfig, flag: str) -> Iterator[FlagVersion]:
     entries = dig(response.json(), "items") if response.ok else None
     if not isinstance(entries, list):
         raise API.build_read_error(access, response, f"The audit log for {flag}")
+
     for entry in entries:
-        entry_response = API.read(
-            access, f"/api/v2/auditlog/{quote_path_segment(dig(entry, '_id'), 'an audit log entry ID')}"
-        )
+        entry_id = quote_path_segment(dig(entry, "_id"), "an audit log entry ID")
+        entry_response = API.read(access, f"/api/v2/auditlog/{entry_id}")
         if not entry_response.ok:
             raise API.build_read_error(access, entry_response, f"An audit log entry for {flag}")
         previous = dig(entry_response.json(), "previousVersion")
-        settings = dig(previous, "environments", environment) or previous  # whole flag, or one environment's part
-        if isinstance(version := dig(settings, "version"), int) and isinstance(dig(settings, "on"), bool):
+        # An entry holds either the whole flag or only one environment's settings.
+        settings = dig(previous, "environments", environment) or previous
+        version = dig(settings, "version")
+        if isinstance(version, int) and isinstance(dig(settings, "on"), bool):
             yield FlagVersion(version, settings, _describe_change(entry))
 
 
 def _resolve_target(access: ConnectionConfig, call: ActionCall) -> FlagVersion:
     """Return the requested version. Raises ProviderError if the audit log does not contain it."""
-    flag, version = call.parameters["flag"], call.parameters.get("version")
+    flag = call.parameters["flag"]
+    version = call.parameters.get("version")
     if version is None:
         raise ProviderError(
             f"The plan does not specify which version of {flag} to restore. Propose the rollback again."
         )
-    if target := next((candidate for candidate in iter_versions(access, flag) if candidate.version == version), None):
-        return target
+    for candidate in iter_versions(access, flag):
+        if candidate.version == version:
+            return candidate
     raise ProviderError(f"Version {version:g} of {flag} not found in recent LaunchDarkly audit log entries.")
 
 
@@ -213,19 +218,17 @@ def _strip_generated_ids(value: object) -> object:
 
 def _build_patch_operation(path: str, current: object, previous: object) -> dict[str, object]:
     """Return the JSON Patch operation that restores a field, or removes it if it was unset."""
-    if previous is None and not isinstance(current, list):
+    if isinstance(current, list):  # a list is emptied instead of removed
+        return {"op": "replace", "path": path, "value": _strip_generated_ids(previous or [])}
+    if previous is None:
         return {"op": "remove", "path": path}
-    return {
-        "op": "add" if current is None else "replace",
-        "path": path,
-        "value": _strip_generated_ids(previous or []) if isinstance(current, list) else _strip_generated_ids(previous),
-    }
+    operation = "add" if current is None else "replace"
+    return {"op": operation, "path": path, "value": _strip_generated_ids(previous)}
 
 
 def _describe_change(entry: object) -> str:
     """Describe an audit log entry: actor, action and time."""
     actor = dig(entry, "member", "email") or dig(entry, "token", "name") or "someone"
-    return (
-        f"{sanitise_text(actor)} "
-        f"{sanitise_text(dig(entry, 'titleVerb') or 'changed the flag')}{format_time_suffix(dig(entry, 'date'))}"
-    )
+    action = dig(entry, "titleVerb") or "changed the flag"
+    time_suffix = format_time_suffix(dig(entry, "date"))
+    return f"{sanitise_text(actor)} {sanitise_text(action)}{time_suffix}"

@@ -11,18 +11,17 @@ from rollback_portal.sdk.outcomes import dig
 def check_flag_state(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     """Check that each flag has the expected state. Raises ProviderError if a flag cannot be read."""
     environment = access.settings.get("environment_key", "")
-    expected_on, readings = call.parameters["state"] == "on", []
+    expected_on = call.parameters["state"] == "on"
+    readings = []
     for flag in dict.fromkeys(call.parameters["flags"]):
         flag_data = fetch_flag(access, flag)
         is_on = dig(flag_data, "environments", environment, "on")
         if not isinstance(is_on, bool):
             raise ProviderError(f"LaunchDarkly did not return the state of {flag} in {environment}.")
-        readings.append(
-            (
-                "done" if is_on is expected_on else "failed",
-                f"{flag} is {outcomes.describe_flag_state(flag_data, environment)}",
-            )
-        )
+        mark = "done" if is_on == expected_on else "failed"
+        description = outcomes.describe_flag_state(flag_data, environment)
+        readings.append((mark, f"{flag} is {description}"))
+
     mismatches = [text for reading_state, text in readings if reading_state == "failed"]
     if mismatches:
         return CheckResult(False, f"In {environment}: {'; '.join(mismatches)}.", tuple(readings))

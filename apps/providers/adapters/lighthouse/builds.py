@@ -61,16 +61,17 @@ def _get_latest_build(
     builds = list_builds(access, project["id"], branch=branch)
     if not builds:
         raise ProviderError(f"No completed Lighthouse CI build found for branch {sanitise_text(branch)}.")
-    run_at = parse_timestamp(builds[0]["runAt"].replace("Z", "+00:00"))
+    latest = builds[0]
+    run_at = parse_timestamp(latest["runAt"].replace("Z", "+00:00"))
     if run_at is None:
         raise ProviderError("Lighthouse CI did not return a valid run time for the latest build.")
     if datetime.now(UTC) - run_at > timedelta(minutes=float(window_minutes)):
         run_at_text = run_at.astimezone(UTC).strftime("%Y-%m-%d %H:%M UTC")
         message = f"No Lighthouse CI build of {sanitise_text(branch)} in the last {window_minutes:g} min"
         raise ProviderError(
-            f"{message}. The latest build, {_format_build(builds[0])}, ran at {run_at_text}. Run Lighthouse CI again."
+            f"{message}. The latest build, {_format_build(latest)}, ran at {run_at_text}. Run Lighthouse CI again."
         )
-    return builds[0], run_at
+    return latest, run_at
 
 
 def _get_baseline_build(

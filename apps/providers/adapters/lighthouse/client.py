@@ -22,7 +22,8 @@ def _build_auth_headers(access: ConnectionConfig) -> Mapping[str, str]:
     if not password:
         return {}
     user = str(access.credentials.get("username") or DEFAULT_USER)
-    return {"Authorization": f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}"}
+    encoded = base64.b64encode(f"{user}:{password}".encode()).decode()
+    return {"Authorization": f"Basic {encoded}"}
 
 
 API = ApiClient("Lighthouse CI", "", _build_auth_headers)  # always self-hosted
@@ -44,12 +45,8 @@ def fetch_project(access: ConnectionConfig) -> dict[str, Any]:
     """Fetch the connection's project by slug or ID. Raises ProviderError."""
     slug_or_id = access.settings.get("project") or ""
     path_segment = quote_path_segment(slug_or_id, "a Lighthouse CI project", 128)
-    project = get_json(
-        access,
-        f"/{path_segment}" if _UUID_RE.match(slug_or_id) else f"/slug:{path_segment}",
-        subject="The project",
-        allow_missing=True,
-    )
+    path = f"/{path_segment}" if _UUID_RE.match(slug_or_id) else f"/slug:{path_segment}"
+    project = get_json(access, path, subject="The project", allow_missing=True)
     if project is None:
         raise ProviderError(f"Lighthouse CI project “{sanitise_text(slug_or_id)}” not found. Check the slug or ID.")
     if not _UUID_RE.match(str(dig(project, "id"))):
@@ -83,12 +80,20 @@ def fetch_scores(
     statistics = get_json(access, f"/{project_id}/builds/{build['id']}/statistics", subject="The build's scores")
     if not isinstance(statistics, list):
         raise ProviderError("Lighthouse CI returned an invalid score list.")
-    # Servers before 0.4 report averages instead of the median run. -1 means “not measured”.
-    by_name: dict[str, dict[str, float]] = {f"category_{category}_average": {}, f"category_{category}_median": {}}
+    # Servers before 0.4 report averages instead of the median run.
+    medians = _extract_scores(statistics, f"category_{category}_median")
+    return medians or _extract_scores(statistics, f"category_{category}_average")
+
+
+def _extract_scores(statistics: list[object], name: str) -> dict[str, float]:
+    """Return the values of the named statistic by URL, scaled from 0-1 to 0-100."""
+    scores = {}
     for statistic in statistics:
-        name, url, value = dig(statistic, "name"), dig(statistic, "url"), dig(statistic, "value")
-        is_measured = isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value <= 1
-        if name in by_name and isinstance(url, str) and is_measured:
-            by_name[name][url] = float(value) * 100
-    averages, medians = by_name.values()
-    return medians or averages
+        url = dig(statistic, "url")
+        if dig(statistic, "name") != name or not isinstance(url, str):
+            continue
+        value = dig(statistic, "value")
+        is_number = isinstance(value, int | float) and not isinstance(value, bool)
+        if is_number and 0 <= value <= 1:  # -1 means “not measured”
+            scores[url] = float(value) * 100
+    return scores

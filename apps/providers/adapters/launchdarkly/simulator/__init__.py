@@ -23,15 +23,15 @@ from .control_actions import CONTROL_ACTIONS
 from .seed import build_initial_state, describe_connection
 
 RATE_LIMIT_WINDOW_MS = 10_000
-RATE_LIMIT_HEADERS = ("x-ratelimit-global-remaining", "x-ratelimit-route-remaining", "x-ratelimit-reset")
 
 
 def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
     """Add the rate limit headers to a response. The reset time is in epoch milliseconds."""
     exhausted = response.status == 429
-    reset_ms = str(world.now_ms() // RATE_LIMIT_WINDOW_MS * RATE_LIMIT_WINDOW_MS + RATE_LIMIT_WINDOW_MS)
-    values = ("0", "0", reset_ms) if exhausted else ("199", "19", reset_ms)
-    response.headers.update(dict(zip(RATE_LIMIT_HEADERS, values, strict=True)))
+    next_window = world.now_ms() // RATE_LIMIT_WINDOW_MS + 1
+    response.headers["x-ratelimit-global-remaining"] = "0" if exhausted else "199"
+    response.headers["x-ratelimit-route-remaining"] = "0" if exhausted else "19"
+    response.headers["x-ratelimit-reset"] = str(next_window * RATE_LIMIT_WINDOW_MS)
     return response
 
 

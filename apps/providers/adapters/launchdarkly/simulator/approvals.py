@@ -20,34 +20,25 @@ APPROVALS_PATH = "/api/v2/approval-requests"
 @ROUTES.add("GET", "/api/v2/auditlog")
 def list_audit_entries(world: World, request: Request) -> Response:
     """List up to 20 audit log entries, latest first."""
-    account_entries = [
-        audit_entry
-        for audit_entry in world.state("launchdarkly")["audit"]
-        if audit_entry["account"] == get_account_slug(world, request)
-    ]
     limit = max(1, min(request.int_query_param("limit", 10), 20))
     after = request.int_query_param("after", 0)
     spec = request.query_param("spec")
-    matches = [
-        audit_entry
-        for audit_entry in reversed(account_entries)
-        if audit_entry["date"] > after and spec in ("", *audit_entry["target"]["resources"])
-    ]
-    links = {"self": serializers.build_link(request.path)}
-    return json_response(
-        200, {"items": [serializers.serialize_audit_entry(entry) for entry in matches[:limit]], "_links": links}
-    )
+    matches = [entry for entry in reversed(_list_account_entries(world, request)) if entry["date"] > after]
+    if spec:
+        matches = [entry for entry in matches if spec in entry["target"]["resources"]]
+    items = [serializers.serialize_audit_entry(entry) for entry in matches[:limit]]
+    return json_response(200, {"items": items, "_links": {"self": serializers.build_link(request.path)}})
+
+
+def _list_account_entries(world: World, request: Request) -> list[serializers.JsonObject]:
+    account = get_account_slug(world, request)
+    return [entry for entry in world.state("launchdarkly")["audit"] if entry["account"] == account]
 
 
 @ROUTES.add("GET", "/api/v2/auditlog/{key}")
 def get_audit_entry(world: World, request: Request, key: str) -> Response:
     """Return an audit log entry, with the flag before and after the change."""
-    account_entries = [
-        audit_entry
-        for audit_entry in world.state("launchdarkly")["audit"]
-        if audit_entry["account"] == get_account_slug(world, request)
-    ]
-    for entry in account_entries:
+    for entry in _list_account_entries(world, request):
         if entry["_id"] == key:
             return json_response(200, serializers.serialize_audit_entry(entry, detailed=True))
     raise build_api_error(404, "Unknown audit log entry")
@@ -59,7 +50,9 @@ def create_approval_request(world: World, request: Request, project: str, flag: 
     body = request.json_object()
     if not body.get("description") or not body.get("instructions"):
         raise build_api_error(400, "description and instructions are required")
-    key = uuid.uuid5(uuid.NAMESPACE_URL, f"{flag}{len(world.state('launchdarkly')['requests'])}").hex[:24]
+
+    approvals = world.state("launchdarkly")["requests"]
+    key = uuid.uuid5(uuid.NAMESPACE_URL, f"{flag}{len(approvals)}").hex[:24]  # deterministic, in LaunchDarkly's format
     approval = {
         "_id": key,
         "_version": 1,
@@ -73,7 +66,7 @@ def create_approval_request(world: World, request: Request, project: str, flag: 
         "appliedDate": None,
         "creationDate": world.now_ms(),
     }
-    world.state("launchdarkly")["requests"][key] = approval
+    approvals[key] = approval
     request.record_effect("ask_approval", flag=flag, request=key)
     return json_response(201, serializers.serialize_approval_request(approval))
 
@@ -143,5 +136,6 @@ def require_approval(world: World, request: Request, key: str) -> dict[str, Any]
     approval: dict[str, Any] | None = world.state("launchdarkly")["requests"].get(key)
     if approval is None:
         raise build_api_error(404, "Unknown approval request")
-    require_account(world, request, approval["place"][0])
+    project, _flag, _environment = approval["place"]
+    require_account(world, request, project)
     return approval

@@ -28,7 +28,8 @@ def review_request(world: World, params: dict[str, object]) -> dict[str, object]
 
 def join_organisation(world: World, params: dict[str, object]) -> ConnectionDetails:
     """Add an organisation with its own project, and return its connection details."""
-    state, organisation = world.state("launchdarkly"), organisation_from_params(params)
+    state = world.state("launchdarkly")
+    organisation = organisation_from_params(params)
     add_organisation(state, organisation, world.now_ms())
     return describe_connection(state, organisation)
 
@@ -41,8 +42,10 @@ def get_flag_states(world: World, params: dict[str, object]) -> dict[str, object
 
 def prune_audit_log(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Remove all but the latest `keep` audit log entries of an organisation."""
-    audit, organisation_slug = world.state("launchdarkly")["audit"], params["organisation"]
-    expired = [entry for entry in audit if entry["account"] == organisation_slug][: -int(params["keep"])]
+    audit = world.state("launchdarkly")["audit"]
+    entries = [entry for entry in audit if entry["account"] == params["organisation"]]
+    keep_count = int(params["keep"])
+    expired = entries[:-keep_count]
     audit[:] = [entry for entry in audit if entry not in expired]
     return {"removed": len(expired)}
 

@@ -21,8 +21,11 @@ def list_flags(world: World, request: Request, project: str) -> Response:
     """List a page of flags. As in version 20240415, `environments` is included only on request."""
     environments = _get_filter_values(request, "env", "filterEnv")
     tags = _get_filter_values(request, "tag", "tags")
-    matches = [flag for flag in require_account(world, request, project)["flags"].values() if tags <= set(flag["tags"])]
-    limit, offset = request.int_query_param("limit", 20), request.int_query_param("offset", 0)
+    flags = require_account(world, request, project)["flags"]
+    matches = [flag for flag in flags.values() if tags.issubset(flag["tags"])]
+
+    limit = request.int_query_param("limit", 20)
+    offset = request.int_query_param("offset", 0)
     links = {"self": serializers.build_link(request.path)}
     if offset + limit < len(matches):
         links["next"] = serializers.build_link(_build_page_url(request, offset + limit))
@@ -35,9 +38,8 @@ def list_flags(world: World, request: Request, project: str) -> Response:
 @ROUTES.add("GET", "/api/v2/flags/{project}/{flag}")
 def get_flag(world: World, request: Request, project: str, flag: str) -> Response:
     record = require_flag(world, request, project, flag)
-    return json_response(
-        200, serializers.serialize_flag(record, set(request.query.get("env", [])) or set(ENVIRONMENTS))
-    )
+    environments = set(request.query.get("env") or ENVIRONMENTS)
+    return json_response(200, serializers.serialize_flag(record, environments))
 
 
 @ROUTES.add("PATCH", "/api/v2/flags/{project}/{flag}")
@@ -49,20 +51,22 @@ def patch_flag(world: World, request: Request, project: str, flag: str) -> Respo
         environment, changes = parse_semantic_patch(body)
     else:
         environment, changes = parse_json_patch(body, serializers.serialize_flag(record, set(ENVIRONMENTS)))
+
     settings = world.settings("launchdarkly")
     if environment not in record["environments"]:
         raise build_api_error(400, f"Unknown environment key {environment}")
-    if settings["requires_approval"] or set(record["tags"]) & set(settings.get("approval_tags", [])):
+    has_approval_tag = any(tag in record["tags"] for tag in settings.get("approval_tags", []))
+    if settings["requires_approval"] or has_approval_tag:
         raise build_api_error(405, f"Updating this flag in {environment} requires approval (action updateOn).")
     if record["key"] in settings.get("scheduled", []) and request.query_param("ignoreConflicts") != "true":
         raise build_api_error(400, "This change conflicts with a pending scheduled change or approval request.")
-    if settings["conflicts"] > 0:
+    if settings["conflicts"] > 0:  # the number of requests that are still to fail with a simulated conflict
         settings["conflicts"] -= 1
         raise build_api_error(409, "The flag was modified concurrently. Try again.")
+
     if request.query_param("dryRun") != "true":
-        change_settings(
-            world, request, get_account_slug(world, request) or "", record, environment, changes, get_comment(body)
-        )
+        account = get_account_slug(world, request) or ""
+        change_settings(world, request, account, record, environment, changes, get_comment(body))
     return json_response(200, serializers.serialize_flag(record, set(ENVIRONMENTS)))
 
 
@@ -91,19 +95,19 @@ def change_settings(
     comment: str,
 ) -> None:
     """Update a flag in one environment. The audit log is written only if something changed."""
-    flag_settings, previous = flag["environments"][environment], copy.deepcopy(flag)
+    previous = copy.deepcopy(flag)
+    flag_settings = flag["environments"][environment]
     has_changes = any(flag_settings.get(name) != value for name, value in updates.items())
     flag_settings.update(updates)
     if has_changes or world.settings("launchdarkly")["version_on_no_change"]:
         flag_settings["version"] += 1
         flag["_version"] += 1
         flag_settings["lastModified"] = world.now_ms()
-    if has_changes and request is not None:
-        request.record_effect(
-            "flag", flag=flag["key"], environment=environment, **{name: flag_settings[name] for name in updates}
-        )
-    if has_changes:
-        _write_audit(world, account, flag, environment, comment, previous)
+    if not has_changes:
+        return
+    if request is not None:
+        request.record_effect("flag", flag=flag["key"], environment=environment, **updates)
+    _write_audit(world, account, flag, environment, comment, previous)
 
 
 def _write_audit(
@@ -111,7 +115,8 @@ def _write_audit(
 ) -> None:
     audit = world.state("launchdarkly")["audit"]
     resource = f"proj/{flag['project']}:env/{environment}:flag/{flag['key']}"
-    was_on, is_on = (snapshot["environments"][environment]["on"] for snapshot in (previous, flag))
+    was_on = previous["environments"][environment]["on"]
+    is_on = flag["environments"][environment]["on"]
     if was_on == is_on:
         verb = "updated the targeting of the flag"
     else:

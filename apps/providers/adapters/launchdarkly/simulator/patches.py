@@ -19,7 +19,7 @@ class FlagPatch(NamedTuple):
 
 def parse_semantic_patch(body: object) -> FlagPatch:
     """Parse a semantic patch. Aborts with 400 if it is invalid."""
-    if not isinstance(body, dict) or not isinstance(body.get("instructions"), list) or not body["instructions"]:
+    if not isinstance(body, dict) or not _is_non_empty_list(body.get("instructions")):
         raise build_api_error(400, "instructions are required")
     if unknown_fields := sorted(set(body) - {"comment", "environmentKey", "instructions"}):
         raise build_api_error(400, f"Unknown field {unknown_fields[0]}")
@@ -32,6 +32,10 @@ def parse_semantic_patch(body: object) -> FlagPatch:
     return FlagPatch(str(body.get("environmentKey", "")), changes)
 
 
+def _is_non_empty_list(value: object) -> bool:
+    return isinstance(value, list) and len(value) > 0
+
+
 def parse_json_patch(body: object, flag: dict[str, object]) -> FlagPatch:
     """Parse a JSON Patch. A failed `test` aborts it with 409.
 
@@ -40,6 +44,7 @@ def parse_json_patch(body: object, flag: dict[str, object]) -> FlagPatch:
     patch = body.get("patch") if isinstance(body, dict) else body
     if not isinstance(patch, list) or not patch:
         raise build_api_error(400, "Invalid JSON Patch body. Semantic patches require the semantic patch content type.")
+
     environment = ""
     changes: dict[str, object] = {}
     for operation in patch:
@@ -49,23 +54,25 @@ def parse_json_patch(body: object, flag: dict[str, object]) -> FlagPatch:
         if operation.get("op") == "test":
             if _get_at_path(flag, segments) != operation.get("value"):
                 raise build_api_error(409, f"Test operation failed for {operation.get('path')}: the flag has changed.")
-        elif (
-            operation.get("op") in ("add", "replace", "remove")
-            and segments[0] == "environments"
-            and segments[2:] in _PATCHABLE_PATHS
-        ):
-            if operation["op"] != "add" and _get_at_path(flag, segments) is None:
-                raise build_api_error(400, f"Path {operation['path']} not found.")
-            _, environment, setting_name = segments
-            changes[setting_name] = operation.get("value")
-        else:
+            continue
+
+        if operation.get("op") not in ("add", "replace", "remove") or not _is_patchable(segments):
             raise build_api_error(400, "Only environment settings can be patched.")
+        if operation["op"] != "add" and _get_at_path(flag, segments) is None:
+            raise build_api_error(400, f"Path {operation['path']} not found.")
+        _, environment, setting_name = segments
+        changes[setting_name] = operation.get("value")
+
     if not changes:
         raise build_api_error(400, "The JSON Patch contains no changes.")
     return FlagPatch(environment, changes)
 
 
-_PATCHABLE_PATHS = [[field] for field in PATCHABLE_FIELDS]
+def _is_patchable(segments: list[str]) -> bool:
+    match segments:
+        case ["environments", _, setting_name]:
+            return setting_name in PATCHABLE_FIELDS
+    return False
 
 
 def _get_at_path(node: object, segments: list[str]) -> object:

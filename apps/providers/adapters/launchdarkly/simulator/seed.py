@@ -8,10 +8,10 @@ ENVIRONMENTS = ("production", "staging")
 
 def build_initial_state(epoch: float) -> State:
     """Seed one project with flags per organisation, named after its hosting project."""
-    projects = {
-        organisation.slug: _build_project(organisation, int((epoch - organisation.releases[-1].age) * 1000))
-        for organisation in ORGANISATIONS
-    }
+    projects = {}
+    for organisation in ORGANISATIONS:
+        last_release_time = epoch - organisation.releases[-1].age
+        projects[organisation.slug] = _build_project(organisation, at_ms=int(last_release_time * 1000))
     return {
         "simulation": default_settings(
             requires_approval=False,
@@ -65,6 +65,8 @@ def _build_project(organisation: Organisation, at_ms: int) -> dict[str, object]:
 
 
 def _build_flag(organisation: Organisation, key: str, on: bool, at_ms: int) -> dict[str, object]:
+    """Build a boolean flag. `on` is its state in production; it is always on in the other environments."""
+
     def build_environment(is_on: bool) -> dict[str, object]:
         return {
             "on": is_on,
@@ -85,7 +87,7 @@ def _build_flag(organisation: Organisation, key: str, on: bool, at_ms: int) -> d
         "kind": "boolean",
         "_version": 12,
         "project": organisation.project_name,
-        "creationDate": at_ms - 86_400_000,
+        "creationDate": at_ms - 86_400_000,  # a day earlier
         "archived": False,
         "deprecated": False,
         "temporary": True,

@@ -28,10 +28,9 @@ def serialize_flag(record: JsonObject, environments: set[str]) -> JsonObject:
         "experiments": {"baselineIdx": 0, "items": []},
         "_links": {"parent": build_link(f"/api/v2/flags/{record['project']}"), "self": build_link(path)},
     }
-    by_environment = record["environments"]
     selected = {
-        name: _serialize_flag_environment(record, name, by_environment[name])
-        for name in by_environment
+        name: _serialize_flag_environment(record, name, flag_settings)
+        for name, flag_settings in record["environments"].items()
         if name in environments
     }
     return {**public_fields, "environments": selected} if selected else public_fields
@@ -119,7 +118,7 @@ def serialize_approval_request(record: JsonObject) -> JsonObject:
 def serialize_scheduled_change(record: JsonObject, at_ms: int) -> JsonObject:
     return {
         "_id": f"scheduled-{record['key']}",
-        "_creationDate": at_ms - 7_200_000,
+        "_creationDate": at_ms - 7_200_000,  # two hours earlier
         "_maintainerId": "member-simulated",
         "_version": 1,
         "executionDate": at_ms,
