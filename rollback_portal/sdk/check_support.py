@@ -70,18 +70,20 @@ def build_expiry_finding(credential: str, expires_at: datetime) -> Finding:
     """Return the connection check's finding about when a credential, such as "token", expires."""
     expires_at = expires_at.astimezone(UTC)
     remaining = expires_at - datetime.now(UTC)
-    when = f"{expires_at:%Y-%m-%d %H:%M} UTC"
+    expiry_text = f"{expires_at:%Y-%m-%d %H:%M} UTC"
     if remaining > EXPIRY_WARNING_PERIOD:
-        return Finding("ok", f"The {credential} is valid until {when}.", "expiry", expires_at=expires_at)
+        return Finding("ok", f"The {credential} is valid until {expiry_text}.", "expiry", expires_at=expires_at)
     days = max(round(remaining / timedelta(days=1)), 0)
-    message = f"The {credential} expires in {days} days, on {when}. Renew the {credential}."
+    message = f"The {credential} expires in {days} days, on {expiry_text}. Renew the {credential}."
     return Finding("warning", message, "expiry", expires_at=expires_at)
 
 
 def parse_finite(value: object) -> float | None:
     """Convert a number or numeric string to a float. Return None for NaN, infinity and other values."""
+    if isinstance(value, bool) or not isinstance(value, int | float | str):
+        return None
     try:
-        number = float(value) if isinstance(value, int | float | str) and not isinstance(value, bool) else math.nan
+        number = float(value)
     except (ValueError, OverflowError):
         return None
     return number if math.isfinite(number) else None
@@ -106,20 +108,28 @@ def evaluate_measurement(
     window_text = f"over {actual_seconds / 60:g} min"
     if value is None:
         return unknown_result(f"{check.title}: no data {window_text}.")
-    thresholds = [("below", parameters.get("below")), ("above", parameters.get("above"))]
-    expectation = " and ".join(
-        f"{direction} {_format_quantity(f'{threshold:g}', check.unit)}"
-        for direction, threshold in thresholds
-        if threshold is not None
-    )
+
+    expectation = _describe_thresholds(parameters, check.unit)
     passed = _is_within_thresholds(value, parameters.get("below"), parameters.get("above"))
     samples_text = "" if samples is None else f" ({samples} samples)"
     value_text = _format_quantity(f"{value:.4g}", check.unit)
     message = f"{check.title}: {value_text} {window_text}{samples_text}; expected {expectation}."
-    readings = (("done" if passed else "failed", message),)
+    status = "done" if passed else "failed"
+    readings = ((status, message),)
     return CheckResult(
         passed, message, readings, value=value, window_seconds=actual_seconds, samples=samples, as_of=as_of
     )
+
+
+def _describe_thresholds(parameters: Mapping[str, Any], unit: str) -> str:
+    """Return a phrase such as "below 5% and above 1%"."""
+    conditions = []
+    for direction in ("below", "above"):
+        threshold = parameters.get(direction)
+        if threshold is not None:
+            quantity = _format_quantity(f"{threshold:g}", unit)
+            conditions.append(f"{direction} {quantity}")
+    return " and ".join(conditions)
 
 
 def _format_quantity(number: str, unit: str) -> str:

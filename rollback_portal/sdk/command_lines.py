@@ -84,20 +84,31 @@ def _is_well_formed(argument: re.Match[str]) -> bool:
 
 
 def _parse_arguments(template: str) -> tuple[Argument, ...]:
+    """Parse one command's template, such as `helm rollback {release} [--wait]`. Raises ValueError."""
     arguments: list[Argument] = []
     position = 0
     while position < len(template):
         match = ARGUMENT_RE.match(template, position)
         if match is None or not _is_well_formed(match):
             raise ValueError(f"Invalid command template at “{template[position:]}”.")
+        option_names = match["names"].split("|") if match["names"] else []
+        # An ellipsis follows the closing bracket or, without brackets, ends the pattern.
+        is_repeated = bool(match["ellipsis"]) or match["pattern"].endswith("...")
         argument = Argument(
-            names=tuple(match["names"].split("|")) if match["names"] else (),
+            names=tuple(option_names),
             pattern=match["pattern"].removesuffix("..."),
             is_optional=bool(match["open"]),
-            is_repeated=bool(match["ellipsis"]) or match["pattern"].endswith("..."),
+            is_repeated=is_repeated,
         )
         arguments.append(argument)
         position = match.end()
-    if not arguments or arguments[0].names or arguments[0].fields or arguments[0].is_optional:
+    if not arguments or not _is_literal_word(arguments[0]):
         raise ValueError(f"The command template “{template}” must begin with the name of a program.")
     return tuple(arguments)
+
+
+def _is_literal_word(argument: Argument) -> bool:
+    """Return True for a required positional argument without placeholders."""
+    if argument.names or argument.fields:
+        return False
+    return not argument.is_optional

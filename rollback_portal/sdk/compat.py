@@ -57,9 +57,10 @@ def alias_methods(cls: type) -> None:
     The nearest definition in the MRO wins, which may be in a mixin. A class that defines both names keeps both.
     """
     for old, new in METHODS.items():
-        namespace = next((vars(base) for base in cls.__mro__ if old in vars(base) or new in vars(base)), None)
-        if namespace is None:
+        defining_classes = [base for base in cls.__mro__ if old in vars(base) or new in vars(base)]
+        if not defining_classes:
             continue
+        namespace = vars(defining_classes[0])
         if new not in namespace:
             setattr(cls, new, namespace[old])
         elif old not in namespace:
@@ -71,9 +72,11 @@ def accept_old_keywords(function: Callable[..., object], keywords: Mapping[str, 
 
     @functools.wraps(function)
     def wrapper(*args: object, **kwargs: object) -> object:
-        # dataclasses.replace() passes every current field besides the caller's keywords, so an old name wins.
-        renamed = {keywords[old]: kwargs.pop(old) for old in keywords.keys() & kwargs.keys()}
-        return function(*args, **kwargs | renamed)
+        # If both names are passed, the old one wins: dataclasses.replace() adds every field under its new name.
+        for old_name, new_name in keywords.items():
+            if old_name in kwargs:
+                kwargs[new_name] = kwargs.pop(old_name)
+        return function(*args, **kwargs)
 
     return wrapper
 

@@ -179,28 +179,34 @@ class AttemptContext:
 
 
 def _accept_aliases(cls: type[ProviderT]) -> type[ProviderT]:
-    """Make a provider's methods receive each call with the names that it declares. See `aliases`."""
+    """Wrap the methods that take an `ActionCall`, so that they also accept aliases of actions and parameters."""
     old_names = [old for old, new in METHODS.items() if new in CALL_METHODS]
     for name in (*CALL_METHODS, *old_names):
         method = inspect.getattr_static(cls, name, None)
-        if inspect.isfunction(method) and not hasattr(method, "accepts_aliases"):
+        is_already_wrapped = hasattr(method, "accepts_aliases")
+        if inspect.isfunction(method) and not is_already_wrapped:
             setattr(cls, name, _translate_calls(method))
     return cls
 
 
 def _translate_calls(method: Callable[..., object]) -> Callable[..., object]:
+    """Wrap a provider's method so that each `ActionCall` argument uses the names that the provider declares."""
+
     @functools.wraps(method)
     def wrapper(provider: Provider, /, *args: object, **kwargs: object) -> object:
         def translate(argument: object) -> object:
             return _to_declared_names(provider, argument) if isinstance(argument, ActionCall) else argument
 
-        return method(provider, *map(translate, args), **{name: translate(value) for name, value in kwargs.items()})
+        translated_args = [translate(argument) for argument in args]
+        translated_kwargs = {name: translate(value) for name, value in kwargs.items()}
+        return method(provider, *translated_args, **translated_kwargs)
 
-    vars(wrapper)["accepts_aliases"] = True
+    vars(wrapper)["accepts_aliases"] = True  # keeps a subclass from wrapping it again
     return wrapper
 
 
 def _to_declared_names(provider: Provider, call: ActionCall) -> ActionCall:
+    """Return the call with its action and parameter names spelled as the provider declares them."""
     declarations: list[Action | Check] = [*provider.actions, *provider.checks]
     action = match_name(call.action, {declaration.name for declaration in declarations})
     parameter_names: set[str] = set()
@@ -262,12 +268,10 @@ class Provider(ABC):
         Makes no requests. A provider with globally unique IDs leaves the URL out of the account name.
         """
         url = self.address_of(access)
-        setting_values = [access.settings.get(name) for name in self.account_settings]
-        return (
-            Account.from_names(
-                self.slug, url, account=" ".join([normalise_url(url), *map(_normalise_setting, setting_values)])
-            ),
-        )
+        setting_values = [_normalise_setting(access.settings.get(name)) for name in self.account_settings]
+        account_name = " ".join([normalise_url(url), *setting_values])
+        account = Account.from_names(self.slug, url, account=account_name)
+        return (account,)
 
     def list_ambient_credentials(self, access: ConnectionConfig) -> tuple[Account, ...]:
         """Return the identities that the connection acts as without a secret of their own, such as an assumed role.
@@ -279,7 +283,8 @@ class Provider(ABC):
     def list_runner_token_urls(self, access: ConnectionConfig) -> tuple[str, ...]:
         """Return the URLs to which a runner may add its own token.
 
-        It does so for a request without an Authorization header or client certificate. The default assumes neither.
+        A runner adds it to a request without an Authorization header or client certificate. By default, this assumes
+        that any of the connection's URLs can receive such a request.
         """
         url_settings = [access.settings.get(setting.name, "") for setting in self.settings if setting.kind == "url"]
         return (self.address_of(access), *url_settings)

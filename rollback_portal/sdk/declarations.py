@@ -106,25 +106,28 @@ class Parameter:
         """Return an error message if `value` is invalid for this parameter, otherwise ""."""
         if value is None:
             return f"“{self.name}” is required." if self.required else ""
-        if self.kind in ("text", "choice", "time") and not isinstance(value, str):
-            return f"“{self.name}” must be a string."
-        if self.kind in ("text", "choice", "time") and self.required and not value.strip():
-            return f"“{self.name}” must not be empty."
+        if self.kind in ("text", "choice", "time"):
+            if not isinstance(value, str):
+                return f"“{self.name}” must be a string."
+            if self.required and not value.strip():
+                return f"“{self.name}” must not be empty."
         return self._get_type_error(value)
 
     def _get_type_error(self, value: object) -> str:
         """Return an error message if a value does not match the parameter's kind, otherwise ""."""
-        if self.kind == "list" and not (
-            isinstance(value, list | tuple) and all(isinstance(element, str) for element in value)
-        ):
+        is_string_list = isinstance(value, list | tuple) and all(isinstance(element, str) for element in value)
+        if self.kind == "list" and not is_string_list:
             return f"“{self.name}” must be a list of strings."
-        if self.kind == "number" and (isinstance(value, bool) or not isinstance(value, int | float)):
+        is_number = isinstance(value, int | float) and not isinstance(value, bool)
+        if self.kind == "number" and not is_number:
             return f"“{self.name}” must be a number."
         if self.kind == "yes_no" and not isinstance(value, bool):
             return f"“{self.name}” must be true or false."
-        if self.kind == "choice" and value and value not in self.choices:
+        if not value:  # an optional choice or time may be empty
+            return ""
+        if self.kind == "choice" and value not in self.choices:
             return f"“{self.name}” must be one of: {', '.join(self.choices)}."
-        if self.kind == "time" and value and parse_timestamp(value) is None:
+        if self.kind == "time" and parse_timestamp(value) is None:
             return f"“{self.name}” must be a timestamp with a time zone, such as 2026-03-01T02:15:00Z."
         return ""
 
@@ -193,17 +196,18 @@ class Check:
 
         A rate or latency can be read from a shorter period. A count needs the whole window, or it would be too low.
         """
-        return (
-            min(requested_minutes, max(1.0, self.resolution_seconds / 60))
-            if self.unit in WINDOW_INDEPENDENT_UNITS
-            else requested_minutes
-        )
+        if self.unit not in WINDOW_INDEPENDENT_UNITS:
+            return requested_minutes
+        resolution_minutes = max(1.0, self.resolution_seconds / 60)
+        return min(requested_minutes, resolution_minutes)
 
     def list_parameters(self) -> tuple[Parameter, ...]:
         """Return the declared parameters and the implicit ones for metric or row count checks."""
         if self.is_metric:
             return (*self.parameters, *METRIC_PARAMETERS)
-        return (*self.parameters, *ROW_COUNT_PARAMETERS) if self.counts else tuple(self.parameters)
+        if self.counts:
+            return (*self.parameters, *ROW_COUNT_PARAMETERS)
+        return tuple(self.parameters)
 
 
 WINDOW_INDEPENDENT_UNITS = frozenset({"%", "ms", "points"})  # values do not grow with the window
@@ -242,9 +246,10 @@ def validate_parameters(title: str, parameters: Sequence[Parameter], values: Map
     """Return an error message for each value that is unknown, missing or of the wrong type."""
     declared = {parameter.name: parameter for parameter in parameters}
     errors = [f"{title}: unknown parameter “{name}”." for name in values if name not in declared]
-    return errors + [
-        message for name, parameter in declared.items() if (message := parameter.get_error(values.get(name)))
-    ]
+    for name, parameter in declared.items():
+        if message := parameter.get_error(values.get(name)):
+            errors.append(message)
+    return errors
 
 
 def validate_measurement(provider_name: str, check: Check, values: Mapping[str, Any]) -> list[str]:

@@ -13,7 +13,8 @@ def format_duration(duration: timedelta | float) -> str:
     A negative duration, which occurs when a clock is set back, is "0s".
     """
     total_seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
-    minutes, seconds = divmod(max(round(total_seconds), 0), 60)
+    whole_seconds = max(round(total_seconds), 0)
+    minutes, seconds = divmod(whole_seconds, 60)
     hours, minutes = divmod(minutes, 60)
     if hours >= MIN_HOURS_SHOWN_AS_DAYS:
         days, hours = divmod(hours, 24)

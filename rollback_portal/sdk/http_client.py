@@ -138,7 +138,8 @@ class Response:
         try:
             return json.loads(self.body)
         except (ValueError, RecursionError):
-            content_type = self.headers.get("content-type", "").split(";")[0] or "no content type"
+            media_type, _, _ = self.headers.get("content-type", "").partition(";")
+            content_type = media_type or "no content type"
             raise InvalidResponseError(f"{self.name} returned {self.status} with a non-JSON body ({content_type}).")
 
     def json_or_none(self) -> object:
@@ -171,7 +172,8 @@ def send(
     Raises NotSentError or ResponseLostError; their messages contain no secrets.
     """
     limits = limits or Limits()
-    _notify_listener(request, f"→ {request.method} {request.display_path or _get_url_path(request.url)}")
+    display_path = request.display_path or _get_url_path(request.url)
+    _notify_listener(request, f"→ {request.method} {display_path}")
     try:
         if request.route.runner:
             response = _send_through_runner(request.route.runner, request, limits, permit)
@@ -187,18 +189,22 @@ def send(
 def _send_through_runner(
     runner: RunnerChannel, request: Request, limits: Limits, permit: Callable[[], bool]
 ) -> Response:
+    """Have a runner send the request. Raises NotSentError or ResponseLostError, as a direct request does."""
     limits = replace(limits, max_bytes=min(limits.max_bytes, runner_transport.MAX_RESPONSE_BYTES))
+    validated_url = _build_httpx_request(request).url
     routed_request = runner_transport.RoutedRequest(
-        request.method,
-        str(_build_httpx_request(request).url),
-        {**DEFAULT_HEADERS, **request.headers},
-        request.body,
-        limits.max_bytes,
-        request.route.authority,
-        request.route.client_certificate,
+        method=request.method,
+        url=str(validated_url),
+        headers={**DEFAULT_HEADERS, **request.headers},
+        body=request.body,
+        max_response_bytes=limits.max_bytes,
+        ca_pem=request.route.authority,
+        client_pem=request.route.client_certificate,
     )
+    # A runner asks for permission only before a mutation, so a request with its own `permit` must count as one.
     is_read = request.read_only and permit is always_permitted
     mutation = None if is_read else runner_transport.Mutation(request.attempt_id, limits.total_seconds, permit)
+
     try:
         response = runner_transport.send(runner, routed_request, limits.total_seconds, mutation)
     except runner_transport.NotDeliveredError as error:
@@ -207,13 +213,16 @@ def _send_through_runner(
     except runner_transport.UnknownResultError as error:
         message = f"The runner returned no response from {request.name}. {error}"
         raise ResponseLostError(redact(message, request.secrets)) from None
-    if len(response.body) > limits.max_bytes and not limits.truncate:  # the runner cut it before any decompression
+
+    # Check the size before decompressing, because the runner truncates the compressed bytes.
+    if len(response.body) > limits.max_bytes and not limits.truncate:
         raise _build_too_large_error(request, limits)
     body = _read_body(request, response.headers, [response.body], limits)
     return Response(request.name, response.status, response.headers, body, response.seconds)
 
 
 def _send_directly(request: Request, limits: Limits, permit: Callable[[], bool], fresh: bool) -> Response:
+    """Send the request from this machine, and report a failure as either not sent or response lost."""
     started_at = time.monotonic()
     exchange = transport.Exchange(
         started_at + limits.total_seconds,
@@ -222,22 +231,25 @@ def _send_directly(request: Request, limits: Limits, permit: Callable[[], bool],
         public_ports=limits.public_ports,
     )
     token = transport.current_exchange.set(exchange)
+    failure: ProviderError
     try:
         return _perform_request(request, limits, started_at, fresh)
     except egress_policy.AddressNotAllowedError as error:
-        failure: ProviderError = AddressBlockedError(_format_not_sent_message(request, error))
-    except (ProviderError, egress_policy.UnknownHostError, transport.PermitWithdrawnError) as error:
-        error_class = NameResolutionError if isinstance(error, egress_policy.UnknownHostError) else NotSentError
-        failure = error if isinstance(error, ProviderError) else error_class(_format_not_sent_message(request, error))
+        failure = AddressBlockedError(_format_not_sent_message(request, error))
+    except ProviderError as error:
+        failure = error
+    except egress_policy.UnknownHostError as error:
+        failure = NameResolutionError(_format_not_sent_message(request, error))
+    except transport.PermitWithdrawnError as error:
+        failure = NotSentError(_format_not_sent_message(request, error))
     except (httpx.HTTPError, OSError) as error:  # OSError: out of file descriptors or memory
-        failure = (
-            ResponseLostError(_format_lost_message(request, error))
-            if exchange.sent
-            else NotSentError(_format_not_sent_message(request, error))
-        )
+        if exchange.sent:
+            failure = ResponseLostError(_format_lost_message(request, error))
+        else:
+            failure = NotSentError(_format_not_sent_message(request, error))
     finally:
         transport.current_exchange.reset(token)
-    raise failure
+    raise failure  # outside the handlers, so that the unredacted original error is not chained
 
 
 def _perform_request(request: Request, limits: Limits, started_at: float, fresh: bool) -> Response:
@@ -256,7 +268,8 @@ def _perform_request(request: Request, limits: Limits, started_at: float, fresh:
 def _build_httpx_request(request: Request) -> httpx.Request:
     headers = {**DEFAULT_HEADERS, **request.headers}
     for name, value in headers.items():
-        if not (name.isascii() and value.isascii() and name.isprintable() and value.isprintable()):
+        header_text = name + value
+        if not header_text.isascii() or not header_text.isprintable():
             raise MisconfiguredError(
                 f"The {name!r} header for {request.name} contains invalid characters, such as a line break. "
                 "Nothing was sent. Re-enter the connection's credentials."
@@ -268,7 +281,7 @@ def _build_httpx_request(request: Request) -> httpx.Request:
         "pool": POOL_TIMEOUT_SECONDS,
     }
     try:
-        egress_policy.parse_host_and_port(request.url)
+        egress_policy.parse_host_and_port(request.url)  # validates the URL
         return httpx.Request(
             request.method,
             request.url,
@@ -287,7 +300,11 @@ def _read_body(request: Request, headers: Mapping[str, str], chunks: Iterable[by
     body = bytearray()
     try:
         for chunk in chunks:
-            body += decompressor.decompress(chunk, limits.max_bytes + 1 - len(body)) if decompressor else chunk
+            if decompressor:
+                max_length = limits.max_bytes + 1 - len(body)  # one extra byte reveals an oversized body
+                body += decompressor.decompress(chunk, max_length)
+            else:
+                body += chunk
             if len(body) > limits.max_bytes:
                 break
     except zlib.error:

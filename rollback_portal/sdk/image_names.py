@@ -50,7 +50,7 @@ def split_image(name: str) -> ImageParts:
     """Split `repository[:tag][@digest]` without validating it."""
     tagged_name, _, digest = name.partition("@")
     repository, separator, tag = tagged_name.rpartition(":")
-    if not separator or "/" in tag:
+    if not separator or "/" in tag:  # no tag: any colon belongs to the registry's port
         return ImageParts(tagged_name, "", digest)
     return ImageParts(repository, tag, digest)
 
@@ -63,21 +63,27 @@ def parse_image(name: str) -> ImageReference:
     components = parts.repository.split("/")
     registry = DOCKER_HUB
     if len(components) > 1 and _is_registry(components[0]):
-        registry = normalise_registry(components.pop(0))
+        host, *components = components
+        registry = normalise_registry(host)
     if registry == DOCKER_HUB and len(components) == 1:
-        components.insert(0, "library")
-    is_valid = (
-        REGISTRY_RE.fullmatch(registry)
-        and all(map(PATH_COMPONENT_RE.fullmatch, components))
-        and (not parts.tag or TAG_RE.fullmatch(parts.tag))
-        and (not parts.digest or DIGEST_RE.fullmatch(parts.digest))
-        and not name.endswith((":", "@"))
-        and ":@" not in name
-    )
-    if not is_valid:
+        components.insert(0, "library")  # Docker Hub's namespace for official images
+
+    has_valid_path = all(PATH_COMPONENT_RE.fullmatch(component) for component in components)
+    has_valid_repository = REGISTRY_RE.fullmatch(registry) and has_valid_path
+    if not has_valid_repository or not _has_valid_tag_and_digest(name, parts):
         raise ValueError("The image name is invalid.")
     default_tag = "" if parts.digest else "latest"
     return ImageReference(name, registry, "/".join(components), parts.tag or default_tag, parts.digest)
+
+
+def _has_valid_tag_and_digest(name: str, parts: ImageParts) -> bool:
+    """Return True if the tag and the digest are each either omitted or well formed."""
+    has_dangling_separator = name.endswith((":", "@")) or ":@" in name
+    if has_dangling_separator:
+        return False
+    if parts.tag and not TAG_RE.fullmatch(parts.tag):
+        return False
+    return not parts.digest or bool(DIGEST_RE.fullmatch(parts.digest))
 
 
 def normalise_registry(host: str) -> str:

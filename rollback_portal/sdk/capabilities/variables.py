@@ -67,20 +67,19 @@ def compute_fingerprint(key: bytes, name: str, value: str) -> str:
 
 def diff_variables(before: Sequence[Variable], after: Sequence[Variable]) -> list[VariableChange]:
     """Return the differences between two snapshots by name. Unreadable values are compared by change time."""
-    old_by_name, new_by_name = (
-        {variable.name: variable for variable in before},
-        {variable.name: variable for variable in after},
-    )
+    old_by_name = {variable.name: variable for variable in before}
+    new_by_name = {variable.name: variable for variable in after}
     differences = []
-    for name in sorted(old_by_name | new_by_name):
-        old, new = old_by_name.get(name), new_by_name.get(name)
-        if old is None and new is not None:
+    for name, new in new_by_name.items():
+        old = old_by_name.get(name)
+        if old is None:
             differences.append(VariableChange(name, ADDED, after=new.fingerprint, changed_at=new.changed_at))
-        elif new is None and old is not None:
-            differences.append(VariableChange(name, REMOVED, before=old.fingerprint))
-        elif old and new and _has_changed(old, new):
+        elif _has_changed(old, new):
             differences.append(VariableChange(name, CHANGED, old.fingerprint, new.fingerprint, new.changed_at))
-    return differences
+    for name, old in old_by_name.items():
+        if name not in new_by_name:
+            differences.append(VariableChange(name, REMOVED, before=old.fingerprint))
+    return sorted(differences, key=lambda change: change.name)
 
 
 def _has_changed(old: Variable, new: Variable) -> bool:

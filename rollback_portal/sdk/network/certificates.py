@@ -40,8 +40,9 @@ def extract_ca_pem(text: str) -> str:
 
     Accepts PEM (also collapsed to one line by a form field), base64-encoded PEM, or a kubeconfig file.
     """
-    text = text.strip().strip("\"'").replace("\\n", "\n")
-    if kubeconfig_cas := set(re.findall(r"certificate-authority-data\W+([A-Za-z0-9+/=]+)", text)):
+    text = text.strip().strip("\"'").replace("\\n", "\n")  # undo the quoting of a pasted string
+    kubeconfig_cas = set(re.findall(r"certificate-authority-data\W+([A-Za-z0-9+/=]+)", text))
+    if kubeconfig_cas:
         if len(kubeconfig_cas) > 1:
             raise InvalidCertificateError(
                 "This kubeconfig file contains several clusters. Paste the certificate of a single cluster."
@@ -52,13 +53,16 @@ def extract_ca_pem(text: str) -> str:
     bodies = re.findall(f"{PEM_HEADER}(.*?){PEM_FOOTER}", text, re.DOTALL)
     pem_certificates = []
     for body in bodies:
+        base64_text = "".join(body.split())
         try:
-            pem_certificates.append(ssl.DER_cert_to_PEM_cert(base64.b64decode("".join(body.split()), validate=True)))
-            ssl.create_default_context(cadata=pem_certificates[-1])
+            der_bytes = base64.b64decode(base64_text, validate=True)
+            pem = ssl.DER_cert_to_PEM_cert(der_bytes)
+            ssl.create_default_context(cadata=pem)  # validates the certificate
         except (binascii.Error, ssl.SSLError):
             raise InvalidCertificateError(
                 "The certificate is invalid or incomplete. Paste it again, including the BEGIN and END lines."
             ) from None
+        pem_certificates.append(pem)
     if not pem_certificates:
         raise InvalidCertificateError(
             "No certificate found. Paste the cluster's ca.crt (starting with BEGIN CERTIFICATE) or the "
@@ -73,8 +77,7 @@ def _decode_base64_certificate(text: str) -> str:
         decoded_bytes = base64.b64decode("".join(text.split()), validate=True)
     except (binascii.Error, ValueError):
         return ""
-    return (
-        decoded_bytes.decode("ascii", "replace")
-        if decoded_bytes.startswith(b"-----")
-        else ssl.DER_cert_to_PEM_cert(decoded_bytes)
-    )
+    is_pem = decoded_bytes.startswith(b"-----")
+    if is_pem:
+        return decoded_bytes.decode("ascii", "replace")
+    return ssl.DER_cert_to_PEM_cert(decoded_bytes)

@@ -63,29 +63,41 @@ def system_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
     definitive negative response.
     """
     cached, cached_at = _dns_cache.get(host, ([], 0.0))
-    cached = cached if time.monotonic() - cached_at < DNS_CACHE_SECONDS else []
+    if time.monotonic() - cached_at >= DNS_CACHE_SECONDS:
+        cached = []
     addresses: list[IPAddress] = []
     errors: list[OSError | UnicodeError] = []
 
     def run_lookup() -> None:
         try:
-            records = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+            addresses.extend(_query_addresses(host))
         except (OSError, UnicodeError) as error:
             errors.append(error)
         else:
-            addresses.extend(dict.fromkeys(ipaddress.ip_address(str(record[4][0]).split("%")[0]) for record in records))
             _cache_addresses(host, addresses)
 
     # getaddrinfo has no timeout, so it runs in a daemon thread that can be abandoned.
     thread = threading.Thread(target=run_lookup, daemon=True, name="resolve")
     thread.start()
-    thread.join(min(seconds, CACHED_DNS_TIMEOUT_SECONDS) if cached else seconds)
+    wait_seconds = min(seconds, CACHED_DNS_TIMEOUT_SECONDS) if cached else seconds
+    thread.join(wait_seconds)
     if addresses:
         return addresses
-    if cached and all(getattr(error, "errno", None) == socket.EAI_AGAIN for error in errors):
+    has_timed_out = not errors
+    is_temporary_failure = has_timed_out or getattr(errors[0], "errno", None) == socket.EAI_AGAIN
+    if cached and is_temporary_failure:
         return cached
     reason = errors[0] if errors else f"timed out after {seconds:g} seconds"
     raise UnknownHostError(f"Could not resolve host {host} ({reason}).")
+
+
+def _query_addresses(host: str) -> list[IPAddress]:
+    """Return the host's distinct IP addresses in resolver order. Blocks without a timeout."""
+    addresses = []
+    for *_, socket_address in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM):
+        address_text, _, _zone_id = str(socket_address[0]).partition("%")
+        addresses.append(ipaddress.ip_address(address_text))
+    return list(dict.fromkeys(addresses))
 
 
 _dns_cache: dict[str, tuple[list[IPAddress], float]] = {}
@@ -114,10 +126,12 @@ class EgressPolicy:
         )
 
     def _resolve_host(self, host: str) -> Sequence[IPAddress]:
+        """Return the IP addresses of an allowlist entry's host, which may itself be an IP address."""
         try:
-            return [_parse_ip_literal(host) or ipaddress.ip_address(host)]
-        except (AddressNotAllowedError, ValueError):
-            pass
+            if ip_literal := _parse_ip_literal(host):
+                return [ip_literal]
+        except AddressNotAllowedError:
+            pass  # leave unusual forms to the resolver
         try:
             return self.lookup(host, DNS_TIMEOUT_SECONDS)
         except UnknownHostError:
@@ -126,13 +140,18 @@ class EgressPolicy:
 
 def parse_policy(allowlist: str) -> EgressPolicy:
     """Parse OUTBOUND_ALLOW: comma-separated `host:port` and CIDR entries. Raises ValueError otherwise."""
-    endpoints, networks = [], []
-    for entry in filter(None, (part.strip() for part in allowlist.split(","))):
+    endpoints = []
+    networks = []
+    for raw_entry in allowlist.split(","):
+        entry = raw_entry.strip()
+        if not entry:
+            continue
         if "/" in entry:
             networks.append(ipaddress.ip_network(entry, strict=False))
             continue
-        host, colon, port = entry.rpartition(":")
-        if not colon or not host or not port.isdecimal() or not 0 < int(port) < 65536:
+        host, _, port = entry.rpartition(":")
+        is_valid_port = port.isdecimal() and 0 < int(port) < 65536
+        if not host or not is_valid_port:
             raise ValueError(
                 f"Invalid OUTBOUND_ALLOW entry “{entry}”: expected host:port or a CIDR range such as 10.0.0.0/8."
             )
@@ -192,7 +211,10 @@ def resolve(
     allowlisted = [address for address in addresses if allow.allows(address, port)]
     if allowlisted:
         return allowlisted
-    if not (addresses or resolved_by_proxy) or not all(is_public(address) for address in addresses):
+
+    has_non_public_address = any(not is_public(address) for address in addresses)
+    is_unresolved = not addresses and not resolved_by_proxy
+    if has_non_public_address or is_unresolved:
         raise AddressNotAllowedError(
             f"Address not allowed: {host} is not a public host. The portal operator can allow it with "
             f"OUTBOUND_ALLOW={host}:{port}."
@@ -205,7 +227,7 @@ def resolve(
 def is_public(address: IPAddress) -> bool:
     """Return True if the IP address is on the public internet and cannot embed another address."""
     if address.version == 6 and address not in PUBLIC_V6:
-        return False  # also mapped, compatible, NAT64, unique local, link local, multicast
+        return False  # covers IPv4-mapped, IPv4-compatible, NAT64, unique local, link-local and multicast addresses
     return not any(address in network for network in NON_PUBLIC_NETWORKS if network.version == address.version)
 
 
@@ -235,7 +257,8 @@ def parse_host_and_port(url: str, schemes: Sequence[str] = ("https", "http")) ->
 def normalize_host(host: str) -> str:
     """Return `host` in lower case. Raises AddressNotAllowedError unless it is a plain host name or IP."""
     host = host.lower()
-    if ":" in host or _parse_ip_literal(host):
+    is_ipv6 = ":" in host
+    if is_ipv6 or _parse_ip_literal(host):
         return host
     labels = host.split(".")
     if len(host) > 253 or not all(_HOST_LABEL_RE.match(label) for label in labels):
@@ -243,7 +266,7 @@ def normalize_host(host: str) -> str:
             "Address not allowed: the hostname must contain only letters, digits, hyphens and dots. Use "
             "Punycode (xn--) for international domain names."
         )
-    if _NUMERIC_LABEL_RE.match(labels[-1]):
+    if _NUMERIC_LABEL_RE.match(labels[-1]):  # resolvers read this as an octal, hexadecimal or short IPv4 address
         raise AddressNotAllowedError("Address not allowed: IPv4 addresses must use dotted decimal notation.")
     return host
 
@@ -251,15 +274,13 @@ def normalize_host(host: str) -> str:
 def _parse_ip_literal(host: str) -> IPAddress | None:
     """Return `host` as an IP address, or None if it is a host name."""
     if ":" in host:
+        if "%" in host:
+            raise AddressNotAllowedError("Address not allowed: IPv6 zone IDs are not supported.")
         try:
-            return ipaddress.IPv6Address(host) if "%" not in host else _reject_zone_id()
+            return ipaddress.IPv6Address(host)
         except ValueError:
             raise AddressNotAllowedError("Address not allowed: invalid IPv6 address.") from None
     try:
         return ipaddress.IPv4Address(host)
     except ValueError:
         return None
-
-
-def _reject_zone_id() -> IPAddress:
-    raise AddressNotAllowedError("Address not allowed: IPv6 zone IDs are not supported.")
