@@ -34,7 +34,8 @@ def check_workflow_run(access: ConnectionConfig, parameters: Mapping[str, object
     run = next((candidate for candidate in runs if dig(candidate, "head_sha") == sha), None)
     if run is None:
         return _build_result(False, f"{workflow} has not run for {sha[:7]} on {branch} yet.")
-    status, conclusion = str(dig(run, "status")), str(dig(run, "conclusion"))
+    status = str(dig(run, "status"))
+    conclusion = str(dig(run, "conclusion"))
     html_url = sanitise_text(dig(run, "html_url"))
     if status != "completed":
         approval_note = ", pending approval on GitHub" if status == "waiting" else ""
@@ -54,20 +55,20 @@ def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, objec
     branch = str(parameters.get("branch") or refs.get_production_branch(access))
     sha = _resolve_sha(access, branch, parameters.get("commit"))
     combined = get_json(access, f"/commits/{sha}/status", {"per_page": 100}, "The combined status")
-    if not isinstance(statuses := dig(combined, "statuses"), list):
+    statuses = dig(combined, "statuses")
+    if not isinstance(statuses, list):
         raise ProviderError("Unexpected response from GitHub: expected a combined status.")
     path = f"/commits/{sha}/check-runs"
     runs = list(paginate(access, path, {"filter": "latest"}, "check_runs", "The check run list"))
-    readings = [
-        (_get_reading_mark(dig(status, "state")), f"{sanitise_text(dig(status, 'context'))}: {dig(status, 'state')}")
-        for status in statuses
-    ]
+
+    readings = [_build_reading(dig(status, "context"), dig(status, "state")) for status in statuses]
     for run in runs:
         conclusion = dig(run, "conclusion") or dig(run, "status")
-        readings.append((_get_reading_mark(conclusion), f"{sanitise_text(dig(run, 'name'))}: {conclusion}"))
+        readings.append(_build_reading(dig(run, "name"), conclusion))
     if not readings:
         return _build_result(False, f"No checks reported for {sha[:7]} on {branch} yet.")
-    failures = [summary for mark, summary in readings if mark != "done"]
+
+    failures = [text for mark, text in readings if mark != "done"]
     # Also check the combined state, because GitHub lists at most 100 statuses.
     passing_states = ("success",) if statuses else ("success", "pending")
     passed = not failures and dig(combined, "state") in passing_states
@@ -99,5 +100,6 @@ def _build_result(passed: bool, message: str) -> CheckResult:
     return CheckResult.from_message(passed, message, is_transient=not passed)
 
 
-def _get_reading_mark(state: object) -> str:
-    return "done" if state in PASSING_CONCLUSIONS else "failed"
+def _build_reading(name: object, state: object) -> tuple[str, str]:
+    mark = "done" if state in PASSING_CONCLUSIONS else "failed"
+    return mark, f"{sanitise_text(name)}: {state}"

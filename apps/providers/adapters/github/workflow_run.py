@@ -46,7 +46,8 @@ def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
 
 def build_run_observation(call: ActionCall, run: object) -> Observation:
     """Describe a workflow run. Only a run that completed successfully is the desired state."""
-    status, conclusion = refs.require_text(run, "status", expected="a run"), str(dig(run, "conclusion"))
+    status = refs.require_text(run, "status", expected="a run")
+    conclusion = str(dig(run, "conclusion"))
     readings = {"page": str(dig(run, "html_url") or ""), "run": dig(run, "id")}
     if status != "completed":
         approval_note = " It is waiting for environment approval on GitHub." if status == "waiting" else ""
@@ -109,10 +110,7 @@ def get_workflow_path(call: ActionCall) -> str:
 def serialize_inputs(call: ActionCall) -> dict[str, str]:
     """Return the inputs as strings, as GitHub requires."""
     inputs = call.parameters.get("inputs") or {}
-    boolean_strings = {True: "true", False: "false"}
-    return {
-        str(key): boolean_strings[value] if isinstance(value, bool) else str(value) for key, value in inputs.items()
-    }
+    return {str(key): str(value).lower() if isinstance(value, bool) else str(value) for key, value in inputs.items()}
 
 
 def describe_workflow(call: ActionCall) -> str:
@@ -124,10 +122,9 @@ def _require_marker_support(access: ConnectionConfig, call: ActionCall) -> None:
     path = _get_workflow_file(access, call)
     ref = call.parameters.get("ref") or refs.get_production_branch(access)
     body = get_json(access, f"/contents/{quote(path)}", {"ref": ref}, f"File {path} on {ref}")
+    encoded_source = refs.require_text(body, "content", expected="a file")
     try:
-        workflow_source = base64.b64decode(refs.require_text(body, "content", expected="a file")).decode(
-            "utf-8", "replace"
-        )
+        workflow_source = base64.b64decode(encoded_source).decode("utf-8", "replace")
     except binascii.Error:
         raise ProviderError(f"GitHub returned invalid content for {path}.") from None
     marker_input = _get_marker_input(call)
@@ -145,16 +142,16 @@ def _get_workflow_file(access: ConnectionConfig, call: ActionCall) -> str:
     if not name_or_id.isdigit():
         return f".github/workflows/{name_or_id}"
     body = get_json(access, get_workflow_path(call), subject=f"Workflow {name_or_id}")
-    return refs.require_text(body, "path", expected="a workflow").partition("@")[0]
+    path_with_ref = refs.require_text(body, "path", expected="a workflow")
+    path, _, _ = path_with_ref.partition("@")
+    return path
 
 
 def _find_run_by_marker(access: ConnectionConfig, call: ActionCall, marker: str) -> object:
-    matches = (
-        run
-        for run in list_dispatched_runs(access, call)
-        if marker in f"{dig(run, 'display_title')}\n{dig(run, 'name')}"
-    )
-    return next(matches, None)
+    for run in list_dispatched_runs(access, call):
+        if marker in str(dig(run, "display_title")) or marker in str(dig(run, "name")):
+            return run
+    return None
 
 
 def _get_marker_input(call: ActionCall) -> str:

@@ -48,9 +48,8 @@ def _is_reset(access: ConnectionConfig, head_sha: str, commit: str) -> bool:
     """Return True if the head is the commit, or a direct child with identical files (what a reset creates)."""
     if head_sha == commit:
         return True
-    return dig(refs.get_commit(access, head_sha), "parent_ids") == [commit] and refs.have_same_files(
-        access, head_sha, commit
-    )
+    parent_ids = dig(refs.get_commit(access, head_sha), "parent_ids")
+    return parent_ids == [commit] and refs.have_same_files(access, head_sha, commit)
 
 
 def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -64,19 +63,24 @@ def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
         return outcomes.build_already_applied(
             f"{branch} has already been reset to {commit[:7]}.", {"branch": branch, "sha": head_sha}
         )
+
     backup_branch = get_backup_branch_name(branch, head_sha)
-    if read_prerequisite(partial(refs.get_head_sha, access, backup_branch)) != head_sha:
+    backup_sha = read_prerequisite(partial(refs.get_head_sha, access, backup_branch))
+    if backup_sha != head_sha:
         message = (
             f"{branch} has no backup at its current commit ({head_sha[:7]}): branch {backup_branch} is "
             "missing. Nothing was changed."
         )
         return rejected_outcome(f"{message} Run “keep_branch” immediately before this step.", needs_operator=True)
+
+    # GitLab cannot move a branch, so overwrite it with a child of the target commit that changes no files.
+    noop_action = read_prerequisite(partial(_build_noop_action, access, commit))
     body = {
         "branch": branch,
         "start_sha": commit,
         "force": True,
         "commit_message": f"Reset to {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}",
-        "actions": [read_prerequisite(partial(_build_noop_action, access, commit))],
+        "actions": [noop_action],
     }
     response = send_write(access, attempt, "POST", "/repository/commits", body)
     if not response.ok:
@@ -84,7 +88,8 @@ def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
             access, response, f"force-reset {branch} to {commit[:7]} (the branch may be protected)"
         )
     new_commit = response.json()
-    if dig(new_commit, "parent_ids") != [commit] or not isinstance(sha := dig(new_commit, "id"), str):
+    sha = dig(new_commit, "id")
+    if dig(new_commit, "parent_ids") != [commit] or not isinstance(sha, str):
         return outcomes.build_unconfirmed(response, f"a commit whose parent is {commit[:7]}")
     message = f"Reset {branch} from {head_sha[:7]} to {commit[:7]}. The previous commits are saved in {backup_branch}."
     return outcomes.build_success(
@@ -105,9 +110,10 @@ def _find_regular_file(access: ConnectionConfig, commit: str) -> str:
 
     Directories are listed one at a time, because a recursive listing returns every directory before the first file.
     """
-    directories = [""]
+    directories: list[str | None] = [None]  # None is the repository root
     for _ in range(MAX_DIRECTORIES_SEARCHED):
-        query = {"ref": commit, "path": directories.pop() or None}
+        directory = directories.pop()
+        query = {"ref": commit, "path": directory}
         for entry in paginate(access, "/repository/tree", query, "The commit's file list"):
             if dig(entry, "mode") in REGULAR_FILE_MODES:
                 return require_text(entry, "path")
@@ -158,10 +164,10 @@ def list_blockers(access: ConnectionConfig, branch: str) -> list[str]:
     protection = get_json_or_none(
         access, f"/protected_branches/{quote(branch, safe='')}", subject=f"Branch protection for {branch}"
     )
-    if dig(protection, "allow_force_push") and dig(branch_details, "can_push") is not False:
-        return []
     if dig(branch_details, "can_push") is False:
         return [f"{branch} is protected, and the token's user does not have push access."]
+    if dig(protection, "allow_force_push"):
+        return []
     return [f"Branch protection blocks force pushes to {branch}. Ask a project maintainer to allow them."]
 
 

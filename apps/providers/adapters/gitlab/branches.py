@@ -48,9 +48,9 @@ def _create_restore_branch(access: ConnectionConfig, attempt: AttemptContext, re
     if not response.ok:
         return outcomes.build_failure(access, response, f"create branch {branch} with the contents of {commit[:7]}")
     new_commit = response.json()
-    if not isinstance(sha := dig(new_commit, "id"), str) or restore.base_sha not in (
-        dig(new_commit, "parent_ids") or []
-    ):
+    sha = dig(new_commit, "id")
+    parent_ids = dig(new_commit, "parent_ids") or []
+    if not isinstance(sha, str) or restore.base_sha not in parent_ids:
         return outcomes.build_unconfirmed(response, "the commit")
     message = f"Created branch {branch} from {restore.base} with the contents of {commit[:7]}."
     return outcomes.build_success(

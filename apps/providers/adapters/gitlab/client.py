@@ -46,10 +46,14 @@ def parse_project(access: ConnectionConfig, base_url: str = "") -> str:
     project = access.settings.get("project", "").strip()
     if re.match(r"https?://", project):
         root_path = urlsplit(base_url or API.default_base_url).path.strip("/")
-        project = unquote(urlsplit(project).path).strip("/").removeprefix(f"{root_path}/" if root_path else "")
-    elif match := re.match(r"git@[^:/]+:(.+)", project):
-        project = match[1]
-    return unquote(project).partition("/-/")[0].removesuffix("/-").strip("/").removesuffix(".git")
+        project = unquote(urlsplit(project).path).strip("/")
+        if root_path:  # a self-managed instance under a relative URL
+            project = project.removeprefix(f"{root_path}/")
+    elif ssh_url := re.match(r"git@[^:/]+:(?P<path>.+)", project):
+        project = ssh_url["path"]
+    # In a web URL, "/-/" separates the project from one of its pages, such as /-/pipelines.
+    project_path, _, _ = unquote(project).partition("/-/")
+    return project_path.removesuffix("/-").strip("/").removesuffix(".git")
 
 
 def get_project_path(access: ConnectionConfig) -> str:
@@ -75,11 +79,13 @@ def extract_error_text(access: ConnectionConfig, response: Response) -> str:
     """Return GitLab's error message, redacted and truncated. It may be a string, a list, or lists by field."""
     body = response.json_or_none()
     parts = [dig(body, "message"), dig(body, "error_description") or dig(body, "error")]
-    error_text = "; ".join(dict.fromkeys(message for part in parts for message in _flatten_messages(part)))
+    unique_messages = dict.fromkeys(_flatten_messages(parts))
+    error_text = "; ".join(unique_messages)
     return sanitise_text(redact(error_text, extract_secrets(access.credentials)))
 
 
 def _flatten_messages(value: object) -> Iterator[str]:
+    """Yield the messages in a nested error, prefixed with their field. The field "base" means the whole object."""
     if isinstance(value, str) and value:
         yield value
     elif isinstance(value, list):
@@ -87,9 +93,8 @@ def _flatten_messages(value: object) -> Iterator[str]:
             yield from _flatten_messages(element)
     elif isinstance(value, dict):
         for field, messages in value.items():
-            yield from (
-                (message if field == "base" else f"{field} {message}") for message in _flatten_messages(messages)
-            )
+            for message in _flatten_messages(messages):
+                yield message if field == "base" else f"{field} {message}"
 
 
 class ProjectMovedError(AccessDeniedError):
@@ -103,8 +108,11 @@ class ProjectMovedError(AccessDeniedError):
 def build_read_error(access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
     """Return the exception for a failed read of `subject`."""
     redirect = re.search(r"/projects/(\d+)(?=[/?]|\Z)", response.headers.get("location", ""))
-    if redirect and response.status in (301, 302, 307, 308) and redirect[1] != access.settings.get("project"):
-        return ProjectMovedError(redirect[1])
+    if redirect and response.status in (301, 302, 307, 308):
+        project_id = redirect[1]
+        if project_id != access.settings.get("project"):
+            return ProjectMovedError(project_id)
+
     error_text = extract_error_text(access, response)
     detail = f" Error: “{error_text}”." if error_text else ""
     is_permanent = 400 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES
@@ -112,7 +120,8 @@ def build_read_error(access: ConnectionConfig, response: Response, subject: str)
         f"{subject} could not be read: GitLab returned {response.status}.{detail}{get_token_hint(response, error_text)}"
     )
     cause = ErrorCause.from_status(response.status, error_text)
-    return (AccessDeniedError if is_permanent else ProviderError)(message, cause=cause)
+    error_class = AccessDeniedError if is_permanent else ProviderError
+    return error_class(message, cause=cause)
 
 
 def get_token_hint(response: Response, error_text: str) -> str:

@@ -47,12 +47,15 @@ def _fetch_range(access: ConnectionConfig, base: str, head: str) -> CommitRange:
         raise ProviderError("GitLab could not compare the commits. They may have no common ancestor.")
     if not isinstance(dig(comparison, "commits"), list):
         raise ProviderError("Unexpected response from GitLab: expected a comparison.")
-    payloads = comparison["commits"][::-1][:MAX_COMMITS]
+
+    newest_first = list(reversed(comparison["commits"]))
+    payloads = newest_first[:MAX_COMMITS]
     commits = tuple(_parse_commit(payload) for payload in payloads)
     try:
         merge_requests, merge_request_error = _fetch_merge_requests(access, payloads)
     except ProviderError as error:
-        merge_requests, merge_request_error = (), str(error)
+        merge_requests = ()
+        merge_request_error = str(error)
     url = str(comparison.get("web_url") or "")
     return CommitRange(len(comparison["commits"]), commits, merge_requests, merge_request_error, url)
 
@@ -79,12 +82,10 @@ def _fetch_merge_requests(access: ConnectionConfig, commit_payloads: list[Any]) 
         return (), ""
     query = {"state": "merged", "order_by": "updated_at", "updated_after": _get_earliest_merge_time(commit_payloads)}
     candidates = list(paginate(access, "/merge_requests", query, "Merge requests"))
-    merge_requests = tuple(
-        _parse_merge_request(candidate)
-        for commit in commit_payloads
-        for candidate in candidates
-        if _get_merged_sha(candidate) == commit["id"]
-    )
+    matches = []
+    for commit in commit_payloads:
+        matches += [candidate for candidate in candidates if _get_merged_sha(candidate) == commit["id"]]
+    merge_requests = tuple(_parse_merge_request(match) for match in matches)
     if len(candidates) < MAX_MERGE_REQUESTS:
         return merge_requests, ""
     return merge_requests, f"Only the {MAX_MERGE_REQUESTS} most recently updated merge requests were searched."

@@ -57,8 +57,9 @@ def _observe_unfrozen(access: ConnectionConfig, call: ActionCall, attempt: Attem
 
 def _observe_freeze(access: ConnectionConfig, *, want_frozen: bool) -> Observation:
     is_frozen = bool(list_portal_periods(access))
-    message = f"Project deployments are {'frozen' if is_frozen else 'not frozen'} by the portal."
-    observed_state = ObservedState.DESIRED if is_frozen is want_frozen else ObservedState.OTHER
+    state_label = "frozen" if is_frozen else "not frozen"
+    message = f"Project deployments are {state_label} by the portal."
+    observed_state = ObservedState.DESIRED if is_frozen == want_frozen else ObservedState.OTHER
     return Observation(observed_state, message, {"freeze": "frozen" if is_frozen else "free"})
 
 
@@ -76,17 +77,20 @@ def _freeze_deployments(access: ConnectionConfig, call: ActionCall, attempt: Att
 
 def _unfreeze_deployments(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Delete the portal's freeze period, including duplicates created by concurrent freezes."""
-    outcome = outcomes.build_already_applied("Project deployments are not frozen by the portal.")
-    for index, period in enumerate(read_prerequisite(partial(list_portal_periods, access))):
+    periods = read_prerequisite(partial(list_portal_periods, access))
+    if not periods:
+        return outcomes.build_already_applied("Project deployments are not frozen by the portal.")
+    for deleted_count, period in enumerate(periods):
         response = send_write(access, attempt, "DELETE", f"/freeze_periods/{dig(period, 'id')}")
-        if response.status not in (204, 404):
-            operation = "lift the deployment freeze"
-            if response.ok:
-                return outcomes.build_unconfirmed(response, "confirmation that the freeze was lifted")
-            failure = outcomes.build_failure(access, response, operation)
-            return mark_partial(failure, "Only some of the freeze periods were deleted.") if index else failure
-        outcome = outcomes.build_success(response, "Lifted the deployment freeze in GitLab.")
-    return outcome
+        if response.status in (204, 404):  # deleted, or already gone
+            continue
+        if response.ok:
+            return outcomes.build_unconfirmed(response, "confirmation that the freeze was lifted")
+        failure = outcomes.build_failure(access, response, "lift the deployment freeze")
+        if deleted_count > 0:
+            return mark_partial(failure, "Only some of the freeze periods were deleted.")
+        return failure
+    return outcomes.build_success(response, "Lifted the deployment freeze in GitLab.")
 
 
 FREEZE_HANDLER = ActionHandler(_observe_frozen, _freeze_deployments)

@@ -82,21 +82,24 @@ def get_latest_deployment(access: ConnectionConfig, environment: str, commit: st
 
     A deployment that waits for a manual job or an approval is returned only if there is no other.
     """
-    blocked = None
+    latest_blocked = None
     for deployment in iter_recent(access, environment):
         if not deployment.sha.startswith(commit):
             continue
         if deployment.status == "blocked":
-            blocked = blocked or deployment
+            latest_blocked = latest_blocked or deployment
         elif deployment.status == "success" and not commit:
+            # The environment runs the deployment that finished last, which may not be the one created last.
             return next(iter_successful(access, environment), deployment)
         else:
             return deployment
-    successful = (
-        deployment for deployment in iter_successful(access, environment) if deployment.sha.startswith(commit)
-    )
-    if latest := next(successful, blocked):
-        return latest
+
+    # The list of recent deployments is capped, so it may omit an older successful one.
+    for deployment in iter_successful(access, environment):
+        if deployment.sha.startswith(commit):
+            return deployment
+    if latest_blocked:
+        return latest_blocked
     commit_note = f" of {commit[:7]}" if commit else ""
     raise AccessDeniedError(f"No deployment{commit_note} to {environment} found on GitLab.")
 

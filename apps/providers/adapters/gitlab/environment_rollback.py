@@ -68,23 +68,36 @@ def resolve_rollback_target(access: ConnectionConfig, call: ActionCall) -> Resol
 
 
 def _read_state(access: ConnectionConfig, call: ActionCall) -> RollbackState:
+    """Read the environment's deployments. The target is the call's commit, or else the previously deployed one."""
     environment = call.parameters["environment"]
     successful = list(iter_successful(access, environment))
     if not successful:
         raise AccessDeniedError(f"No successful deployment to {environment} found on GitLab.")
-    current, recent = successful[0], list(iter_recent(access, environment))
+    current = successful[0]
+    recent = list(iter_recent(access, environment))
+
+    earlier_shas = [deployment.sha for deployment in successful if deployment.sha != current.sha]
     if commit := call.parameters.get("commit"):
         target_sha = refs.resolve_sha(access, commit)
-    elif not (target_sha := next((earlier.sha for earlier in successful if earlier.sha != current.sha), "")):
+    elif earlier_shas:
+        target_sha = earlier_shas[0]
+    else:
         raise AccessDeniedError(f"No earlier successful deployment to {environment} found on GitLab. Specify a commit.")
-    target = next((deployment for deployment in successful if deployment.sha == target_sha and deployment.job_id), None)
-    retries = (deployment for deployment in recent if target and deployment.job_key == target.job_key)
-    competing = (
-        deployment
-        for deployment in recent
-        if deployment.status == "running" and deployment.id > current.id and deployment.sha != target_sha
-    )
-    return RollbackState(environment, target_sha, current, next(retries, target), next(competing, None))
+
+    newer_running = [
+        deployment for deployment in recent if deployment.status == "running" and deployment.id > current.id
+    ]
+    competing = next((deployment for deployment in newer_running if deployment.sha != target_sha), None)
+    latest_retry = _find_latest_retry(target_sha, successful, recent)
+    return RollbackState(environment, target_sha, current, latest_retry, competing)
+
+
+def _find_latest_retry(sha: str, successful: list[Deployment], recent: list[Deployment]) -> Deployment | None:
+    """Return the latest run of the CI job that last deployed the commit, or None if no job has deployed it."""
+    original = next((deployment for deployment in successful if deployment.sha == sha and deployment.job_id), None)
+    if original is None:
+        return None
+    return next((deployment for deployment in recent if deployment.job_key == original.job_key), original)
 
 
 def _get_blocker(access: ConnectionConfig, state: RollbackState) -> str:
@@ -100,13 +113,16 @@ def _get_blocker(access: ConnectionConfig, state: RollbackState) -> str:
 def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Report what the environment runs. Only a retry of the target's job counts as the rollback in progress."""
     state = _read_state(access, call)
-    retry, target = state.latest_retry, state.target_sha[:7]
+    retry = state.latest_retry
+    target = state.target_sha[:7]
     if retry and retry.status in IN_PROGRESS_STATUSES:
         approval_note = " The deployment is waiting for approval in GitLab." if retry.status == "blocked" else ""
         message = f"{target} is being deployed to {state.environment}.{approval_note}"
         # Do not reword "under way": stored baselines are compared with this value to detect drift.
         return Observation(ObservedState.OTHER, message, {"deployed": "under way"}, in_progress=True)
-    message, readings = f"{state.environment} is running {state.current.sha[:7]}.", {}
+
+    message = f"{state.environment} is running {state.current.sha[:7]}."
+    readings = {}
     if retry and retry.status in FAILED_STATUSES:
         message += f" The latest deployment of {target} has status “{retry.status}”."
         readings["failed"] = str(retry.id)
@@ -121,10 +137,11 @@ def _verify(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
 ) -> Verification:
     """Verify the rollback. A deployment that failed after the baseline is a permanent failure."""
-    baseline_failure = (attempt.baseline_readings or {}).get("failed")
     if observation.state is ObservedState.DESIRED:
         return Verification(VerificationStatus.SATISFIED, observation.summary)
-    if observation.readings.get("failed") not in (None, baseline_failure):
+    baseline = attempt.baseline_readings or {}
+    failed_deployment_id = observation.readings.get("failed")
+    if failed_deployment_id is not None and failed_deployment_id != baseline.get("failed"):
         return Verification(VerificationStatus.VIOLATED, f"{observation.summary} See the job log for details.")
     return Verification(VerificationStatus.NOT_YET, observation.summary)
 
@@ -132,17 +149,20 @@ def _verify(
 def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Retry the latest run of the job that deployed the target commit, unless it has not finished."""
     state = read_prerequisite(partial(_read_state, access, call))
-    retry, blocker = state.latest_retry, read_prerequisite(partial(_get_blocker, access, state))
-    if retry is None or blocker:
+    retry = state.latest_retry
+    blocker = read_prerequisite(partial(_get_blocker, access, state))
+    if retry is None or blocker:  # a missing job always comes with a blocker message
         return rejected_outcome(f"{blocker} Nothing was changed.", needs_operator=True)
     subject = f"{state.target_sha[:7]} to {state.environment}"
     if retry.status in IN_PROGRESS_STATUSES:
         message = f"GitLab is already re-running the job that deployed {subject}."
         return outcomes.build_already_applied(message, {"job": retry.job_id}, retry.job_url)
+
     response = send_write(access, attempt, "POST", f"/jobs/{retry.job_id}/retry")
     if not response.ok:
         return _build_retry_failure(access, response, subject)
-    if not isinstance(job_id := dig(response.json(), "id"), int):
+    job_id = dig(response.json(), "id")
+    if not isinstance(job_id, int):
         return outcomes.build_unconfirmed(response, "a job")
     message = f"GitLab is re-running the job that deployed {subject}."
     return outcomes.build_success(response, message, evidence={"job": job_id}, url=dig(response.json(), "web_url"))

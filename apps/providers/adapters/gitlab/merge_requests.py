@@ -115,10 +115,10 @@ def _apply_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     branch_outcome = _prepare_revert_branch(access, attempt, branch, target_branch, sha, number)
     if branch_outcome.kind is not OutcomeKind.SUCCEEDED:
         return branch_outcome
+
     title = f"Revert “{sanitise_text(dig(original, 'title'))}”"
-    description = (
-        f"Reverts {dig(original, 'references', 'full') or f'!{number}'}\n\n{escape_code_host_text(attempt.reason)}"
-    )
+    reference = dig(original, "references", "full") or f"!{number}"
+    description = f"Reverts {reference}\n\n{escape_code_host_text(attempt.reason)}"
     operation = f"open a merge request that reverts !{number}"
     return continue_after_change(
         f"Branch {branch} contains the revert commit.",
@@ -138,14 +138,20 @@ def _prepare_revert_branch(
         branch_outcome = branches.create_branch(access, attempt, branch, base_sha, f"{target_branch} ({base_sha[:7]})")
         if branch_outcome.kind is not OutcomeKind.SUCCEEDED:
             return branch_outcome
-    elif _is_revert_commit(read_prerequisite(partial(refs.get_commit, access, head_sha)), sha, number):
-        return outcomes.build_already_applied(f"Branch {branch} already contains the revert commit.")
+    else:
+        head_commit = read_prerequisite(partial(refs.get_commit, access, head_sha))
+        if _is_revert_commit(head_commit, sha, number):
+            return outcomes.build_already_applied(f"Branch {branch} already contains the revert commit.")
+
     outcome = continue_after_change(
         f"Branch {branch} was created.", lambda: _commit_revert(access, attempt, branch, sha)
     )
     if outcome.status != REVERT_CONFLICT_STATUS or outcome.cause is None:
         return outcome
-    error_text, cleanup_note = outcome.cause.provider_message, _delete_branch(access, attempt, branch)
+
+    # The revert conflicts, so the branch is of no use. The note is empty unless deleting it fails.
+    cleanup_note = _delete_branch(access, attempt, branch)
+    error_text = outcome.cause.provider_message
     message = (
         f"GitLab could not revert {sha[:7]}: “{error_text}”. Production was not changed.{cleanup_note} Revert the "
         "commit manually, or use “restore_branch”."
@@ -189,7 +195,8 @@ def _observe_open(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 
 
 def _apply_open(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    branch, title = call.parameters["branch"], escape_code_host_text(call.parameters["title"])
+    branch = call.parameters["branch"]
+    title = escape_code_host_text(call.parameters["title"])
     target_branch = read_prerequisite(partial(refs.get_production_branch, access))
     description = escape_code_host_text(str(call.parameters.get("text") or attempt.reason))
     return _create_merge_request(
@@ -211,7 +218,8 @@ def _create_merge_request(
     body = {"source_branch": branch, "target_branch": target_branch, "title": title}
     body["description"] = f"{description}\n\n<!-- {attempt.marker} -->"
     response = send_write(access, attempt, "POST", "/merge_requests", body)
-    if response.status == 409 and (existing := read_prerequisite(partial(find_for_branch, access, branch))):
+    existing = read_prerequisite(partial(find_for_branch, access, branch)) if response.status == 409 else None
+    if existing:
         message = f"Merge request !{dig(existing, 'iid')} for {branch} is already open."
         return outcomes.build_already_applied(
             message, {"merge_request": dig(existing, "iid")}, dig(existing, "web_url")
@@ -219,7 +227,8 @@ def _create_merge_request(
     if not response.ok:
         return outcomes.build_failure(access, response, operation)
     merge_request = response.json()
-    if not isinstance(number := dig(merge_request, "iid"), int):
+    number = dig(merge_request, "iid")
+    if not isinstance(number, int):
         return outcomes.build_unconfirmed(response, "a merge request")
     message = f"Opened merge request !{number}. It is not merged yet."
     return outcomes.build_success(

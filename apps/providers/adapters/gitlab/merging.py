@@ -36,13 +36,15 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
     if merge_request is None:
         summary = f"No merge request found for {_describe_target(call)} yet. The step will check again when it runs."
         return Observation(ObservedState.UNREADABLE, summary)
-    number, state = dig(merge_request, "iid"), dig(merge_request, "state")
+    number = dig(merge_request, "iid")
+    state = dig(merge_request, "state")
     title = sanitise_text(dig(merge_request, "title"))
     if state == "merged":
         return Observation(ObservedState.DESIRED, f"Merge request !{number} ({title}) is merged.", {"merged": "yes"})
     if state == "closed":
         summary = f"Merge request !{number} ({title}) was closed without merging."
         return Observation(ObservedState.OTHER, summary, {"merged": "closed"})
+
     identity = {"merged": "no", "head": refs.require_text(merge_request, "sha", expected="a merge request")}
     if merge_error := sanitise_text(dig(merge_request, "merge_error")):
         return Observation(
@@ -90,16 +92,19 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     body: dict[str, object] = {"sha": dig(details, "sha")}
     if method := call.parameters.get("method"):
         body["squash"] = method == "squash"
-    if dig(read_prerequisite(partial(get_project, access)), "merge_trains_enabled"):
+    project = read_prerequisite(partial(get_project, access))
+    if dig(project, "merge_trains_enabled"):
         return _add_to_merge_train(access, attempt, details, body)
     if dig(details, "head_pipeline", "status") in RUNNING_STATUSES:
         body |= {"auto_merge": True, "merge_when_pipeline_succeeds": True}  # renamed in GitLab 17.11
+
     response = send_write(access, attempt, "PUT", f"/merge_requests/{number}/merge", body)
     if not response.ok:
         return _build_merge_failure(access, response, details)
-    is_merged = dig(response.json(), "state") == "merged"
-    auto_merge = dig(response.json(), "merge_when_pipeline_succeeds")
-    if dig(response.json(), "iid") != number or not (is_merged or auto_merge):
+    result = response.json()
+    is_merged = dig(result, "state") == "merged"
+    is_accepted = is_merged or dig(result, "merge_when_pipeline_succeeds")
+    if dig(result, "iid") != number or not is_accepted:
         return outcomes.build_unconfirmed(response, "a merge confirmation")
     result_text = "was merged" if is_merged else "will be merged when its pipeline passes"
     message = f"Merge request !{number} {result_text}."
@@ -126,7 +131,8 @@ def _build_merge_failure(access: ConnectionConfig, response: Response, merge_req
     merge_status = str(dig(merge_request, "detailed_merge_status") or "")
     error_text = extract_error_text(access, response)
     head_changed = response.status == 409 and "sha" in error_text.lower()
-    if head_changed or (response.status in (405, 406, 422) and merge_status in PENDING_MERGE_STATUSES):
+    is_still_checking = response.status in (405, 406, 422) and merge_status in PENDING_MERGE_STATUSES
+    if head_changed or is_still_checking:
         message = f"Merge request !{number} was just modified, or GitLab is still checking it: “{error_text}”."
         return Outcome(
             OutcomeKind.RETRY_LATER,
@@ -153,7 +159,10 @@ def _find_merge_request(access: ConnectionConfig, call: ActionCall) -> object:
         merge_request = merge_requests.find_for_branch(access, branch, state="all")
     else:
         merge_request = merge_requests.find_revert(access, int(params["reverts"]), None)
-    return merge_request and merge_requests.get_merge_request(access, int(dig(merge_request, "iid")))
+    if merge_request is None:
+        return None
+    # Fetch it by number, because list entries omit the pipeline.
+    return merge_requests.get_merge_request(access, int(dig(merge_request, "iid")))
 
 
 def _describe_target(call: ActionCall) -> str:

@@ -23,7 +23,8 @@ def build_failure(access: ConnectionConfig, response: Response, operation: str) 
 
     Raises ProjectMovedError on a redirect to the project's numeric ID; nothing was changed in that case.
     """
-    if isinstance(error := build_read_error(access, response, ""), ProjectMovedError):
+    error = build_read_error(access, response, subject="")  # only to detect a redirect
+    if isinstance(error, ProjectMovedError):
         raise error
     error_text = extract_error_text(access, response)
     if response.status in (401, 403, 404):

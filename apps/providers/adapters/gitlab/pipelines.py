@@ -9,6 +9,7 @@ Source: GitLab's OpenAPI document (pipeline, pipelines/{id}/variables).
 from __future__ import annotations
 
 from functools import partial
+from itertools import islice
 
 from apps.providers.adapters.gitlab import ci_settings, outcomes, refs
 from apps.providers.adapters.gitlab.client import (
@@ -48,12 +49,13 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
     """Report the status of the pipeline with the attempt's marker. The desired state is success."""
     ref = _get_ref(access, call)
     if attempt is None:
-        refs.get_commit(access, ref)
+        refs.get_commit(access, ref)  # raises if the ref does not exist
     pipeline = _find_by_marker(access, call, ref, attempt.marker) if attempt else None
     if pipeline is None:
         return Observation(
             ObservedState.OTHER, f"This step has not started the {_describe_pipeline(call)}.", {"run": "absent"}
         )
+
     status = require_text(pipeline, "status", expected="a pipeline")
     url = str(dig(pipeline, "web_url") or "")
     readings = {"page": url, "run": dig(pipeline, "id")}
@@ -73,11 +75,14 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
 def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Start a pipeline, passing the workflow name, the inputs and the attempt's marker as variables."""
     ref = read_prerequisite(partial(_get_ref, access, call))
-    inputs = {WORKFLOW_VARIABLE: call.parameters["workflow"], **(call.parameters.get("inputs") or {})}
+    user_inputs = call.parameters.get("inputs") or {}
+    inputs = {WORKFLOW_VARIABLE: call.parameters["workflow"], **user_inputs}
     variables = [{"key": str(name), "value": _format_variable(value)} for name, value in inputs.items()]
     variables.append({"key": _get_marker_variable(call), "value": attempt.marker})
     response = send_write(access, attempt, "POST", "/pipeline", {"ref": ref, "variables": variables})
-    if response.status in (400, 403) and "variables" in (error_text := extract_error_text(access, response)).lower():
+
+    error_text = extract_error_text(access, response) if response.status in (400, 403) else ""
+    if "variables" in error_text.lower():
         message = f"The token's user is not allowed to set pipeline variables: “{error_text}”. Nothing was changed."
         return rejected_outcome(
             f"{message} Lower the minimum role for pipeline variables in Settings → CI/CD → Variables.",
@@ -87,7 +92,8 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
         )
     if not response.ok:
         return outcomes.build_failure(access, response, f"start the {_describe_pipeline(call)} on {ref}")
-    if not isinstance(pipeline_id := dig(response.json(), "id"), int):
+    pipeline_id = dig(response.json(), "id")
+    if not isinstance(pipeline_id, int):
         return outcomes.build_unconfirmed(response, "a pipeline")
     message = f"Started the {_describe_pipeline(call)} on {ref}."
     return outcomes.build_success(response, message, evidence={"run": pipeline_id}, url=dig(response.json(), "web_url"))
@@ -97,13 +103,11 @@ def _find_by_marker(access: ConnectionConfig, call: ActionCall, ref: str, marker
     """Return the pipeline whose marker variable equals `marker`, or None."""
     query = {"source": "api", "ref": ref, "order_by": "id", "sort": "desc"}
     pipelines = paginate(access, "/pipelines", query, "The pipeline list")
-    for _, pipeline in zip(range(MAX_PIPELINES_SEARCHED), pipelines, strict=False):
+    marker_variable = _get_marker_variable(call)
+    for pipeline in islice(pipelines, MAX_PIPELINES_SEARCHED):
         path = f"/pipelines/{int(dig(pipeline, 'id'))}"
         variables = get_json(access, f"{path}/variables", subject="The pipeline variables")
-        if any(
-            (dig(variable, "key"), dig(variable, "value")) == (_get_marker_variable(call), marker)
-            for variable in variables
-        ):
+        if any(dig(variable, "key") == marker_variable and dig(variable, "value") == marker for variable in variables):
             return get_json(access, path, subject="The pipeline")
     return None
 
@@ -121,7 +125,7 @@ def _describe_pipeline(call: ActionCall) -> str:
 
 
 def _format_variable(value: object) -> str:
-    return {True: "true", False: "false"}[value] if isinstance(value, bool) else str(value)
+    return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 DISPATCH_HANDLER = ActionHandler(_observe, _apply, verify_workflow_run)
