@@ -59,12 +59,13 @@ def _check_token(access: ConnectionConfig) -> list[Finding]:
     response = API.read(access, "/api/v4/personal_access_tokens/self")
     if not response.ok:
         return []
-    body, findings = response.json(), []
+    body = response.json()
+    findings = []
     scopes = dig(body, "scopes")
     if isinstance(scopes, list) and "api" not in scopes:
+        scope_list = ", ".join(map(sanitise_text, scopes)) or "none"
         message = (
-            "The token is missing the “api” scope (current scopes: "
-            f"{', '.join(map(sanitise_text, scopes)) or 'none'}). Create a new token with that scope."
+            f"The token is missing the “api” scope (current scopes: {scope_list}). Create a new token with that scope."
         )
         findings.append(Finding("error", message, "scopes", may_write=False))
     try:
@@ -129,7 +130,8 @@ def _check_merge_rules(project_data: object) -> list[Finding]:
     elif dig(project_data, "only_allow_merge_if_pipeline_succeeds"):
         message = "Merge requests require a successful pipeline. “merge_pull_request” waits for the pipeline to pass."
         findings.append(Finding("warning", message, "merging"))
-    if isinstance(required_approvals := dig(project_data, "approvals_before_merge"), int) and required_approvals:
+    required_approvals = dig(project_data, "approvals_before_merge")
+    if isinstance(required_approvals, int) and required_approvals:
         message = (
             f"Merge requests require {required_approvals} approvals on GitLab before “merge_pull_request” can "
             "merge them."
@@ -157,13 +159,15 @@ def _check_freeze(access: ConnectionConfig, project_data: object) -> list[Findin
         ci_config = base64.b64decode(str(dig(file, "content") or ""))
     except (ProviderError, binascii.Error) as error:
         return [Finding("warning", f"Could not determine whether deployments can be frozen: {error}", "freeze")]
+
     findings = []
     if portal_periods:
         findings.append(Finding("warning", "Deployments are currently frozen by the portal.", "freeze"))
-    for period in (candidate for candidate in periods if candidate not in portal_periods):
-        start, end, zone = (
-            sanitise_text(dig(period, name)) for name in ("freeze_start", "freeze_end", "cron_timezone")
-        )
+    other_periods = [period for period in periods if period not in portal_periods]
+    for period in other_periods:
+        start = sanitise_text(dig(period, "freeze_start"))
+        end = sanitise_text(dig(period, "freeze_end"))
+        zone = sanitise_text(dig(period, "cron_timezone"))
         description = f"The project has a freeze period from {start} to {end} ({zone})"
         findings.append(Finding("warning", f"{description}, which can also block rollback deployments.", "freeze"))
     if ci_config and FREEZE_VARIABLE.encode() not in ci_config:

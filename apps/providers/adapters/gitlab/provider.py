@@ -71,6 +71,12 @@ RESOLVERS = {
     "roll_back_environment": environment_rollback.resolve_rollback_target,
 }
 REF_PARAMETERS = ("branch", "source", "ref", "commit")
+PAGE_BY_ACTION_KEYWORD = {
+    "freeze": "/-/settings/ci_cd",
+    "dispatch": "/-/pipelines",
+    "environment": "/-/environments",
+    "deployment": "/-/environments",
+}
 T = TypeVar("T")
 
 
@@ -108,11 +114,8 @@ class GitLab(Provider):
         config = normalise_config(access)
         url = normalise_url(config.base_url or self.default_base_url)
         project_name = config.settings["project"]
-        return (
-            Account.from_names(
-                f"{self.slug} {url}", url, **{"id" if project_name.isdigit() else "project": project_name}
-            ),
-        )
+        identifiers = {"id": project_name} if project_name.isdigit() else {"project": project_name}
+        return (Account.from_names(f"{self.slug} {url}", url, **identifiers),)
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
         """Add validation of ref names, merge request numbers and pipeline inputs."""
@@ -120,7 +123,9 @@ class GitLab(Provider):
             return errors
         params = {name: value for name, value in call.parameters.items() if value not in (None, "")}
         ref_names = [params[name] for name in REF_PARAMETERS if name in params]
-        errors += filter(None, map(validate_ref_name, ref_names))
+        for ref_name in ref_names:
+            if ref_error := validate_ref_name(ref_name):
+                errors.append(ref_error)
         errors += validate_pull_request_numbers(call.action, params, "merge request")
         if not isinstance(params.get("inputs", {}), dict):
             errors.append("“inputs” must be an object.")
@@ -158,7 +163,8 @@ class GitLab(Provider):
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Verify the effect, with the handler's own verifier if it has one. A failed pipeline is final."""
-        observation, handler = self.observe(access, call, attempt), ACTION_HANDLERS.get(call.action)
+        observation = self.observe(access, call, attempt)
+        handler = ACTION_HANDLERS.get(call.action)
         if observation.cause:
             return Verification(VerificationStatus.NOT_YET, observation.summary, cause=observation.cause)
         if handler and handler.verify:
@@ -199,12 +205,15 @@ class GitLab(Provider):
         config = normalise_config(access)
         if config.settings["project"].isdigit():
             return ""  # web URLs need the project path
-        pages = {"dispatch": "/-/pipelines", "environment": "/-/environments", "deployment": "/-/environments"}
-        default_page = next((page for keyword, page in pages.items() if keyword in call.action), "/-/branches")
-        default_page = "/-/settings/ci_cd" if "freeze" in call.action else default_page
+        base_url = config.base_url or self.default_base_url
+        project_url = f"{base_url}/{config.settings['project']}"
         number = call.parameters.get("pull_request") or call.parameters.get("reverts")
-        page = merge_requests.get_page_path(number) if number or "pull_request" in call.action else default_page
-        return f"{config.base_url or self.default_base_url}/{config.settings['project']}{page}"
+        if number or "pull_request" in call.action:
+            return project_url + merge_requests.get_page_path(number)
+        for keyword, page in PAGE_BY_ACTION_KEYWORD.items():
+            if keyword in call.action:
+                return project_url + page
+        return f"{project_url}/-/branches"
 
 
 def _call_following_redirect(access: ConnectionConfig, operation: Callable[[ConnectionConfig], T]) -> T:

@@ -53,7 +53,8 @@ def resolve_sha(access: ConnectionConfig, source: str) -> str:
     GitLab would also resolve a branch name, but that is rejected because a branch can move.
     """
     path = f"/repository/tags/{quote(require_valid_name(source), safe='')}"
-    if (tag := get_json_or_none(access, path, subject=f"Tag {source}")) is not None:
+    tag = get_json_or_none(access, path, subject=f"Tag {source}")
+    if tag is not None:
         return require_text(tag, "commit", "id", expected="a tag")
     if not re.fullmatch(r"[0-9a-f]{7,64}", source):
         raise AccessDeniedError(f"“{source}” is not a tag on GitLab or a valid commit SHA.")

@@ -28,7 +28,8 @@ def build_actions(access: ConnectionConfig, head_sha: str, commit: str) -> list[
     cannot write.
     """
     comparison = refs.compare(access, head_sha, commit, straight=True)
-    diffs, subject = dig(comparison, "diffs"), f"{head_sha[:7]} and {commit[:7]}"
+    diffs = dig(comparison, "diffs")
+    subject = f"{head_sha[:7]} and {commit[:7]}"
     if dig(comparison, "compare_timeout"):
         raise _build_restore_error(f"The diff between {subject} is too large for GitLab to list every file.", commit)
     if len(diffs) > MAX_FILES:
@@ -41,11 +42,14 @@ def _build_file_actions(access: ConnectionConfig, diff: object, commit: str) -> 
     """Return the commit actions (delete, create or update, chmod) that restore one file to its state at `commit`."""
     old_path = require_text(diff, "old_path", expected="a changed file")
     new_path = require_text(diff, "new_path", expected="a changed file")
-    if any(dig(diff, mode_key) not in SUPPORTED_MODES for mode_key in ("a_mode", "b_mode")):
+    old_mode = dig(diff, "a_mode")
+    new_mode = dig(diff, "b_mode")
+    if old_mode not in SUPPORTED_MODES or new_mode not in SUPPORTED_MODES:
         reason = f"{sanitise_text(new_path)} is a symlink or submodule, which the GitLab API cannot restore."
         raise _build_restore_error(reason, commit)
     if dig(diff, "deleted_file"):
         return [{"action": "delete", "file_path": old_path}]
+
     is_renamed = dig(diff, "renamed_file") and old_path != new_path
     is_new = is_renamed or dig(diff, "new_file")
     content = get_file_content(access, new_path, commit)
@@ -53,11 +57,15 @@ def _build_file_actions(access: ConnectionConfig, diff: object, commit: str) -> 
         # GitLab would store the pointer itself as the file's content (Lfs::FileTransformer). It leaves updates alone.
         reason = f"{sanitise_text(new_path)} is stored in Git LFS, and the portal cannot recreate it through the API."
         raise _build_restore_error(reason, commit)
-    actions: list[dict[str, object]] = [{"action": "delete", "file_path": old_path}] if is_renamed else []
+    actions: list[dict[str, object]] = []
+    if is_renamed:
+        actions.append({"action": "delete", "file_path": old_path})
     write_action = "create" if is_new else "update"
     actions.append({"action": write_action, "file_path": new_path, "encoding": "base64", "content": content})
-    is_executable = dig(diff, "b_mode") == EXECUTABLE_MODE
-    is_executable_after_write = dig(diff, "a_mode") == EXECUTABLE_MODE and not is_new
+
+    # An update keeps the file's mode, and a created file is not executable.
+    is_executable = new_mode == EXECUTABLE_MODE
+    is_executable_after_write = old_mode == EXECUTABLE_MODE and not is_new
     if is_executable != is_executable_after_write:
         actions.append({"action": "chmod", "file_path": new_path, "execute_filemode": is_executable})
     return actions
@@ -74,6 +82,7 @@ def get_file_content(access: ConnectionConfig, path: str, commit: str) -> str:
     body = get_json(
         access, f"/repository/files/{quote(path, safe='')}", {"ref": commit}, f"File {path} at {commit[:7]}"
     )
-    if dig(body, "encoding") != "base64" or not isinstance(content := dig(body, "content"), str):
+    content = dig(body, "content")
+    if dig(body, "encoding") != "base64" or not isinstance(content, str):
         raise AccessDeniedError(f"GitLab returned invalid content for {sanitise_text(path)}.")
     return content

@@ -62,18 +62,26 @@ def require_project(world: World, request: Request, id_: str, min_role: str = ""
     renamed_id = state["renamed"].get(id_.lower())
     if renamed_id is not None and request.method == "GET":
         segments = request.path.split("/")
-        segments[segments.index("projects") + 1] = str(renamed_id)
+        project_index = segments.index("projects") + 1
+        segments[project_index] = str(renamed_id)
         raise messages.HttpError(Response(301, b"", {"location": request.base_url + "/".join(segments)}))
-    projects = state["projects"].values()
-    match = next(
-        (candidate for candidate in projects if id_.lower() in (str(candidate["id"]), candidate["path"].lower())), None
-    )
-    match = match or next((candidate for candidate in projects if candidate["id"] == renamed_id), None)
-    if match is None or match["organisation"] != organisation_slug:
+
+    project = _find_project(world, id_)
+    if project is None and renamed_id is not None:
+        project = _find_project(world, str(renamed_id))
+    if project is None or project["organisation"] != organisation_slug:
         raise GitLabApiError(404, "404 Project Not Found")
-    if min_role and ROLE_LEVELS[world.settings("gitlab")["role"]] < ROLE_LEVELS[min_role]:
+    role = world.settings("gitlab")["role"]
+    if min_role and ROLE_LEVELS[role] < ROLE_LEVELS[min_role]:
         raise GitLabApiError(403)
-    return match
+    return project
+
+
+def _find_project(world: World, id_or_path: str) -> Project | None:
+    for project in world.state("gitlab")["projects"].values():
+        if id_or_path.lower() in (str(project["id"]), project["path"].lower()):
+            return project
+    return None
 
 
 def paginated_response(request: Request, items: Sequence[object]) -> Response:

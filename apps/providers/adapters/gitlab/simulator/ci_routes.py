@@ -32,21 +32,23 @@ def list_pipelines(world: World, request: Request, id_: str) -> Response:
     pipelines = [
         serializers.serialize_pipeline(world, project, pipeline) for pipeline in reversed(project["pipelines"])
     ]
-    filters = ("ref", "sha", "source", "status")
-    return paginated_response(
-        request,
-        [pipeline for pipeline in pipelines if all(request.query_param(key) in ("", pipeline[key]) for key in filters)],
-    )
+    for field in ("ref", "sha", "source", "status"):
+        if value := request.query_param(field):
+            pipelines = [pipeline for pipeline in pipelines if pipeline[field] == value]
+    return paginated_response(request, pipelines)
 
 
 @ROUTES.add("POST", f"{PROJECT_PATH}/pipeline")
 def create_pipeline(world: World, request: Request, id_: str) -> Response:
     """Start a pipeline (not idempotent). Variables are rejected if the user may not set them."""
-    project, payload = require_project(world, request, id_, "developer"), request.json_object()
-    if not (sha := git.resolve_ref(project, str(payload.get("ref") or ""))):
+    project = require_project(world, request, id_, "developer")
+    payload = request.json_object()
+    sha = git.resolve_ref(project, str(payload.get("ref") or ""))
+    if not sha:
         raise GitLabApiError(400, {"base": ["Reference not found"]})
     settings = world.settings("gitlab")
-    if payload.get("variables") and ROLE_LEVELS[settings["role"]] < MIN_VARIABLE_LEVELS[settings["variables"]]:
+    may_set_variables = ROLE_LEVELS[settings["role"]] >= MIN_VARIABLE_LEVELS[settings["variables"]]
+    if payload.get("variables") and not may_set_variables:
         raise GitLabApiError(400, {"base": ["Insufficient permissions to set pipeline variables"]})
     pipeline = pipelines.start_pipeline(
         world, project, ref=payload["ref"], sha=sha, source="api", variables=payload.get("variables")
@@ -75,38 +77,43 @@ def list_pipeline_variables(world: World, request: Request, id_: str, number: st
 def list_commit_statuses(world: World, request: Request, id_: str, sha: str) -> Response:
     """List the latest status of each job of a commit."""
     project = require_project(world, request, id_)
-    pipelines = [
-        serializers.serialize_pipeline(world, project, pipeline)
-        for pipeline in project["pipelines"]
-        if pipeline["sha"] == sha
-    ]
-    common_fields = {"description": None, "allow_failure": False, "author": serializers.USER}
-    statuses_by_job = {
-        job_name: {
-            "id": pipeline["id"],
+    matches = [pipeline for pipeline in project["pipelines"] if pipeline["sha"] == sha]
+    if ref := request.query_param("ref"):
+        matches = [pipeline for pipeline in matches if pipeline["ref"] == ref]
+    if not matches:
+        return paginated_response(request, [])
+
+    latest = serializers.serialize_pipeline(world, project, matches[-1])
+    statuses = [
+        {
+            "id": latest["id"],
             "sha": sha,
-            "ref": pipeline["ref"],
+            "ref": latest["ref"],
             "name": job_name,
-            "status": pipeline["status"],
-            **common_fields,
+            "status": latest["status"],
+            "description": None,
+            "allow_failure": False,
+            "author": serializers.USER,
         }
-        for pipeline in pipelines
         for job_name in ("test", "deploy")
-        if request.query_param("ref") in ("", pipeline["ref"])
-    }
-    return paginated_response(request, list(statuses_by_job.values()))
+    ]
+    return paginated_response(request, statuses)
 
 
 @ROUTES.add("POST", f"{PROJECT_PATH}/jobs/{{number}}/retry")
 def retry_job(world: World, request: Request, id_: str, number: str) -> Response:
     """Retry a finished deploy job once, which creates a new deployment of the same commit."""
-    project, settings = require_project(world, request, id_, "developer"), world.settings("gitlab")
-    pipeline = _require_by_id(project["pipelines"], str(int(number) - 50_000))
+    project = require_project(world, request, id_, "developer")
+    settings = world.settings("gitlab")
+    pipeline_id = int(number) - serializers.JOB_ID_OFFSET
+    pipeline = _require_by_id(project["pipelines"], str(pipeline_id))
     if not settings.get("rollback_allowed", True) and _is_outdated(world, project, pipeline):
         raise GitLabApiError(403)
     is_finished = serializers.get_pipeline_status(pipeline, world.now()) in ("success", "failed", "canceled")
     if pipeline.get("retried") or settings.get("jobs_archived") or not is_finished:
         raise GitLabApiError(403, "403 Forbidden - Job is not retryable")
+
+    # The simulator models the retried job as a new pipeline that refers to the original one.
     pipeline["retried"] = True
     new_pipeline = pipelines.start_pipeline(world, project, ref=pipeline["ref"], sha=pipeline["sha"], source="push")
     new_pipeline["retry_of"] = pipeline.get("retry_of", pipeline["id"])
@@ -119,20 +126,24 @@ def retry_job(world: World, request: Request, id_: str, number: str) -> Response
 @ROUTES.add("GET", f"{PROJECT_PATH}/deployments")
 def list_deployments(world: World, request: Request, id_: str) -> Response:
     """List deployments by environment and status, in the requested order."""
-    project, status = require_project(world, request, id_), request.query_param("status")
+    project = require_project(world, request, id_)
+    status = request.query_param("status")
     by_finish_time = request.query_param("order_by") == "finished_at"
-    if by_finish_time != bool(request.query_param("finished_after") or request.query_param("finished_before")):
+    has_finish_filter = bool(request.query_param("finished_after") or request.query_param("finished_before"))
+    if by_finish_time != has_finish_filter:
         raise GitLabApiError(400, "400 Bad request - `finished_at` filter and `finished_at` sorting must be paired")
     if by_finish_time and status != "success":
         raise GitLabApiError(400, "400 Bad request - `finished_at` filter must be combined with `success` status")
+
     deployments = _sort_by_finish_time(project) if by_finish_time else project["deployments"]
-    payloads = [
-        serializers.serialize_deployment(world, project, deployment)
-        for deployment in deployments
-        if request.query_param("environment") in ("", deployment["environment"])
-    ]
-    matches = [payload for payload in payloads if status in ("", payload["status"])]
-    return paginated_response(request, matches[::-1] if request.query_param("sort") == "desc" else matches)
+    if environment := request.query_param("environment"):
+        deployments = [deployment for deployment in deployments if deployment["environment"] == environment]
+    payloads = [serializers.serialize_deployment(world, project, deployment) for deployment in deployments]
+    if status:
+        payloads = [payload for payload in payloads if payload["status"] == status]
+    if request.query_param("sort") == "desc":
+        payloads.reverse()
+    return paginated_response(request, payloads)
 
 
 @ROUTES.add("PUT", f"{PROJECT_PATH}/deployments/{{number}}")
@@ -158,14 +169,21 @@ def list_freeze_periods(world: World, request: Request, id_: str) -> Response:
 @ROUTES.add("POST", f"{PROJECT_PATH}/freeze_periods")
 def create_freeze_period(world: World, request: Request, id_: str) -> Response:
     """Add a freeze period (not idempotent)."""
-    project, payload = require_project(world, request, id_, "maintainer"), request.json_object()
+    project = require_project(world, request, id_, "maintainer")
+    payload = request.json_object()
     if missing := [name for name in ("freeze_start", "freeze_end") if not payload.get(name)]:
         return json_response(400, {"error": f"{missing[0]} is missing"})
-    timestamps = {"created_at": format_timestamp(world.now()), "updated_at": format_timestamp(world.now())}
-    schedule = {name: payload.get(name) or "UTC" for name in ("freeze_start", "freeze_end", "cron_timezone")}
-    project["freezes"].append({"id": pipelines.next_id(world), **schedule, **timestamps})
+    period = {
+        "id": pipelines.next_id(world),
+        "freeze_start": payload["freeze_start"],
+        "freeze_end": payload["freeze_end"],
+        "cron_timezone": payload.get("cron_timezone") or "UTC",
+        "created_at": format_timestamp(world.now()),
+        "updated_at": format_timestamp(world.now()),
+    }
+    project["freezes"].append(period)
     request.record_effect("freeze", project=project["path"])
-    return json_response(201, project["freezes"][-1])
+    return json_response(201, period)
 
 
 @ROUTES.add("DELETE", f"{PROJECT_PATH}/freeze_periods/{{number}}")
@@ -193,13 +211,16 @@ def _sort_by_finish_time(project: Project) -> list[dict[str, Any]]:
 
 def _is_outdated(world: World, project: Project, pipeline: Pipeline) -> bool:
     """Return True if production runs another commit, from a deployment that was created after the pipeline's."""
-    *_, current = (
+    successful = [
         deployment
         for deployment in _sort_by_finish_time(project)
         if deployment["environment"] == "production"
         and serializers.serialize_deployment(world, project, deployment)["status"] == "success"
-    )
-    return bool(current["sha"] != pipeline["sha"] and (current["run"] or current["id"]) > pipeline["id"])
+    ]
+    current = successful[-1]
+    # Pipelines and deployments share one ID sequence. "run" is the deployment's pipeline, if it has one.
+    creation_id = current["run"] or current["id"]
+    return bool(current["sha"] != pipeline["sha"] and creation_id > pipeline["id"])
 
 
 def _require_by_id(rows: list[RowT], row_id: str) -> RowT:

@@ -13,8 +13,12 @@ def push_commit(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Push a commit: {project, branch?, message, add?, remove?}. `add` and `remove` are lists of file paths."""
     project = _get_project(world, params)
     branch = str(params.get("branch") or project["default_branch"])
-    head_sha, message = project["refs"][f"heads/{branch}"], str(params["message"])
-    files = {*git.get_changes(project, head_sha), message, *params.get("add", ())} - {*params.get("remove", ())}
+    head_sha = project["refs"][f"heads/{branch}"]
+    message = str(params["message"])
+    files = set(git.get_changes(project, head_sha))
+    files.add(message)  # each simulated commit adds a file that is named after its message
+    files.update(params.get("add", ()))
+    files.difference_update(params.get("remove", ()))
     tree = git.write_tree(project, sorted(files))
     sha = git.write_commit(project, tree_sha=tree, parents=[head_sha], message=message, timestamp=world.now())
     project["refs"][f"heads/{branch}"] = sha
@@ -34,7 +38,8 @@ def open_merge_request(world: World, params: dict[str, object]) -> dict[str, obj
     create_branch(world, params)
     project = _get_project(world, params)
     if not params.get("runs"):
-        project["pipelines"][-1].update(created=0, ends=1)
+        branch_pipeline = project["pipelines"][-1]
+        branch_pipeline.update(created=0, ends=1)  # backdated, so that it has already finished
     target_branch = project["default_branch"]
     merge_request = merge_requests.add_merge_request(
         world, project, str(params["branch"]), target_branch, str(params["message"]), None
@@ -60,7 +65,8 @@ def create_deployment(world: World, params: dict[str, object]) -> dict[str, obje
 def play_manual_job(world: World, params: dict[str, object]) -> dict[str, object]:
     """Start the manual deploy job of a commit's latest waiting pipeline: {project, sha}."""
     project = _get_project(world, params)
-    *_, pipeline = (entry for entry in project["pipelines"] if entry["waits"] and entry["sha"] == params["sha"])
+    waiting_pipelines = (entry for entry in project["pipelines"] if entry["waits"] and entry["sha"] == params["sha"])
+    *_, pipeline = waiting_pipelines
     pipeline.update(
         {"waits": False, "created": world.now(), "ends": world.now() + world.settings("gitlab")["run_seconds"]}
     )

@@ -23,13 +23,12 @@ def list_merge_requests(world: World, request: Request, id_: str) -> Response:
     """List merge requests by state, source branch and update time, latest first by default."""
     project = require_project(world, request, id_)
     process_auto_merges(world, project)
-    state, source_branch = request.query_param("state", "all"), request.query_param("source_branch")
-    matches = [
-        merge_request
-        for merge_request in project["requests"]
-        if state in ("all", merge_request["state"]) and source_branch in ("", merge_request["source"])
-    ]
-    matches.sort(key=lambda merge_request: merge_request["iid"], reverse=request.query_param("sort", "desc") == "desc")
+    state = request.query_param("state", "all")
+    matches = [merge_request for merge_request in project["requests"] if state in ("all", merge_request["state"])]
+    if source_branch := request.query_param("source_branch"):
+        matches = [merge_request for merge_request in matches if merge_request["source"] == source_branch]
+    is_descending = request.query_param("sort", "desc") == "desc"
+    matches.sort(key=lambda merge_request: merge_request["iid"], reverse=is_descending)
     payloads = [serializers.serialize_merge_request(world, project, merge_request) for merge_request in matches]
     if updated_after := request.query_param("updated_after"):
         cutoff = datetime.fromisoformat(updated_after)
@@ -40,25 +39,21 @@ def list_merge_requests(world: World, request: Request, id_: str) -> Response:
 @ROUTES.add("POST", MERGE_REQUESTS_PATH)
 def create_merge_request(world: World, request: Request, id_: str) -> Response:
     """Open a merge request. Returns 409 if one is already open for the source branch."""
-    project, payload = require_project(world, request, id_, "developer"), request.json_object()
+    project = require_project(world, request, id_, "developer")
+    payload = request.json_object()
     if missing := [name for name in ("source_branch", "target_branch", "title") if not payload.get(name)]:
         return json_response(400, {"error": f"{missing[0]} is missing"})
     if len(str(payload["title"])) > MAX_TITLE_LENGTH:
         raise GitLabApiError(400, {"title": [f"is too long (maximum is {MAX_TITLE_LENGTH} characters)"]})
-    source, target = str(payload["source_branch"]), str(payload["target_branch"])
+    source = str(payload["source_branch"])
+    target = str(payload["target_branch"])
     if f"heads/{source}" not in project["refs"]:
         raise GitLabApiError(422, {"source_branch": ["does not exist"]})
-    if existing := next(
-        (
-            candidate
-            for candidate in project["requests"]
-            if (candidate["source"], candidate["state"]) == (source, "opened")
-        ),
-        None,
-    ):
-        raise GitLabApiError(
-            409, [f"Another open merge request already exists for this source branch: !{existing['iid']}"]
-        )
+    for existing in project["requests"]:
+        if existing["source"] == source and existing["state"] == "opened":
+            message = f"Another open merge request already exists for this source branch: !{existing['iid']}"
+            raise GitLabApiError(409, [message])
+
     merge_request = add_merge_request(world, project, source, target, str(payload["title"]), payload.get("description"))
     request.record_effect("open_merge_request", project=project["path"], number=merge_request["iid"])
     return json_response(201, serializers.serialize_merge_request(world, project, merge_request, detailed=True))
@@ -69,22 +64,21 @@ def add_merge_request(
 ) -> dict[str, object]:
     """Store an open merge request, linked to the latest pipeline of its branch if there is one."""
     sha = project["refs"][f"heads/{source}"]
-    pipeline_id = next(
-        (pipeline["id"] for pipeline in reversed(project["pipelines"]) if pipeline["ref"] == source), None
-    )
-    attributes = {
+    pipeline_ids = [pipeline["id"] for pipeline in project["pipelines"] if pipeline["ref"] == source]
+    last_iid = max((existing["iid"] for existing in project["requests"]), default=0)
+    merge_request: dict[str, object] = {
+        "iid": last_iid + 1,
         "title": title,
         "description": description,
         "source": source,
         "target": target,
         "sha": sha,
-        "run": pipeline_id,
-    }
-    merge_state = {"state": "opened", "created": world.now(), "merged": None, "merge_commit_sha": None, "waits": False}
-    merge_request = {
-        "iid": max((existing["iid"] for existing in project["requests"]), default=0) + 1,
-        **attributes,
-        **merge_state,
+        "run": pipeline_ids[-1] if pipeline_ids else None,
+        "state": "opened",
+        "created": world.now(),
+        "merged": None,
+        "merge_commit_sha": None,
+        "waits": False,  # whether auto-merge is enabled
     }
     project["requests"].append(merge_request)
     return merge_request
@@ -102,21 +96,22 @@ def get_merge_request(world: World, request: Request, id_: str, number: str) -> 
 
 @ROUTES.add("GET", f"{MERGE_REQUESTS_PATH}/{{number}}/commits")
 def list_commits(world: World, request: Request, id_: str, number: str) -> Response:
+    """List only the merge request's head commit, or nothing if an open one adds no commits to its target."""
     project = require_project(world, request, id_)
     merge_request = _require_merge_request(project, number)
-    target_ancestors = (
-        set(git.list_ancestors(project, project["refs"][f"heads/{merge_request['target']}"]))
-        if merge_request["state"] == "opened"
-        else set()
-    )
-    shas = [sha for sha in git.list_ancestors(project, merge_request["sha"]) if sha not in target_ancestors][:1]
-    return paginated_response(request, [serializers.serialize_commit(project, sha) for sha in shas])
+    shas = git.list_ancestors(project, merge_request["sha"])
+    if merge_request["state"] == "opened":
+        target_sha = project["refs"][f"heads/{merge_request['target']}"]
+        target_ancestors = set(git.list_ancestors(project, target_sha))
+        shas = [sha for sha in shas if sha not in target_ancestors]
+    return paginated_response(request, [serializers.serialize_commit(project, sha) for sha in shas[:1]])
 
 
 @ROUTES.add("PUT", f"{MERGE_REQUESTS_PATH}/{{number}}/merge")
 def merge(world: World, request: Request, id_: str, number: str) -> Response:
     """Merge if `sha` matches the head of the source branch, or enable auto-merge while the pipeline runs."""
-    project, payload = require_project(world, request, id_), request.json_object()
+    project = require_project(world, request, id_)
+    payload = request.json_object()
     merge_request = _require_mergeable(world, project, number, payload)
     merge_status = _get_merge_status(world, project, merge_request)
     if merge_status == "ci_still_running" and _wants_auto_merge(world, payload, "merge_when_pipeline_succeeds"):
@@ -132,19 +127,19 @@ def merge(world: World, request: Request, id_: str, number: str) -> Response:
 @ROUTES.add("POST", MERGE_TRAIN_PATH)
 def add_to_merge_train(world: World, request: Request, id_: str, number: str) -> Response:
     """Add a merge request to the merge train, which merges it when its pipeline passes."""
-    project, payload = require_project(world, request, id_), request.json_object()
+    project = require_project(world, request, id_)
+    payload = request.json_object()
     if not world.settings("gitlab")["merge_trains"]:
         raise GitLabApiError(404)
     merge_request = _require_mergeable(world, project, number, payload)
     is_running = _get_merge_status(world, project, merge_request) == "ci_still_running"
     if is_running and not _wants_auto_merge(world, payload, "when_pipeline_succeeds"):
         raise GitLabApiError(400, "Failed to merge")
-    merge_request["waits"], pipeline = (
-        True,
-        pipelines.start_pipeline(
-            world, project, ref=merge_request["source"], sha=merge_request["sha"], source="merge_request_event"
-        ),
+
+    pipeline = pipelines.start_pipeline(
+        world, project, ref=merge_request["source"], sha=merge_request["sha"], source="merge_request_event"
     )
+    merge_request["waits"] = True  # auto-merge once the train's pipeline passes
     merge_request["run"] = pipeline["id"]
     request.record_effect("merge_train", project=project["path"], number=merge_request["iid"])
     train_entry = {"id": 1, "status": "fresh", "merge_request": {"iid": merge_request["iid"]}, "pipeline": None}
@@ -153,18 +148,17 @@ def add_to_merge_train(world: World, request: Request, id_: str, number: str) ->
 
 def process_auto_merges(world: World, project: Project) -> None:
     """Complete pending auto-merges whose pipeline passed, and cancel those whose pipeline failed."""
+    pipelines_by_id = {pipeline["id"]: pipeline for pipeline in project["pipelines"]}
     for merge_request in project["requests"]:
-        pipeline = next(
-            (candidate for candidate in project["pipelines"] if candidate["id"] == merge_request.get("run")), None
-        )
-        if (
-            merge_request["waits"]
-            and pipeline
-            and (status := serializers.get_pipeline_status(pipeline, world.now())) in ("success", "failed")
-        ):
+        pipeline = pipelines_by_id.get(merge_request.get("run"))
+        has_auto_merge = merge_request["waits"]
+        if not has_auto_merge or pipeline is None:
+            continue
+        status = serializers.get_pipeline_status(pipeline, world.now())
+        if status in ("success", "failed"):
             merge_request["waits"] = False
-            if status == "success":
-                _perform_merge(world, project, merge_request)
+        if status == "success":
+            _perform_merge(world, project, merge_request)
 
 
 def _get_merge_status(world: World, project: Project, merge_request: dict[str, Any]) -> str:

@@ -18,7 +18,8 @@ def start_pipeline(
     world: World, project: Project, *, ref: str, sha: str, source: str, variables: Sequence[object] | None = None
 ) -> Pipeline:
     """Add a pipeline. Its final status is fixed now and becomes visible after `run_seconds`."""
-    settings, now = world.settings("gitlab"), world.now()
+    settings = world.settings("gitlab")
+    now = world.now()
     pipeline: Pipeline = {
         "id": next_id(world),
         "iid": len(project["pipelines"]) + 1,

@@ -36,7 +36,9 @@ def get_current_token(world: World, request: Request) -> Response:
 @ROUTES.add("GET", PROJECT_PATH)
 def get_project(world: World, request: Request, id_: str) -> Response:
     """Return the project, with the access level of the token's user. Only a Maintainer sees the CI/CD settings."""
-    project, settings = require_project(world, request, id_), world.settings("gitlab")
+    project = require_project(world, request, id_)
+    settings = world.settings("gitlab")
+    _, _, short_path = project["path"].rpartition("/")
     project_access = {"access_level": ROLE_LEVELS[settings["role"]], "notification_level": 3}
     ci_settings = {
         "ci_config_path": "",
@@ -44,18 +46,19 @@ def get_project(world: World, request: Request, id_: str) -> Response:
         "ci_forward_deployment_enabled": True,
         "ci_forward_deployment_rollback_allowed": settings.get("rollback_allowed", True),
     }
+    visible_ci_settings = ci_settings if settings["role"] == "maintainer" else {}
     return json_response(
         200,
         {
             **{name: project[name] for name in ("id", "name", "default_branch", "web_url")},
-            "path": project["path"].rpartition("/")[2],
+            "path": short_path,
             "path_with_namespace": project["path"],
             "archived": False,
             "visibility": "private",
             "merge_method": "merge",
             "merge_trains_enabled": settings["merge_trains"],
             "only_allow_merge_if_pipeline_succeeds": False,
-            **(ci_settings if settings["role"] == "maintainer" else {}),
+            **visible_ci_settings,
             "permissions": {"project_access": project_access, "group_access": None},
         },
     )
@@ -98,9 +101,8 @@ def delete_branch(world: World, request: Request, id_: str, name: str) -> Respon
     _require_branch(project, name)
     if name == project["default_branch"] or name in project["protected"]:
         raise GitLabApiError(403)
-    request.record_effect(
-        "delete_branch", project=project["path"], branch=name, was=project["refs"].pop(f"heads/{name}")
-    )
+    old_sha = project["refs"].pop(f"heads/{name}")
+    request.record_effect("delete_branch", project=project["path"], branch=name, was=old_sha)
     return empty_response(204)
 
 
@@ -127,12 +129,14 @@ def list_commits(world: World, request: Request, id_: str) -> Response:
 @ROUTES.add("POST", f"{PROJECT_PATH}/repository/commits")
 def create_commit(world: World, request: Request, id_: str) -> Response:
     """Commit file actions. With a start ref, create the branch, or overwrite it if `force` is set."""
-    project, payload = require_project(world, request, id_, "developer"), request.json_object()
+    project = require_project(world, request, id_, "developer")
+    payload = request.json_object()
     if missing := [name for name in ("branch", "commit_message", "actions") if not payload.get(name)]:
         return json_response(400, {"error": f"{missing[0]} is missing"})
     ref = f"heads/{payload['branch']}"
     start_ref = payload.get("start_sha") or payload.get("start_branch")
-    if start_ref and ref in project["refs"] and not payload.get("force"):
+    overwrites_branch = start_ref and ref in project["refs"]
+    if overwrites_branch and not payload.get("force"):
         raise GitLabApiError(
             400, f"A branch called '{payload['branch']}' already exists. Switch to that branch to make changes"
         )
@@ -141,6 +145,7 @@ def create_commit(world: World, request: Request, id_: str) -> Response:
         is_forbidden_force_push = payload.get("force") and not protection["force"]
         if world.settings("gitlab")["role"] != "maintainer" or is_forbidden_force_push:
             raise GitLabApiError(403, "403 Forbidden - You are not allowed to push into this branch")
+
     parent = _require_commit(project, str(start_ref or payload["branch"]))
     files = git.get_changes(project, parent)
     for action in payload["actions"]:
@@ -168,26 +173,24 @@ def get_commit(world: World, request: Request, id_: str, sha: str) -> Response:
 def revert_commit(world: World, request: Request, id_: str, sha: str) -> Response:
     """Revert a commit on an existing branch."""
     project = require_project(world, request, id_, "developer")
-    branch, target_sha = str(request.json_object().get("branch") or ""), _require_commit(project, sha)
+    branch = str(request.json_object().get("branch") or "")
+    target_sha = _require_commit(project, sha)
     _require_branch(project, branch)
     if branch in project["protected"] and world.settings("gitlab")["role"] != "maintainer":
         raise GitLabApiError(403, "403 Forbidden - You are not allowed to push into this branch")
+
     head_sha = project["refs"][f"heads/{branch}"]
     tree = git.write_revert_tree(project, head_sha, target_sha)
-    if world.settings("gitlab")["revert_conflicts"] or tree == project["commits"][head_sha]["tree"]:
+    has_conflict = world.settings("gitlab")["revert_conflicts"]
+    is_empty = tree == project["commits"][head_sha]["tree"]
+    if has_conflict or is_empty:
         error_text = (
             "Sorry, we cannot revert this commit automatically. This commit may already have been reverted, or a more"
+            " recent commit may have updated some of its content."
         )
-        error_code = "conflict" if world.settings("gitlab")["revert_conflicts"] else "empty"
-        raise GitLabApiError(
-            400, f"{error_text} recent commit may have updated some of its content.", error_code=error_code
-        )
-    merge_request = next(
-        (candidate for candidate in project["requests"] if candidate["merge_commit_sha"] == target_sha), None
-    )
-    reference = f"merge request !{merge_request['iid']}" if merge_request else f"commit {target_sha}"
-    title = project["commits"][target_sha]["message"].splitlines()[0]
-    message = f'Revert "{title}"\n\nThis reverts {reference}'
+        raise GitLabApiError(400, error_text, error_code="conflict" if has_conflict else "empty")
+
+    message = _build_revert_message(project, target_sha)
     revert_sha = git.write_commit(project, tree_sha=tree, parents=[head_sha], message=message, timestamp=world.now())
     project["refs"][f"heads/{branch}"] = revert_sha
     request.record_effect("revert", project=project["path"], branch=branch, sha=revert_sha)
@@ -195,11 +198,19 @@ def revert_commit(world: World, request: Request, id_: str, sha: str) -> Respons
     return json_response(201, serializers.serialize_commit(project, revert_sha))
 
 
+def _build_revert_message(project: Project, sha: str) -> str:
+    merge_request = next((candidate for candidate in project["requests"] if candidate["merge_commit_sha"] == sha), None)
+    reference = f"merge request !{merge_request['iid']}" if merge_request else f"commit {sha}"
+    title = project["commits"][sha]["message"].splitlines()[0]
+    return f'Revert "{title}"\n\nThis reverts {reference}'
+
+
 @ROUTES.add("GET", f"{PROJECT_PATH}/repository/compare")
 def compare(world: World, request: Request, id_: str) -> Response:
     """Compare two commits. `straight` diffs them directly instead of from their merge base."""
     project = require_project(world, request, id_)
-    from_sha, to_sha = (_require_commit(project, request.query_param(name)) for name in ("from", "to"))
+    from_sha = _require_commit(project, request.query_param("from"))
+    to_sha = _require_commit(project, request.query_param("to"))
     commits = [serializers.serialize_commit(project, sha) for sha in git.list_range(project, from_sha, to_sha)]
     diff_base = (
         from_sha if request.query_param("straight") == "true" else git.find_merge_base(project, from_sha, to_sha)
@@ -223,15 +234,19 @@ def list_files(world: World, request: Request, id_: str) -> Response:
     files = {PurePosixPath(path) for path in (CI_CONFIG_PATH, *git.get_changes(project, sha))}
     directories = {directory for file in files for directory in file.parents}
     root = PurePosixPath(request.query_param("path"))
-    max_depth = None if request.query_param("recursive") == "true" else 1
-    entries = []
-    for paths, kind, mode in ((directories - {root}, "tree", "040000"), (files, "blob", "100644")):
-        entries += [
-            {"id": git.compute_sha(str(path)), "name": path.name, "type": kind, "path": str(path), "mode": mode}
-            for path in sorted(paths)
-            if root in path.parents[:max_depth]
-        ]
+    is_recursive = request.query_param("recursive") == "true"
+
+    def is_listed(path: PurePosixPath) -> bool:
+        is_below_root = root in path.parents
+        return is_below_root and (is_recursive or path.parent == root)
+
+    entries = [_serialize_tree_entry(path, "tree", mode="040000") for path in sorted(directories) if is_listed(path)]
+    entries += [_serialize_tree_entry(path, "blob", mode="100644") for path in sorted(files) if is_listed(path)]
     return paginated_response(request, entries)
+
+
+def _serialize_tree_entry(path: PurePosixPath, kind: str, *, mode: str) -> dict[str, str]:
+    return {"id": git.compute_sha(str(path)), "name": path.name, "type": kind, "path": str(path), "mode": mode}
 
 
 @ROUTES.add("GET", f"{PROJECT_PATH}/repository/files/{{path}}")
@@ -245,21 +260,23 @@ def get_file(world: World, request: Request, id_: str, path: str) -> Response:
 
 
 def _read_file(world: World, request: Request, id_: str, path: str) -> str:
+    """Return a file's simulated content: the CI configuration, a Git LFS pointer, or else the file's own path."""
     project = require_project(world, request, id_)
     if path == CI_CONFIG_PATH:
         return CI_CONFIG if world.settings("gitlab")["respects_freeze"] else "deploy: {script: ./deploy}\n"
-    if path not in git.get_changes(
-        project, _require_commit(project, request.query_param("ref") or project["default_branch"])
-    ):
+    sha = _require_commit(project, request.query_param("ref") or project["default_branch"])
+    if path not in git.get_changes(project, sha):
         raise GitLabApiError(404, "404 File Not Found")
     if path.endswith(LFS_SUFFIX):
-        return f"version https://git-lfs.github.com/spec/v1\noid sha256:{git.compute_sha(path):0<64}\nsize 4096\n"
+        object_id = git.compute_sha(path).ljust(64, "0")  # padded to the length of a SHA-256
+        return f"version https://git-lfs.github.com/spec/v1\noid sha256:{object_id}\nsize 4096\n"
     return f"{path}\n"
 
 
 def _apply_file_action(files: set[str], action: dict[str, Any]) -> set[str]:
     """Return the files after one commit action. An invalid action rejects the whole commit."""
-    path, kind = str(action.get("file_path") or ""), action.get("action")
+    path = str(action.get("file_path") or "")
+    kind = action.get("action")
     existing_files = files | {CI_CONFIG_PATH}
     if kind == "create" and path in existing_files:
         raise GitLabApiError(400, "A file with this name already exists")
@@ -270,7 +287,9 @@ def _apply_file_action(files: set[str], action: dict[str, Any]) -> set[str]:
         return files | {f"{path} (new LFS object)"}
     if kind == "delete":
         return files - {path}
-    return files | {path} if path != CI_CONFIG_PATH else files
+    if path == CI_CONFIG_PATH:
+        return files  # it always exists, so trees do not list it
+    return files | {path}
 
 
 def _require_commit(project: Project, ref: str) -> str:

@@ -6,6 +6,8 @@ from apps.providers.simulation import git
 from apps.providers.simulation.organisations import DAY, ORGANISATIONS, Organisation, Release
 from apps.providers.simulation.world import ConnectionDetails, State, default_settings
 
+from .access import Project
+
 FIRST_MERGE_REQUEST_IID = 41
 
 
@@ -91,13 +93,18 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
 
 def _seed_release(state: State, project: dict[str, Any], release: Release, epoch: float) -> None:
     """Add a release as a merged merge request, a tag, a pipeline and a deployment."""
-    merged_at, base_sha = epoch - release.age, project["refs"]["heads/main"]
+    merged_at = epoch - release.age
+    base_sha = project["refs"]["heads/main"]
     author = git.build_author(release.author)
-    tree = git.write_tree(project, sorted({*git.get_changes(project, base_sha), release.version}))
+    files = {*git.get_changes(project, base_sha), release.version}
+    tree = git.write_tree(project, sorted(files))
     commits = release.branch_commits or [(release.author, release.message)]
     feature_sha = git.write_branch(project, base_sha, commits, tree_sha=tree, finished_at=merged_at - 3600)
-    branch, number = f"feature/{release.version}", FIRST_MERGE_REQUEST_IID + len(project["requests"])
+
+    branch = f"feature/{release.version}"
+    number = FIRST_MERGE_REQUEST_IID + len(project["requests"])
     message = f"Merge branch '{branch}' into 'main'\n\n{release.message}"
+    # Pad the release's short SHA to full length.
     full_sha = release.commit + git.compute_sha(release.commit)[len(release.commit) :]
     sha = git.write_commit(
         project,
@@ -125,13 +132,21 @@ def _seed_release(state: State, project: dict[str, Any], release: Release, epoch
             "waits": False,
         }
     )
-    state["last_number"] += 2
-    pipeline = {"id": state["last_number"] - 1, "iid": len(project["pipelines"]) + 1, "ref": "main", "sha": sha}
+    _seed_deployment(state, project, release, sha, merged_at)
+
+
+def _seed_deployment(state: State, project: Project, release: Release, sha: str, merged_at: float) -> None:
+    """Add a release's finished pipeline and its production deployment."""
+    pipeline_id = state["last_number"] + 1
+    deployment_id = pipeline_id + 1
+    state["last_number"] = deployment_id
+
+    pipeline = {"id": pipeline_id, "iid": len(project["pipelines"]) + 1, "ref": "main", "sha": sha}
     final_status = "failed" if release.state == "ERROR" else "success"
     times = {"created": merged_at, "ends": merged_at + 90, "waits": False, "will": final_status}
     project["pipelines"].append({**pipeline, **times, "source": "push", "variables": []})
     deployment = {
-        "id": state["last_number"],
+        "id": deployment_id,
         "ref": "main",
         "sha": sha,
         "at": merged_at,
