@@ -91,7 +91,8 @@ def is_muted() -> bool:
 
 def handle_event(sender: object, *, event_id: UUID, kind: str, **kwargs: object) -> None:
     """Queue notifications for a newly committed event. The sweep recovers from any failure here."""
-    if is_muted() or (kind not in EVENT_HANDLERS and kind not in REFRESH_EVENT_KINDS):
+    is_relevant = kind in EVENT_HANDLERS or kind in REFRESH_EVENT_KINDS
+    if is_muted() or not is_relevant:
         return
     if event := Event.objects.select_related("incident").filter(pk=event_id).first():
         schedule_refresh(event)
@@ -104,18 +105,17 @@ def sweep() -> int:
 
     Only open approval requests are scanned, so the cost does not grow with the audit log.
     """
-    return sum(
-        run_phases(
-            _announce_missed_requests,
-            _replay_reminders,
-            _start_missing_threads,
-            _route_unsent_updates,
-            apply_update_deadlines,
-            announce_automatic_rollbacks,
-            post_missing_resolutions,
-            _record_overdue_updates,
-        )
+    queued_counts = run_phases(
+        _announce_missed_requests,
+        _replay_reminders,
+        _start_missing_threads,
+        _route_unsent_updates,
+        apply_update_deadlines,
+        announce_automatic_rollbacks,
+        post_missing_resolutions,
+        _record_overdue_updates,
     )
+    return sum(queued_counts)
 
 
 def _announce_missed_requests() -> int:
@@ -163,6 +163,7 @@ def _get_recent_open_requests() -> QuerySet[ApprovalRequest]:
 
 
 def _get_unannounced_requests() -> QuerySet[ApprovalRequest]:
+    """Return the recent open requests for which no first notification exists, even through their joint approval."""
     initial_notifications = Notification.objects.filter(reason__startswith="asked:")
     return _get_recent_open_requests().filter(
         ~Exists(initial_notifications.filter(approval_request=OuterRef("pk"))),
@@ -215,7 +216,7 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     """Notify eligible approvers in the environments' chats and individually: subject, deadline and data loss."""
     if approval_request.state != ApprovalState.OPEN:
         return 0
-    reason = f"asked:{approval_request.joint_id or approval_request.pk}"
+    reason = f"asked:{approval_request.joint_id or approval_request.pk}"  # one deduplication key per decision
     if approval_request.joint_id and _was_sent(approval_request, reason):
         return 0
     incident = approval_request.incident
@@ -223,21 +224,25 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     chats = _list_request_chats(requests)
     approvers = approval_messages.assign_approvers(requests)
     channels = RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id)
-    if not chats and not any(channels.list_labels(person) for person in channels.people):
+    can_reach_approver = any(channels.list_labels(person) for person in channels.people)
+    if not chats and not can_reach_approver:
         return 0
     message = approval_messages.ApprovalMessage(requests)
     related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
     queued_count = 0
     for chat in chats:
-        visibility = get_channel_visibility(chat, incident) if incident and message.status else FULL_VISIBILITY
+        visibility = FULL_VISIBILITY
+        if incident and message.status:  # a coordinated rollback may include environments that this chat cannot see
+            visibility = get_channel_visibility(chat, incident)
         text = f"{message.render(visibility, is_in_thread=True)}\n{get_request_url(approval_request)}"
         queued_count += enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, reason=reason, **related)
+    urgent_ids = _get_urgent_recipient_ids(requests, channels.people) if is_urgent(incident) else set()
     return queued_count + notify_people(
         channels,
         lambda person: message.render(get_visibility(person)),
         subject=message.subject,
         link_url=approval_request.url,
-        urgent_ids=_get_urgent_recipient_ids(requests, channels.people) if is_urgent(incident) else set(),
+        urgent_ids=urgent_ids,
         requests_by_person=approvers,
         reason=reason,
         **related,
@@ -259,11 +264,13 @@ def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Seque
         first.organisation_id, approval_messages.list_roles(requests), excluded_person_id=first.requester_id
     )
     on_call_ids = {person.pk for group in contacts.values() for person in group.people}
+    # For a single request, `people` already is its list of approvers.
     approver_sets = map(get_pending_approvers, requests) if first.joint_id else [people]
     recipient_ids: set[UUID] = set()
     for approvers in approver_sets:
         eligible_ids = {person.pk for person in approvers}
-        recipient_ids |= (on_call_ids & eligible_ids) or eligible_ids
+        on_call_approver_ids = on_call_ids & eligible_ids
+        recipient_ids.update(on_call_approver_ids or eligible_ids)
     return recipient_ids
 
 
@@ -271,13 +278,15 @@ def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Seque
 def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_replay: bool = False) -> int:
     """Remind pending approvers in chat and individually, each once per round of reminders.
 
-    A later event of a joint approval's round can still add recipients, unless the sweep is replaying it.
+    A joint approval records several events per round, and each may add recipients, unless it is only being replayed.
     """
     if approval_request.state != ApprovalState.OPEN:
         return 0
-    requests, incident = list_decided_together(approval_request), approval_request.incident
+    requests = list_decided_together(approval_request)
+    incident = approval_request.incident
     reason = f"asked-again:{approval_messages.get_reminder_round(requests, event)}"
-    if (is_replay or not approval_request.joint_id) and _was_sent(approval_request, reason):
+    may_add_recipients = approval_request.joint_id and not is_replay
+    if not may_add_recipients and _was_sent(approval_request, reason):
         return 0
     deadline = approval_messages.format_deadline(requests)
     approvers, missing = _select_reminded(approval_request, requests, event)
@@ -317,7 +326,8 @@ def _select_reminded(
     """Return whom to remind. A reminder for all open slots covers a whole joint approval."""
     reminder = events.ReminderDetails.parse(event.details)
     slots = list(approval_request.slots.filter(position__in=reminder.slot_positions))
-    if approval_request.joint_id and event.actor_id and len(slots) >= len(list_open_slots(approval_request)):
+    is_manual_joint_reminder = approval_request.joint_id and event.actor_id
+    if is_manual_joint_reminder and len(slots) >= len(list_open_slots(approval_request)):
         open_slots = [slot for request in requests for slot in list_open_slots(request)]
         missing_roles = format_slot_roles(approval_request, open_slots)
         return ReminderRecipients(approval_messages.assign_approvers(requests), missing_roles)
@@ -328,28 +338,30 @@ def _select_reminded(
 def describe_reminder_channels(approval_request: ApprovalRequest, position: int | None = None) -> list[str]:
     """Describe the chats and personal channels that a reminder would use, for all open slots or just one."""
     requests = list_decided_together(approval_request)
-    chats = _list_request_chats(requests)
-    chat_labels = [(chat.name, format_channel_name(chat.settings.get("channel"))) for chat in chats]
-    slot_roles = None if position is None else [slot.roles for slot in approval_request.slots.filter(position=position)]
-    channels = RecipientChannels(
-        approval_messages.assign_approvers(requests if position is None else [approval_request], slot_roles),
-        approval_request.incident or approval_request,
-        approval_request.organisation_id,
-    )
-    urgent = is_urgent(approval_request.incident)
-    channels_by_name = {
-        person.name: channels.list_labels(person)
-        + [str(channel.label) for channel in channels.list_phone_channels(person) if urgent]
-        for person in channels.people
-    }
-    personal_labels = [
-        f"{name} via {join_names(channel_names, 'and')}"
-        for name, channel_names in channels_by_name.items()
-        if channel_names
-    ]
-    if len(personal_labels) > MAX_NAMES_LISTED:
-        personal_labels = [f"{len(personal_labels)} users via email or push notification"]
-    return [" ".join(filter(None, label_parts)) for label_parts in chat_labels] + personal_labels
+    chat_labels = []
+    for chat in _list_request_chats(requests):
+        channel_name = format_channel_name(chat.settings.get("channel"))
+        chat_labels.append(f"{chat.name} {channel_name}" if channel_name else chat.name)
+
+    if position is None:
+        approvers = approval_messages.assign_approvers(requests)
+    else:
+        slot_roles = [slot.roles for slot in approval_request.slots.filter(position=position)]
+        approvers = approval_messages.assign_approvers([approval_request], slot_roles)
+    incident = approval_request.incident
+    channels = RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id)
+    return chat_labels + _describe_personal_channels(channels, urgent=is_urgent(incident))
+
+
+def _describe_personal_channels(channels: RecipientChannels, *, urgent: bool) -> list[str]:
+    labels_by_name = {}
+    for person in channels.people:
+        phone_labels = channels.list_phone_labels(person) if urgent else []
+        labels_by_name[person.name] = channels.list_labels(person) + phone_labels
+    descriptions = [f"{name} via {join_names(labels, 'and')}" for name, labels in labels_by_name.items() if labels]
+    if len(descriptions) > MAX_NAMES_LISTED:
+        return [f"{len(descriptions)} users via email or push notification"]
+    return descriptions
 
 
 def _list_request_chats(requests: Sequence[ApprovalRequest]) -> list[Connection]:
@@ -396,17 +408,17 @@ def _on_incident_declared(event: Event) -> int:
 
 
 def _on_incident_merged(event: Event) -> int:
-    """Tell those who follow the duplicate in its internal chat threads or paging systems where it continues."""
+    """Announce the merge in the duplicate incident's paging systems and internal chat threads."""
     duplicate = event.incident
     if duplicate is None:
         return 0
-    chats = Connection.objects.filter(
-        pk__in=duplicate.notifications.filter(live_message__kind=LiveMessageKind.INCIDENT).values("connection")
-    )
+    incident_cards = duplicate.notifications.filter(live_message__kind=LiveMessageKind.INCIDENT)
     text = f"{event.text}\n{settings.BASE_URL}{duplicate.get_absolute_url()}"
-    return notify_pagers_of_change(event) + sum(
-        enqueue(chat, text, reason=f"event:{event.pk}", incident=duplicate) for chat in chats if is_internal_chat(chat)
-    )
+    queued_count = notify_pagers_of_change(event)
+    for chat in Connection.objects.filter(pk__in=incident_cards.values("connection")):
+        if is_internal_chat(chat):
+            queued_count += enqueue(chat, text, reason=f"event:{event.pk}", incident=duplicate)
+    return queued_count
 
 
 @transaction.atomic

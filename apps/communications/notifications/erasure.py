@@ -11,7 +11,7 @@ from apps.core.clock import database_now
 
 
 def erase_contact_data(person: Person) -> None:
-    """Cancel a person's pending notices and delete their contact data. Sent notices remain, without addresses."""
+    """Cancel a person's pending notifications and delete their contact data. Sent ones remain, without addresses."""
     ChatAccount.objects.filter(person=person).delete()
     ChatSubmission.objects.filter(person=person).delete()
     person_filter = Q(person=person) | Q(email__iexact=person.email)

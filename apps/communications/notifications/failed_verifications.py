@@ -56,7 +56,7 @@ def notify_of_failure(failure: VerificationFailure) -> int:
 
 
 def _add_fallback_recipients(recipients: list[Person], environment: Environment) -> RecipientChannels:
-    """Unless a recipient can be reached and can roll back, add those who may propose, and then administrators."""
+    """Widen the recipients until one is reachable and may roll back: first to proposers, then to administrators."""
     channels = RecipientChannels(recipients, environment, environment.organisation_id)
     for permission in (PROPOSE, ADMINISTER):
         if any(channels.list_labels(person) and may_roll_back(person, environment) for person in channels.people):

@@ -37,9 +37,11 @@ def get_recent_groups() -> QuerySet[RollbackGroup]:
 
 
 def announce_groups() -> int:
-    """Announce each coordinated rollback that has started or recently ended. Return the number of notices queued."""
+    """Announce each coordinated rollback that has started or recently ended. Return the number of messages queued."""
     groups = load_rows(get_recent_groups().select_related("joint_approval", "incident__commander", "requester"))
-    HANDLED_PHASES.intersection_update(product(["started", "ended"], [group.pk for group in groups]))
+    # Forget the groups that are no longer recent, to bound the cache.
+    recent_phases = product(["started", "ended"], [group.pk for group in groups])
+    HANDLED_PHASES.intersection_update(recent_phases)
     return sum(process_each(groups, _announce_group))
 
 
@@ -55,7 +57,8 @@ def _announce_group(group: RollbackGroup) -> int:
 
 
 def _announce_start(group: RollbackGroup) -> int:
-    status, incident = group_progress.load_status(group), group.incident
+    status = group_progress.load_status(group)
+    incident = group.incident
 
     def render(visibility: Visibility) -> str:
         stages = group_progress.describe_stages(status, visibility)
@@ -68,11 +71,17 @@ def _announce_start(group: RollbackGroup) -> int:
 def _announce_end(group: RollbackGroup) -> int:
     status = group_progress.load_status(group)
     reason = f"ended:{group.pk}"
-    has_succeeded = group.state == RollbackState.SUCCEEDED
-    subject = f"{'Completed' if has_succeeded else group.get_state_display()}: {group.title}"
-    summary = "All required steps and checks passed in every environment." if has_succeeded else group.reason
-    is_pinned = Pin.objects.filter(rollback_id__in=[member.pk for member in status.members], lifted_at=None).exists()
-    notes = ["Releases are blocked in the rolled-back environments until someone rolls forward."] if is_pinned else []
+    if group.state == RollbackState.SUCCEEDED:
+        subject = f"Completed: {group.title}"
+        summary = "All required steps and checks passed in every environment."
+    else:
+        subject = f"{group.get_state_display()}: {group.title}"
+        summary = group.reason
+
+    notes = []
+    member_ids = [member.pk for member in status.members]
+    if Pin.objects.filter(rollback_id__in=member_ids, lifted_at=None).exists():
+        notes.append("Releases are blocked in the rolled-back environments until someone rolls forward.")
 
     def render(visibility: Visibility) -> str:
         return "\n".join([subject, summary, *group_progress.describe_stages(status, visibility), *notes])
@@ -91,15 +100,18 @@ def _announce_end(group: RollbackGroup) -> int:
 
 def _post(status: GroupStatus, render: Callable[[Visibility], str], reason: str, people: Iterable[Person] = ()) -> int:
     """Post in the chats of the incident and of every member, and send `people` a direct message."""
-    incident, url = status.group.incident, settings.BASE_URL + status.group.get_absolute_url()
-    return sum(
-        post_and_mention(
-            chat,
-            people,
-            f"{render(group_progress.get_channel_visibility(chat, incident))}\n{url}",
-            direct_text=lambda person: f"{render(get_internal_visibility(person))}\n{url}",
-            reason=reason,
-            incident=incident,
+    incident = status.group.incident
+    url = settings.BASE_URL + status.group.get_absolute_url()
+    environment_ids = [member.environment_id for member in status.members]
+
+    def render_direct_message(person: Person) -> str:
+        return f"{render(get_internal_visibility(person))}\n{url}"
+
+    queued_count = 0
+    for chat in list_run_connections("chat", incident, *environment_ids):
+        visibility = group_progress.get_channel_visibility(chat, incident)
+        text = f"{render(visibility)}\n{url}"
+        queued_count += post_and_mention(
+            chat, people, text, direct_text=render_direct_message, reason=reason, incident=incident
         )
-        for chat in list_run_connections("chat", incident, *(member.environment_id for member in status.members))
-    )
+    return queued_count

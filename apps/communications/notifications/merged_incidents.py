@@ -16,25 +16,34 @@ ROLES_WITH_ENTRIES = frozenset({"status", "paging"})
 
 
 def list_target_incidents(update: Update, connection: Connection) -> list[Incident]:
-    """Return the incidents whose entries in this connection receive the update.
+    """Return which of an incident and its merged duplicates receive the update in an external system.
 
-    A resolution goes to every open entry. Any other update goes to one, so that readers are not notified twice.
+    Status pages and pagers keep one entry per incident. A resolution goes to every open entry. Any other update goes to
+    one, so that readers are not notified twice.
     """
     survivor = update.incident
     duplicates = list(survivor.duplicates.order_by("number")) if _keeps_entries(connection) else []
     if not duplicates:
         return [survivor]
+
+    # An incident has an entry if a notification was sent for it or someone linked one.
     incidents = [survivor, *duplicates]
     notifications = Notification.objects.filter(connection=connection, incident__in=incidents).exclude(state="given_up")
     links = LinkedIncident.objects.filter(connection=connection, incident__in=incidents)
     resolved_before_merge = notifications.filter(update__incident__in=duplicates, update__phase=IncidentState.RESOLVED)
-    open_ids = {*notifications.values_list("incident", flat=True), *links.values_list("incident", flat=True)}
-    open_ids -= set(resolved_before_merge.values_list("incident", flat=True))
-    targets = [incident for incident in incidents if incident.pk in open_ids] or [survivor]
+    notified_ids = set(notifications.values_list("incident", flat=True))
+    linked_ids = set(links.values_list("incident", flat=True))
+    resolved_ids = set(resolved_before_merge.values_list("incident", flat=True))
+    open_ids = (notified_ids | linked_ids) - resolved_ids
+
+    targets = [incident for incident in incidents if incident.pk in open_ids]
+    if not targets:
+        return [survivor]
     return targets if update.phase == IncidentState.RESOLVED else targets[:1]
 
 
 def _keeps_entries(connection: Connection) -> bool:
+    """Return whether the provider is only a status page or pager, which keeps an entry per incident."""
     try:
         return ROLES_WITH_ENTRIES.issuperset(registry.get_provider(connection.provider).roles)
     except registry.UnknownProviderError:

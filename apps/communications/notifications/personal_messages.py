@@ -33,18 +33,20 @@ class RecipientChannels:
 
     def __init__(self, people: Iterable[Person], subject: object, organisation_id: UUID) -> None:
         self.people = list(people)
-        person_ids = [person.pk for person in self.people]
-        self.email_connection: Connection | None = (
-            find_connection("mail", subject, organisation_id) if person_ids else None
-        )
         self.has_email_backend = is_email_configured()
-        self.phone_connection: Connection | None = (
-            find_connection("phone", subject, organisation_id) if person_ids else None
-        )
+        self.email_connection: Connection | None = None
+        self.phone_connection: Connection | None = None
         self.devices: dict[UUID, list[Device]] = defaultdict(list)
-        for device in Device.objects.filter(person__in=person_ids, ended_at=None) if person_ids else ():
+        self.chats: list[tuple[Connection, dict[UUID, str]]] = []  # each with its linked accounts by person ID
+        if not self.people:
+            return
+
+        self.email_connection = find_connection("mail", subject, organisation_id)
+        self.phone_connection = find_connection("phone", subject, organisation_id)
+        person_ids = [person.pk for person in self.people]
+        for device in Device.objects.filter(person__in=person_ids, ended_at=None):
             self.devices[device.person_id].append(device)
-        chats = list_connections("chat", subject, organisation_id) if person_ids else []
+        chats = list_connections("chat", subject, organisation_id)
         chat_person_ids = [person.pk for person in self.people if PersonalChannel.CHAT not in person.disabled_channels]
         self.chats = [(chat, get_linked_accounts(chat, chat_person_ids)) for chat in chats]
 
@@ -56,16 +58,18 @@ class RecipientChannels:
 
     def can_email(self, person: Person) -> bool:
         """Return True if email can be sent to the person and they have not disabled it."""
-        return (
-            bool(person.email and (self.email_connection or self.has_email_backend))
-            and PersonalChannel.MAIL not in person.disabled_channels
-        )
+        if not person.email or PersonalChannel.MAIL in person.disabled_channels:
+            return False
+        return self.email_connection is not None or self.has_email_backend
 
     def list_phone_channels(self, person: Person) -> Sequence[PersonalChannel]:
         """Return the person's enabled phone channels (SMS, call). Requires a number with a country code."""
         if self.phone_connection is None or not normalise_phone_number(person.phone):
             return []
         return [channel for channel in TELEPHONY_CHANNELS if channel not in person.disabled_channels]
+
+    def list_phone_labels(self, person: Person) -> list[str]:
+        return [str(channel.label) for channel in self.list_phone_channels(person)]
 
     def list_devices(self, person: Person) -> Sequence[Device]:
         """Return the person's devices, or none if they have disabled push notifications."""
@@ -84,11 +88,11 @@ def notify_people(
     requests_by_person: Mapping[Person, ApprovalRequest] | None = None,
     **related: Unpack[RelatedObjects],
 ) -> int:
-    """Queue an email and push notifications for each person. Return the number of new notices.
+    """Queue an email and push notifications for each person. Return the number of new notifications.
 
     `text` may be a function of the recipient. `urgent_ids` holds the ids of people whose quiet hours are overridden,
     and `phone_alert_ids` those who also get an SMS and a call. Chat messages are queued by `post_and_mention`.
-    `requests_by_person` names the approval request that each person's notices belong to.
+    `requests_by_person` names the approval request that each person's notifications belong to.
     """
     queued_count = 0
     for person in channels.people:
@@ -101,7 +105,7 @@ def notify_people(
         )
         if channels.can_email(person):
             queued_count += enqueue(channel=PersonalChannel.MAIL, urgent=urgent, connection=channels.email_connection)
-        for device in channels.list_devices(person):
+        for device in channels.list_devices(person):  # PHONE is the channel for push notifications
             queued_count += enqueue(channel=PersonalChannel.PHONE, urgent=urgent, device=device)
         if person.pk in phone_alert_ids:
             for channel in channels.list_phone_channels(person):

@@ -15,13 +15,14 @@ from rollback_portal.sdk.capabilities.inbound_events import SupportsMessageRecei
 def handle_webhook(sender: object, *, connection: Connection, payload: dict[str, Any], **kwargs: object) -> None:
     """Record that an SMS was delivered or a call was answered, or the reason that it failed."""
     provider = registry.get_provider(connection.provider)
-    report = provider.arrival(payload) if isinstance(provider, SupportsMessageReceipts) else None
-    if report is None or not report.name:
+    if not isinstance(provider, SupportsMessageReceipts):
         return
-    if report.arrived:
-        notifications = Notification.objects.filter(
-            connection=connection, external_reference=report.name, shown_at=None
-        )
+    receipt = provider.arrival(payload)
+    if receipt is None or not receipt.name:
+        return
+    message_id = receipt.name
+    if receipt.arrived:
+        notifications = Notification.objects.filter(connection=connection, external_reference=message_id, shown_at=None)
         notifications.update(shown_at=database_now())
     else:
-        delivery.mark_undelivered(connection, report.name, report.reason)
+        delivery.mark_undelivered(connection, message_id, receipt.reason)

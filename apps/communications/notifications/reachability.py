@@ -44,17 +44,17 @@ def get_pending_approvers(
     roles_by_slot = [slot.roles for slot in list_open_slots(approval_request)] if slot_roles is None else slot_roles
     if not roles_by_slot:
         return {}
-    # A slot without roles accepts any approver, so no role filter applies.
-    roles = (
-        []
-        if any(not allowed_roles for allowed_roles in roles_by_slot)
-        else sorted({role for allowed_roles in roles_by_slot for role in allowed_roles})
-    )
+    if all(roles_by_slot):
+        roles = sorted({role for allowed_roles in roles_by_slot for role in allowed_roles})
+    else:
+        roles = []  # a slot without roles accepts any approver, so no role filter applies
+
     voter_ids = {vote.person_id for vote in approval_request.votes.all()}
     holdings = get_eligible_holdings(approval_request, roles).exclude(person__in=voter_ids).order_by("person__name")
     roles_by_person: dict[Person, frozenset[str]] = {}
     for holding in holdings.select_related("role", "person__user", "person__organisation"):
-        roles_by_person[holding.person] = roles_by_person.get(holding.person, frozenset()) | {holding.role.slug}
+        earlier_roles = roles_by_person.get(holding.person, frozenset())
+        roles_by_person[holding.person] = earlier_roles | {holding.role.slug}
     return roles_by_person
 
 
@@ -63,58 +63,68 @@ def find_unreachable_approvers(
 ) -> UnreachableApprovers | None:
     """Return a warning that names the approvers to phone, or None if notifications reach enough of them.
 
-    Once notices have been queued, their delivery status is used. Costs two queries if the request is posted in a chat.
-    The `viewer` already knows about the request, so they count as reached.
+    Once notifications are queued, their delivery status is used; before that, the approvers' channels. `slot_roles`
+    describes a request that is not yet created. The `viewer` already knows about the request, so they count as reached.
+    Costs two queries if the request is posted in a chat.
     """
     deliveries = _list_deliveries(approval_request) if slot_roles is None else []
-    reached_ids = {person_id for person_id, state, error in deliveries if state == "delivered" or not error}
-    subject = approval_request.incident or approval_request
-    if None in reached_ids or (not deliveries and list_connections("chat", subject, approval_request.organisation_id)):
-        return None  # posted in a shared channel
+    if _is_posted_in_channel(approval_request, deliveries):
+        return None
     approvers = get_pending_approvers(approval_request, slot_roles)
     others = [person for person in approvers if person != viewer]
     if not others:
         return None
-    if deliveries and not reached_ids:
-        return UnreachableApprovers(
-            "No approvers were notified.",
-            f"Delivery failed: {deliveries[0].last_error} {_format_call_advice(others)}",
-            all_unreachable=True,
-        )
-    channels = None if deliveries else RecipientChannels(approvers, subject, approval_request.organisation_id)
-    reachable = {
-        person: roles
-        for person, roles in approvers.items()
-        if (channels.list_labels(person) if channels else person.pk in reached_ids)
-    }
-    if channels and not reachable:
-        return UnreachableApprovers(
-            "Approvers cannot be notified.",
-            f"{NO_CHANNEL_MESSAGE} {_format_call_advice(others)}",
-            all_unreachable=True,
-        )
-    reachable |= {person: roles for person, roles in approvers.items() if person == viewer}
+
+    if deliveries:
+        reached_ids = {delivery.person_id for delivery in deliveries if not delivery.has_failed}
+        if not reached_ids:
+            text = f"Delivery failed: {deliveries[0].last_error} {_format_call_advice(others)}"
+            return UnreachableApprovers("No approvers were notified.", text, all_unreachable=True)
+    else:
+        subject = approval_request.incident or approval_request
+        channels = RecipientChannels(approvers, subject, approval_request.organisation_id)
+        reached_ids = {person.pk for person in approvers if channels.list_labels(person)}
+        if not reached_ids:
+            text = f"{NO_CHANNEL_MESSAGE} {_format_call_advice(others)}"
+            return UnreachableApprovers("Approvers cannot be notified.", text, all_unreachable=True)
+
+    reachable = {person: roles for person, roles in approvers.items() if person.pk in reached_ids or person == viewer}
     roles_by_slot = [slot.roles for slot in list_open_slots(approval_request)] if slot_roles is None else slot_roles
-    uncovered_slots = [
-        roles_by_slot[index]
-        for index in find_unfillable_slots([_list_matching_ids(reachable, roles) for roles in roles_by_slot])
-    ]
-    unreachable = [
-        person
-        for person in approvers
-        if person not in reachable and any(_has_any_role(approvers[person], roles) for roles in uncovered_slots)
-    ]
+    unreachable = _list_missing_approvers(approvers, reachable, roles_by_slot)
     if not unreachable:
         return None
     names = join_names([person.name for person in unreachable[:MAX_NAMES_LISTED]], "and")
-    return UnreachableApprovers(
-        f"No notification was delivered to {names}." if deliveries else f"{names} cannot be notified.",
-        _format_call_advice(unreachable),
-    )
+    fact = f"No notification was delivered to {names}." if deliveries else f"{names} cannot be notified."
+    return UnreachableApprovers(fact, _format_call_advice(unreachable))
+
+
+def _is_posted_in_channel(approval_request: ApprovalRequest, deliveries: Sequence[DeliveryStatus]) -> bool:
+    """Return whether the request reaches a shared chat channel or, if nothing is queued yet, would reach one."""
+    if deliveries:
+        channel_deliveries = [delivery for delivery in deliveries if delivery.person_id is None]
+        return any(not delivery.has_failed for delivery in channel_deliveries)
+    subject = approval_request.incident or approval_request
+    return bool(list_connections("chat", subject, approval_request.organisation_id))
+
+
+def _list_missing_approvers(
+    approvers: Mapping[Person, frozenset[str]],
+    reachable: Mapping[Person, frozenset[str]],
+    roles_by_slot: Sequence[Sequence[str]],
+) -> list[Person]:
+    """Return the unreachable approvers who could fill a slot that the reachable ones cannot. Both map to held roles."""
+    reachable_ids_by_slot = [_list_matching_ids(reachable, roles) for roles in roles_by_slot]
+    uncovered_slots = [roles_by_slot[index] for index in find_unfillable_slots(reachable_ids_by_slot)]
+    missing_approvers = []
+    for person, held_roles in approvers.items():
+        is_needed = any(_has_any_role(held_roles, roles) for roles in uncovered_slots)
+        if is_needed and person not in reachable:
+            missing_approvers.append(person)
+    return missing_approvers
 
 
 def list_notifications(approval_request: ApprovalRequest) -> QuerySet[Notification]:
-    """Return the notices about a request. The requests of a joint approval share theirs."""
+    """Return the notifications about a request. The requests of a joint approval share theirs."""
     if approval_request.joint_id:
         return Notification.objects.filter(approval_request__joint=approval_request.joint_id)
     return Notification.objects.filter(approval_request=approval_request)
@@ -126,6 +136,10 @@ class DeliveryStatus(NamedTuple):
     person_id: UUID | None
     state: str
     last_error: str
+
+    @property
+    def has_failed(self) -> bool:
+        return self.state != "delivered" and bool(self.last_error)
 
 
 def _list_deliveries(approval_request: ApprovalRequest) -> list[DeliveryStatus]:
@@ -150,14 +164,12 @@ def _format_call_advice(people: Sequence[Person]) -> str:
 
 
 def get_notification_log(approval_request: ApprovalRequest) -> dict[str, object]:
-    """Return a request's notices by channel and by person, including approvers who were not notified."""
+    """Return a request's notifications by channel and by person, including approvers who were not notified."""
     queryset = list_notifications(approval_request).select_related("connection", "device", "person")
     notifications = list(queryset.order_by("created_at"))
-    notifications_by_person: dict[Person, list[Notification]] = (
-        {person: [] for person in get_pending_approvers(approval_request)}
-        if approval_request.state == ApprovalState.OPEN
-        else {}
-    )
+    notifications_by_person: dict[Person, list[Notification]] = {}
+    if approval_request.state == ApprovalState.OPEN:
+        notifications_by_person = {person: [] for person in get_pending_approvers(approval_request)}
     for notification in notifications:
         if notification.person:
             notifications_by_person.setdefault(notification.person, []).append(notification)
@@ -168,12 +180,12 @@ def get_notification_log(approval_request: ApprovalRequest) -> dict[str, object]
 
 
 def get_person_context(person: Person) -> dict[str, object]:
-    """Return a person's notification channels across the organisation, and their most recent notices."""
-    channels = RecipientChannels([person], None, person.organisation_id)
+    """Return a person's notification channels across the organisation, and their most recent notifications."""
+    channels = RecipientChannels([person], subject=None, organisation_id=person.organisation_id)
     notifications = Notification.objects.filter(person=person).select_related("connection", "device", "person")
     return {
         "channel_labels": channels.list_labels(person),
-        "phone_channel_labels": [str(channel.label) for channel in channels.list_phone_channels(person)],
+        "phone_channel_labels": channels.list_phone_labels(person),
         "has_phone_connection": channels.phone_connection is not None,
         "needs_number": channels.phone_connection is not None and not normalise_phone_number(person.phone),
         "can_send_email": bool(channels.email_connection or channels.has_email_backend),

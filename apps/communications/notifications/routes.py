@@ -43,6 +43,7 @@ from apps.timeline.audit_log import record_event
 from apps.timeline.models import Visibility
 
 UNASSESSED_STATES = (IncidentState.INVESTIGATING,)
+MAX_REASON_LENGTH = 120
 
 
 @transaction.atomic
@@ -52,13 +53,15 @@ def route_update(update: Update) -> int:
     locked_update = unrouted.select_related("incident").first()
     if locked_update is None:
         return 0
-    queued_count = sum(
-        _queue_for_route(route, locked_update)
-        for route in list_eligible_routes(locked_update.incident, locked_update.audience)
-        if _should_send_now(route, locked_update)
-    )
+
+    queued_count = 0
+    for route in list_eligible_routes(locked_update.incident, locked_update.audience):
+        if _should_send_now(route, locked_update):
+            queued_count += _queue_for_route(route, locked_update)
     Update.objects.filter(pk=locked_update.pk).update(routed_at=database_now())
-    return queued_count + _queue_for_channel(locked_update) + _resolve_status_page_entries(locked_update)
+    queued_count += _queue_for_channel(locked_update)
+    queued_count += _resolve_status_page_entries(locked_update)
+    return queued_count
 
 
 def send_manually(update: Update, route: Route, *, by: Person) -> int:
@@ -84,7 +87,9 @@ def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
         audience__in=list_receiving_audiences(audience),
         retired_at=None,
     )
-    return _drop_repeated([route for route in routes if incident.externally_visible or not route.only_visible])
+    # `only_visible` limits a route to incidents that customers can see.
+    applicable_routes = [route for route in routes if incident.externally_visible or not route.only_visible]
+    return _drop_repeated(applicable_routes)
 
 
 def _drop_repeated(routes: list[Route]) -> list[Route]:
@@ -92,11 +97,12 @@ def _drop_repeated(routes: list[Route]) -> list[Route]:
     first_service_ids: dict[Hashable, UUID] = {}
     distinct_routes = []
     for route in routes:
-        rule = (route.connection_id, route.timing, route.client_id, frozenset(route.recipients))
         if route.service_id:
-            first_service_ids.setdefault(rule, route.service_id)
-        if route.service_id in (None, first_service_ids.get(rule)):
-            distinct_routes.append(route)
+            destination = (route.connection_id, route.timing, route.client_id, frozenset(route.recipients))
+            first_service_id = first_service_ids.setdefault(destination, route.service_id)
+            if route.service_id != first_service_id:
+                continue
+        distinct_routes.append(route)
     return distinct_routes
 
 
@@ -119,12 +125,13 @@ def send_to_newly_due_routes(incident: Incident) -> int:
     if latest_update is None:
         return 0
     is_assessed = incident.state not in UNASSESSED_STATES
-    due_routes = [
-        route
-        for route in list_eligible_routes(incident, latest_update.audience)
-        if (route.timing == RouteTiming.ASSESSED and is_assessed)
-        or (route.timing == RouteTiming.AT_ONCE and route.client_id)
-    ]
+    due_routes = []
+    for route in list_eligible_routes(incident, latest_update.audience):
+        is_due_after_assessment = route.timing == RouteTiming.ASSESSED and is_assessed
+        is_due_for_client = route.timing == RouteTiming.AT_ONCE and route.client_id is not None
+        if is_due_after_assessment or is_due_for_client:
+            due_routes.append(route)
+
     sent = Notification.objects.filter(build_incident_filter(incident.pk), route__in=due_routes)
     notified_route_ids = set(sent.values_list("route_id", flat=True))
     return sum(_queue_for_route(route, latest_update) for route in due_routes if route.pk not in notified_route_ids)
@@ -134,7 +141,8 @@ def build_route_message(update: Update, route_audience: str) -> MessageText:
     """Return the subject and body that a notification rule sends. Only internal rules get a link to the portal."""
     headline = f"{update.phase_label}: {update.incident.title}"
     link = f"{settings.BASE_URL}{update.incident.status_url}" if route_audience == Visibility.INTERNAL else ""
-    return MessageText(headline, "\n".join(filter(None, (headline, update.text, _format_next_update(update), link))))
+    lines = (headline, update.text, _format_next_update(update), link)
+    return MessageText(headline, "\n".join(line for line in lines if line))
 
 
 def _queue_for_route(route: Route, update: Update) -> int:
@@ -148,7 +156,7 @@ def _queue_for_route(route: Route, update: Update) -> int:
         "mentions": mentions,
     }
     queued_count = 0
-    for incident in list_target_incidents(update, route.connection):
+    for incident in list_target_incidents(update, route.connection):  # may include merged duplicates
         fields["incident"] = incident
         suffix = "" if incident == update.incident else f":{incident.number}"
         reason = f"update:{update.pk}:{route.pk}{suffix}"
@@ -158,10 +166,13 @@ def _queue_for_route(route: Route, update: Update) -> int:
 
 def _queue_for_channel(update: Update) -> int:
     """Queue an internal update for the chat channel that it names, unless a route already posts it there."""
-    chat = find_connection("chat", update.incident, update.organisation_id) if update.channel else None
+    if not update.channel:
+        return 0
+    chat = find_connection("chat", update.incident, update.organisation_id)
     if chat is None or update.audience != Visibility.INTERNAL:
         return 0
-    is_default_channel = str(chat.settings.get("channel") or "").lstrip("#") == update.channel.lstrip("#")
+    default_channel = str(chat.settings.get("channel") or "")
+    is_default_channel = default_channel.lstrip("#") == update.channel.lstrip("#")
     if is_default_channel and Notification.objects.filter(update=update, connection=chat).exists():
         return 0
     mentions = resolve_mentions(chat, update.text)
@@ -182,7 +193,7 @@ def _resolve_status_page_entries(update: Update) -> int:
             queued_count += enqueue(
                 connection,
                 update.text,
-                reason=f"update:{update.pk}:{entry.reference}"[:120],
+                reason=f"update:{update.pk}:{entry.reference}"[:MAX_REASON_LENGTH],
                 incident=update.incident,
                 update=update,
                 subject=update.incident.title,

@@ -42,21 +42,23 @@ class StoppedMessage:
 
 def build_stopped_message(run: Rollback) -> StoppedMessage | None:
     """Build the message from the run's failure summary. Return None if the run is not stopped."""
-    plan, steps = load_plan(run), list(run.steps.prefetch_related("attempts"))
+    plan = load_plan(run)
+    steps = list(run.steps.prefetch_related("attempts"))
     failure = build_summary(run, plan, steps)
     if failure is None:
         return None
     subject = f"Action needed: {run.approval_request.title}"
-    toggles = list_active_toggles(run, plan, steps)
-    options = [option.label for option in list_options(run, failure.step, None) if not option.why_not]
-    lines = [
-        subject,
-        *(f"“{toggle.name}” is on. {VISITOR_IMPACT.get(toggle.name, '')}".strip() for toggle in toggles),
-        *failure.lines,
-        f"Connection: {settings.BASE_URL}{failure.connection_url}" if failure.connection_url else "",
-        f"Options: {', '.join(options)}" if options else "",
-    ]
-    return StoppedMessage(subject, "\n".join(filter(None, lines)), failure.step_url)
+    lines = [subject]
+    for toggle in list_active_toggles(run, plan, steps):
+        impact = VISITOR_IMPACT.get(toggle.name, "")
+        lines.append(f"“{toggle.name}” is on. {impact}".strip())
+    available_options = [option.label for option in list_options(run, failure.step, None) if not option.why_not]
+    lines += [line for line in failure.lines if line]
+    if failure.connection_url:
+        lines.append(f"Connection: {settings.BASE_URL}{failure.connection_url}")
+    if available_options:
+        lines.append(f"Options: {', '.join(available_options)}")
+    return StoppedMessage(subject, "\n".join(lines), failure.step_url)
 
 
 def build_stopped_group_message(
@@ -96,7 +98,8 @@ def format_ended_message(run: Rollback) -> str:
         return "\n".join([*lines, _build_run_url(run)])
     lines = [f"Completed: {run.approval_request.title}", "All required steps and checks passed.", _describe_health(run)]
     if Pin.objects.filter(rollback_id=run.pk, lifted_at=None).exists():
-        environment_name, version = run.environment.name, run.target.version
+        environment_name = run.environment.name
+        version = run.target.version
         lines.append(f"Releases are blocked: {environment_name} stays on {version} until someone rolls forward.")
     return "\n".join([*lines, settings.BASE_URL + run.incident.get_absolute_url()])
 

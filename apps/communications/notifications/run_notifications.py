@@ -22,6 +22,7 @@ from apps.communications.notifications.run_messages import format_ended_message,
 from apps.communications.notifications.scoped_channels import list_run_connections
 from apps.core.task_isolation import load_rows, process_batch
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
+from apps.providers.models import Connection
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import RollbackState, StepState
@@ -50,44 +51,45 @@ def _get_ungrouped_runs() -> QuerySet[Rollback]:
 
 
 def announce_runs() -> int:
-    """Announce each recently started or ended run once. Return the number of notices queued."""
+    """Announce each recently started or ended run once. Return the number of notifications queued."""
     started_count = _announce_unhandled(get_recently_started_runs(), "started", format_started_message)
     return started_count + _announce_unhandled(get_recently_ended_runs(), "ended", format_ended_message)
 
 
 def _announce_unhandled(recent_runs: QuerySet[Rollback], phase: str, format_text: Callable[[Rollback], str]) -> int:
-    """Load only the runs that this process has not handled yet, since each row holds all its observations."""
+    """Announce the runs that this process has not handled yet. Only those are loaded, because run rows are large."""
     run_ids = set(recent_runs.values_list("pk", flat=True))
     handled_ids = HANDLED_RUN_IDS.setdefault(phase, set())
-    handled_ids.intersection_update(run_ids)
-    runs = load_rows(Rollback.objects.filter(pk__in=run_ids - handled_ids).select_related(*RELATED_FIELDS))
+    handled_ids.intersection_update(run_ids)  # forget the runs that are no longer recent
+    unhandled_runs = Rollback.objects.filter(pk__in=run_ids - handled_ids)
+    runs = load_rows(unhandled_runs.select_related(*RELATED_FIELDS))
 
     def announce_batch(batch: Sequence[Rollback]) -> list[int]:
         queued_count = _announce(batch, phase, format_text)
         handled_ids.update(run.pk for run in batch)
-        return [queued_count]
+        return [queued_count]  # `process_batch` expects a list of results
 
     return sum(process_batch(runs, announce_batch, key=lambda run: f"{phase}:{run.pk}"))
 
 
 def _announce(runs: Sequence[Rollback], phase: str, format_text: Callable[[Rollback], str]) -> int:
     """Post the phase's message in each chat that has not received it, and notify users of a failure directly."""
-    reasons = {run: f"{phase}:{run.pk}" for run in runs}
-    run_by_environments = {(run.incident.environment_id, run.environment_id): run for run in runs}
-    chats = {
-        key: list_run_connections("chat", run.incident, run.environment_id) for key, run in run_by_environments.items()
-    }
-    existing_notices = Notification.objects.filter(
+    reasons = {run: f"{phase}:{run.pk}" for run in runs}  # deduplication keys
+    chats_by_run = _get_chats_by_run(runs)
+    existing_notifications = Notification.objects.filter(
         organisation__in={run.organisation_id for run in runs}, reason__in=reasons.values()
     )
-    sent_keys = set(existing_notices.values_list("reason", "connection"))
+    sent_keys = set(existing_notifications.values_list("reason", "connection"))
+
     queued_count = 0
     for run, reason in reasons.items():
         people = list_failure_recipients(run) if phase == "ended" else []
-        run_chats = chats[run.incident.environment_id, run.environment_id]
-        unnotified_chats = [chat for chat in run_chats if (reason, chat.pk) not in sent_keys]
-        if not (unnotified_chats or people) or (phase == "ended" and _has_announced_own_end(run)):
+        unnotified_chats = [chat for chat in chats_by_run[run] if (reason, chat.pk) not in sent_keys]
+        if not unnotified_chats and not people:
             continue
+        if phase == "ended" and _has_announced_own_end(run):
+            continue
+
         text = format_text(run)
         for chat in unnotified_chats:
             queued_count += post_and_mention(chat, people, text, reason=reason, incident=run.incident)
@@ -98,6 +100,16 @@ def _announce(runs: Sequence[Rollback], phase: str, format_text: Callable[[Rollb
                 channels, text, subject=text.splitlines()[0], link_url=run_url, reason=reason, incident=run.incident
             )
     return queued_count
+
+
+def _get_chats_by_run(runs: Sequence[Rollback]) -> dict[Rollback, list[Connection]]:
+    """Return each run's chats, querying once per combination of incident environment and run environment."""
+    keys_by_run = {run: (run.incident.environment_id, run.environment_id) for run in runs}
+    one_run_per_key = {key: run for run, key in keys_by_run.items()}
+    chats_by_key = {
+        key: list_run_connections("chat", run.incident, run.environment_id) for key, run in one_run_per_key.items()
+    }
+    return {run: chats_by_key[key] for run, key in keys_by_run.items()}
 
 
 def list_failure_recipients(run: Rollback | RollbackGroup) -> list[Person]:
@@ -111,4 +123,5 @@ def _has_announced_own_end(run: Rollback) -> bool:
     if run.state != RollbackState.SUCCEEDED:
         return False
     roles_last_first = run.steps.filter(state=StepState.SUCCEEDED).order_by("-position").values_list("role", flat=True)
-    return "chat" in takewhile(NOTIFICATION_ROLES.__contains__, roles_last_first)
+    trailing_notification_roles = takewhile(lambda role: role in NOTIFICATION_ROLES, roles_last_first)
+    return "chat" in trailing_notification_roles

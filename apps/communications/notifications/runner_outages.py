@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from uuid import UUID
 
@@ -33,10 +34,12 @@ def report_outages() -> int:
 
 @transaction.atomic
 def _report_organisation(organisation_id: UUID) -> int:
+    """Report the organisation's unreported outages in chat and to its administrators. Return the number of runners."""
     runners = outages.claim_outages(organisation_id)
     if not runners:  # another worker reported them
         return 0
-    reason, link = f"runner-outage:{new_id()}", reverse("providers:runners")
+    reason = f"runner-outage:{new_id()}"
+    link = reverse("providers:runners")
     for chat, affected_runners in _group_by_chat(runners).items():
         enqueue(chat, f"{_build_text(affected_runners)}\n{settings.BASE_URL}{link}", reason=reason)
     channels = RecipientChannels(list_administrators(organisation_id), None, organisation_id)
@@ -59,16 +62,23 @@ def _group_by_chat(runners: Sequence[Runner]) -> dict[Connection, list[Runner]]:
     links = EnvironmentConnection.objects.filter(
         role="chat", environment__archived_at=None, environment__connections__connection__runner__in=runners
     )
-    pairs = set(links.values_list("connection", "environment__connections__connection__runner"))
-    chats = Connection.objects.filter(pk__in={chat_id for chat_id, _ in pairs})
-    return {chat: [runner for runner in runners if (chat.pk, runner.pk) in pairs] for chat in chats}
+    runner_ids_by_chat = defaultdict(set)
+    for chat_id, runner_id in links.values_list("connection", "environment__connections__connection__runner"):
+        runner_ids_by_chat[chat_id].add(runner_id)
+
+    runners_by_chat = {}
+    for chat in Connection.objects.filter(pk__in=list(runner_ids_by_chat)):
+        runners_by_chat[chat] = [runner for runner in runners if runner.pk in runner_ids_by_chat[chat.pk]]
+    return runners_by_chat
 
 
 def _build_text(runners: Sequence[Runner]) -> str:
     lines = [_describe_outage(runner) for runner in runners[:MAX_LISTED_RUNNERS]]
     if len(runners) > MAX_LISTED_RUNNERS:
         lines.append(f"{len(runners)} runners are unavailable in total.")
-    return "\n".join([*lines, f"Rollback steps that use {'it' if len(runners) == 1 else 'them'} cannot run."])
+    pronoun = "it" if len(runners) == 1 else "them"
+    lines.append(f"Rollback steps that use {pronoun} cannot run.")
+    return "\n".join(lines)
 
 
 def _describe_outage(runner: Runner) -> str:

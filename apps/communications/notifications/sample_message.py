@@ -22,7 +22,8 @@ def send_test_notification(person: Person) -> str:
 
     It overrides quiet hours, because the person asked for it.
     """
-    channels, reason = RecipientChannels([person], None, person.organisation_id), f"trial:{new_id()}"
+    channels = RecipientChannels([person], subject=None, organisation_id=person.organisation_id)
+    reason = f"trial:{new_id()}"  # unique, so that a test is never deduplicated
     notify_people(
         channels,
         TEXT,
@@ -42,7 +43,5 @@ def send_test_notification(person: Person) -> str:
                 person=person,
                 delivery_channel=PersonalChannel.CHAT,
             )
-    return join_names(
-        [*channels.list_labels(person), *(str(channel.label) for channel in channels.list_phone_channels(person))],
-        "and",
-    )
+    labels = channels.list_labels(person) + channels.list_phone_labels(person)
+    return join_names(labels, "and")

@@ -24,15 +24,20 @@ def list_connections(role: str, subject: object, organisation_id: UUID) -> list[
     """
     environment_links = EnvironmentConnection.objects.filter(organisation_id=organisation_id, role=role)
     scope = get_scope(subject)
-    scoped_links = environment_links.filter(environment__service=scope.service) if scope.service else environment_links
     if scope.environment:
         scoped_links = environment_links.filter(environment=scope.environment)
+    elif scope.service:
+        scoped_links = environment_links.filter(environment__service=scope.service)
+    else:
+        scoped_links = environment_links
     connections = list(Connection.objects.filter(pk__in=scoped_links.values("connection")).order_by("pk"))
     if connections or not scope:
         return connections
+
     if isinstance(subject, Incident):
         return list_additional_connections(role, subject)
-    candidates = list(Connection.objects.filter(pk__in=environment_links.values("connection"))[:2])
+    organisation_connections = Connection.objects.filter(pk__in=environment_links.values("connection"))
+    candidates = list(organisation_connections[:2])  # a second row is enough to make it ambiguous
     return candidates if len(candidates) == 1 else []
 
 
@@ -44,9 +49,10 @@ def list_additional_connections(role: str, incident: Incident) -> list[Connectio
 
 def list_run_connections(role: str, incident: Incident, *environment_ids: UUID | None) -> list[Connection]:
     """Return the connections for runs or their approval requests: their own environments', then their incident's."""
-    other_ids = [pk for pk in environment_ids if pk not in (None, incident.environment_id)]
-    own = _list_environment_connections(role, other_ids) if other_ids else []
-    return list(dict.fromkeys([*own, *list_connections(role, incident, incident.organisation_id)]))
+    other_ids = [pk for pk in environment_ids if pk is not None and pk != incident.environment_id]
+    run_connections = _list_environment_connections(role, other_ids) if other_ids else []
+    incident_connections = list_connections(role, incident, incident.organisation_id)
+    return list(dict.fromkeys(run_connections + incident_connections))
 
 
 def _list_environment_connections(role: str, environment_ids: Sequence[UUID | None]) -> list[Connection]:
