@@ -40,14 +40,20 @@ def assign_roles(root: Section, choices: Choices) -> dict[str, ImportQuestion]:
     """Set the role of every section, and return the questions about the outline by ID."""
     assigner = _RoleAssigner(choices)
     assigner.assign(root, Role.PROCEDURE if root.has_instructions else Role.BACKGROUND)
-    fallback = _find_likeliest_procedure([section for section in root.walk() if not choices.get_role(section)])
+
+    # If no rollback procedure was recognised, promote the likeliest section for which the author chose no role.
+    undecided_sections = [section for section in root.walk() if not choices.get_role(section)]
+    fallback = _find_likeliest_procedure(undecided_sections)
     if fallback is None or fallback.role in STEP_ROLES:
         return assigner.questions
     procedures = [section for section in root.walk() if section.role in (Role.PROCEDURE, Role.ALTERNATIVE)]
-    if fallback.role is Role.BACKGROUND:  # making one of its numbered steps a procedure must not drop the others
-        procedures = [section for section in procedures if not (section.parent is fallback and section.is_numbered)]
+    if fallback.role is Role.BACKGROUND:
+        # Ignore its own numbered steps: if the author makes one a procedure, the others must not be dropped.
+        own_steps = [child for child in fallback.sections if child.is_numbered]
+        procedures = [section for section in procedures if section not in own_steps]
     has_rollback = any(section.effects or is_about_rollback(section) for section in procedures)
-    if not has_rollback and (not procedures or has_rollback_title(fallback)):
+    is_better_candidate = not procedures or has_rollback_title(fallback)
+    if is_better_candidate and not has_rollback:
         assigner.assign(fallback, Role.PROCEDURE)
     return assigner.questions
 
@@ -56,7 +62,11 @@ def _find_likeliest_procedure(sections: Sequence[Section]) -> Section | None:
     """Return the best candidate in a document whose steps are plain bullets or are under an unusual heading."""
 
     def rank(section: Section) -> tuple[bool, ...]:
-        return has_rollback_title(section) and not section.title_role, bool(section.own_effects), not section.title_role
+        """Return the signs that the section is a procedure, strongest first."""
+        has_no_other_role = section.title_role is None
+        is_titled_as_rollback = has_no_other_role and has_rollback_title(section)
+        has_rollback_commands = bool(section.own_effects)
+        return is_titled_as_rollback, has_rollback_commands, has_no_other_role
 
     return max(filter(_has_list_or_commands, sections), key=rank, default=None)
 
@@ -72,7 +82,7 @@ class _RoleAssigner:
     numbered_steps: set[Section] = field(default_factory=set)
 
     def assign(self, section: Section, preselected: Role) -> None:
-        """Set the roles in the subtree of a section."""
+        """Give the section the author's role or else `preselected`, then assign its subsections recursively."""
         section.role = self.choices.roles.get(section.line, preselected)
         if section.role in GUIDANCE_CATEGORIES:
             roles = {child: self._inherit_guidance(child, section) for child in section.sections}
@@ -91,74 +101,102 @@ class _RoleAssigner:
         return any(ancestor in self.numbered_steps for ancestor in section.path)
 
     def _inherits_steps(self, section: Section, parent: Section) -> bool:
-        """Return True if a section that would be background belongs to a numbered step or to chosen steps."""
-        if parent.role is Role.GROUP or not (section.blocks or section.sections):
+        """Return True if a section without steps of its own still counts as steps, because of its parent."""
+        is_empty = not section.blocks and not section.sections
+        if parent.role is Role.GROUP or is_empty:
             return False
         if self._is_chosen_as_steps(parent):
+            # The author's choice covers all subsections, except guidance without any commands.
             return not section.guidance_role or any(part.has_own_commands for part in section.walk())
         return self._is_in_step(parent) and not section.guidance_role
 
     def _inherit_guidance(self, section: Section, parent: Section) -> Role:
-        """Return the parent's role, unless the heading names other guidance and the author did not choose the role."""
-        own = section.title_role
-        if own is Role.WHEN_NOT and parent.role is Role.CRITERIA:
-            return own
-        if own is None or self.choices.get_role(parent) in GUIDANCE_CATEGORIES:
+        """Return the role of a subsection of guidance: usually the parent's, sometimes the one its title names."""
+        title_role = section.title_role
+        if title_role is Role.WHEN_NOT and parent.role is Role.CRITERIA:
+            return title_role
+        is_chosen_by_author = self.choices.get_role(parent) in GUIDANCE_CATEGORIES
+        if title_role is None or is_chosen_by_author:
             return parent.role
+
         if parent.role is Role.BACKGROUND:
             is_in_overview = parent.parent is not None and parent.parent.is_document
-            return own if is_in_overview and own in OVERVIEW_ROLES else parent.role
-        if own is Role.VERIFICATION and parent.role is Role.CHECKLIST and section.has_commands and section.is_read_only:
-            return own
-        is_approvers = own is Role.APPROVERS and not CONDITIONAL_RE.match(section.title)  # not “Only after approval”
-        return own if own in NESTED_ROLES or is_approvers else parent.role
+            uses_title_role = is_in_overview and title_role in OVERVIEW_ROLES
+        elif title_role is Role.VERIFICATION:
+            has_checks_to_run = section.has_commands and section.is_read_only
+            uses_title_role = parent.role is Role.CHECKLIST and has_checks_to_run
+        elif title_role is Role.APPROVERS:
+            uses_title_role = not CONDITIONAL_RE.match(section.title)  # “Only after approval” lists no approvers
+        else:
+            uses_title_role = title_role in NESTED_ROLES
+        return title_role if uses_title_role else parent.role
 
     def _arrange_shared(self, parent: Section) -> dict[Section, Role]:
-        """Keep subsections that roll back or destroy something out of shared steps, unless the author chose them."""
+        """Return the roles of the subsections of steps that several procedures share.
+
+        A subsection that rolls back or destroys something is left out, unless the author chose the parent as steps.
+        """
         is_chosen = self._is_chosen_as_steps(parent)
-        has_options = sum(child.is_option for child in parent.sections) > 1
+        options = [child for child in parent.sections if child.is_option]
         roles = {}
         for child in parent.sections:
             is_inherited = child.title_role is Role.BACKGROUND and self._inherits_steps(child, parent)
-            if child.title_role in NESTED_ROLES and not child.is_numbered and not is_inherited:
+            counts_as_steps = child.is_numbered or is_inherited
+            if child.title_role in NESTED_ROLES and not counts_as_steps:  # guidance, such as contacts
                 roles[child] = child.title_role
             elif not is_chosen and not child.is_safe_to_share:
                 roles[child] = self._ask_about_section(child, Role.BACKGROUND)
+            elif child.is_option and len(options) > 1:
+                roles[child] = Role.ALTERNATIVE
             else:
-                roles[child] = Role.ALTERNATIVE if has_options and child.is_option else parent.role
+                roles[child] = parent.role
         return roles
 
     def _arrange_procedure(self, parent: Section) -> dict[Section, Role]:
         """Return the roles of the subsections of a procedure, of a part of one, or of a group of them."""
-        sequence = find_sequence(parent) if parent.role is not Role.GROUP else set()
+        # `sequence` has the subsections that run in order, and `separate` those that exclude each other.
+        sequence = set() if parent.role is Role.GROUP else find_sequence(parent)
         self.numbered_steps |= sequence
         candidates = [child for child in parent.sections if child in sequence or may_hold_steps(child, parent)]
         alternatives = self._find_alternatives(parent, candidates, sequence)
         separate = alternatives.sections
-        if separate and not alternatives.is_certain and self._ask_about_order(parent, separate) == IN_ORDER:
-            sequence = sequence.union(separate, list_numbered_steps(parent) if separate[0].is_numbered else ())
-            candidates = [child for child in parent.sections if child in sequence or child in candidates]
-            separate = []
-        if parent.role is Role.GROUP or (separate and not sequence):
+        if separate and not alternatives.is_certain:
+            answer = self._ask_about_order(parent, separate)
+            if answer == IN_ORDER:  # they are steps after all, and so are their numbered siblings
+                sequence = sequence.union(separate)
+                if separate[0].is_numbered:
+                    sequence.update(list_numbered_steps(parent))
+                candidates = [child for child in parent.sections if child in sequence or child in candidates]
+                separate = []
+
+        has_only_alternatives = separate and not sequence
+        if parent.role is Role.GROUP or has_only_alternatives:
             roles = self._arrange_separate(parent, candidates, separate)
         else:
             roles = self._arrange_sequence(parent, candidates, sequence, separate)
+
         for child in parent.sections:
             roles.setdefault(child, child.guidance_role or Role.BACKGROUND)
-            if roles[child] is Role.BACKGROUND and self._inherits_steps(child, parent):
+            if roles[child] is not Role.BACKGROUND:
+                continue
+            if self._inherits_steps(child, parent):
                 roles[child] = Role.STEPS
-            elif roles[child] is Role.BACKGROUND and sequence and child.is_numbered:
+            elif sequence and child.is_numbered:
                 self._ask_about_section(child, Role.BACKGROUND, QuestionKind.SKIPPED_SECTION)
-        return roles | self._separate_rollbacks(parent, roles, alternatives.sections)
+        rollback_roles = self._separate_rollbacks(parent, roles, alternatives.sections)
+        return roles | rollback_roles
 
     def _find_alternatives(
         self, parent: Section, candidates: Sequence[Section], sequence: Collection[Section]
     ) -> Alternatives:
+        """Return the subsections that may exclude each other, taking the author's choice for `parent` into account."""
         alternatives = find_alternatives(parent, candidates, sequence)
         if not alternatives.sections and self._is_in_step(parent):
             return find_fallbacks(candidates)
         if self._is_chosen_as_one_procedure(parent):
-            return replace(alternatives, is_certain=sum(child.is_option for child in alternatives.sections) > 1)
+            # Against the author's choice, only explicit “Option” headings are certain.
+            labelled_options = [child for child in alternatives.sections if child.is_option]
+            return replace(alternatives, is_certain=len(labelled_options) > 1)
         return alternatives
 
     def _is_chosen_as_one_procedure(self, section: Section) -> bool:
@@ -167,70 +205,95 @@ class _RoleAssigner:
     def _separate_rollbacks(
         self, parent: Section, preselected: Mapping[Section, Role], alternatives: Sequence[Section]
     ) -> dict[Section, Role]:
-        """Return the roles that keep subsections with rollback commands apart, unless they are to run in order."""
-        rollbacks = [
-            child
-            for child in parent.sections
-            if child.effects
-            and preselected[child] in (Role.STEPS, Role.ALTERNATIVE)
-            and self.choices.roles.get(child.line) in (None, Role.ALTERNATIVE)
-        ]
-        if len(rollbacks) < 2 or all(preselected[child] is Role.ALTERNATIVE for child in rollbacks):
+        """Ask whether subsections that each have rollback commands are alternatives, and if so return their roles."""
+        rollbacks = []
+        for child in parent.sections:
+            is_in_procedure = preselected[child] in (Role.STEPS, Role.ALTERNATIVE)
+            has_other_chosen_role = self.choices.roles.get(child.line) not in (None, Role.ALTERNATIVE)
+            if is_in_procedure and not has_other_chosen_role and child.effects:
+                rollbacks.append(child)
+        are_already_separate = all(preselected[child] is Role.ALTERNATIVE for child in rollbacks)
+        if len(rollbacks) < 2 or are_already_separate:
             return {}
         sections = sorted({*rollbacks, *alternatives}, key=lambda section: section.line)
-        is_separate = self._ask_about_order(parent, sections) == SEPARATE
-        return dict.fromkeys(sections, Role.ALTERNATIVE) if is_separate else {}
+        answer = self._ask_about_order(parent, sections)
+        return dict.fromkeys(sections, Role.ALTERNATIVE) if answer == SEPARATE else {}
 
     def _arrange_separate(
         self, parent: Section, candidates: Sequence[Section], separate: Sequence[Section]
     ) -> dict[Section, Role]:
-        """Return the roles of subsections that exclude each other, and of those beside them."""
+        """Return the candidates' roles, given that those in `separate` exclude each other.
+
+        A parent that only holds separate procedures is changed to a group.
+        """
         is_preselected_procedure = parent.role is Role.PROCEDURE and not self._is_chosen_as_steps(parent)
-        if is_preselected_procedure and not has_own_steps(parent) and not all(child.is_option for child in separate):
+        are_all_options = all(child.is_option for child in separate)
+        if is_preselected_procedure and not has_own_steps(parent) and not are_all_options:
             parent.role = Role.GROUP
-        is_independent = parent.role is Role.GROUP or (parent.role is Role.PROCEDURE and is_complete(parent))
-        roles = dict.fromkeys(separate, Role.PROCEDURE if is_independent else Role.ALTERNATIVE)
-        return {child: roles.get(child) or self._place_beside(child, separate) for child in candidates}
+
+        # An alternative shares its parent's steps. An independent procedure does not.
+        is_parent_complete = parent.role is Role.PROCEDURE and is_complete(parent)
+        are_independent = parent.role is Role.GROUP or is_parent_complete
+        roles = {}
+        for child in candidates:
+            if child in separate:
+                roles[child] = Role.PROCEDURE if are_independent else Role.ALTERNATIVE
+            else:
+                roles[child] = self._place_beside(child, separate)
+        return roles
 
     def _arrange_sequence(
         self, parent: Section, candidates: Sequence[Section], sequence: set[Section], options: Sequence[Section]
     ) -> dict[Section, Role]:
-        """Return the roles of subsections that are steps of the parent, apart from last resorts and doubtful lists.
+        """Return the roles of a procedure's subsections, most of which are its steps.
 
-        A parent that only wraps one such subsection becomes a group, and the subsection becomes the procedure.
+        `sequence` has the numbered steps and `options` the alternatives. A last resort or an unrelated rollback becomes
+        a separate procedure, and the author is asked about it.
         """
-        mains = [] if is_complete(parent) else find_main_sections(candidates)
+        main_sections = [] if is_complete(parent) else find_main_sections(candidates)
+        core_sections = sorted(sequence, key=lambda step: step.line) if sequence else main_sections
         is_chosen = self._is_chosen_as_steps(parent)
         confirmed_lines = self._get_lines_confirmed_in_order(parent)
+
         roles = dict.fromkeys(options, Role.ALTERNATIVE)
-        effects = set(parent.own_effects)  # of the steps so far
+        effects_so_far = set(parent.own_effects)  # what the earlier steps roll back
         follows_steps = has_own_steps(parent)
-        procedure = sorted(sequence, key=lambda step: step.line) or mains
         for child in candidates:
             if child in options:
-                effects |= child.effects
+                effects_so_far |= child.effects
                 continue
-            is_in_order = child in sequence or is_chosen or parent.is_step
-            is_main = child in mains and not sequence
-            is_fallback = FALLBACK_RE.match(child.title) and follows_steps and not (child in sequence or is_chosen)
-            is_last_resort = is_fallback or (LAST_RESORT_RE.search(child.title) and child.effects & effects)
-            is_other_rollback = recovers(child) and not (is_in_order or is_main)
-            if (is_last_resort and child.line not in confirmed_lines) or is_other_rollback:
+            is_explicit_step = child in sequence or is_chosen
+            is_step = is_explicit_step or parent.is_step or child in core_sections
+            is_fallback = FALLBACK_RE.match(child.title) and follows_steps and not is_explicit_step
+            repeats_rollback = any(effect in effects_so_far for effect in child.effects)
+            is_last_resort = repeats_rollback and LAST_RESORT_RE.search(child.title)
+            may_replace_steps = (is_fallback or is_last_resort) and child.line not in confirmed_lines
+            is_unrelated_rollback = recovers(child) and not is_step
+            if may_replace_steps or is_unrelated_rollback:
                 kind = QuestionKind.SKIPPED_SECTION if child.is_numbered else QuestionKind.SECTION
                 roles[child] = self._ask_about_section(child, Role.PROCEDURE, kind)
-            elif is_in_order or is_main or continues(child, parent, mains):
+            elif is_step or continues(child, parent, main_sections):
                 roles[child] = Role.STEPS
-                effects |= child.effects
+                effects_so_far |= child.effects
                 follows_steps = True
             else:
-                roles[child] = self._place_beside(child, procedure)
+                roles[child] = self._place_beside(child, core_sections)
+
+        # A parent that only wraps one subsection becomes a group, and that subsection becomes the procedure.
         steps = [child for child in candidates if roles[child] is Role.STEPS]
-        has_text_steps = has_own_steps(parent) or (parent.has_own_instructions and not any(map(recovers, mains)))
-        is_only_wrapper = len(steps) == 1 and not has_text_steps and not options
-        if is_only_wrapper and parent.role is Role.PROCEDURE and not is_chosen:
+        has_single_step = len(steps) == 1 and not options
+        if has_single_step and self._may_become_group(parent, main_sections):
             parent.role = Role.GROUP
             roles[steps[0]] = Role.PROCEDURE
         return roles
+
+    def _may_become_group(self, section: Section, main_sections: Sequence[Section]) -> bool:
+        """Return True for a procedure that the author did not choose, and whose own text has no steps."""
+        if section.role is not Role.PROCEDURE or self._is_chosen_as_steps(section) or has_own_steps(section):
+            return False
+        if section.has_own_instructions:  # they are only an overview if a subsection has the rollback
+            return any(recovers(child) for child in main_sections)
+        return True
 
     def _get_lines_confirmed_in_order(self, parent: Section) -> Sequence[int]:
         """Return the heading lines of the subsections that the author has said run in order."""
@@ -238,28 +301,33 @@ class _RoleAssigner:
         return question.lines if question and question.answer == IN_ORDER else ()
 
     def _place_beside(self, section: Section, procedures: Sequence[Section]) -> Role:
-        """Return the role of a section next to the procedures. Only preparation and verification are shared."""
+        """Return the role of a sibling of `procedures`. Only preparation and verification become shared steps."""
         assert section.parent is not None
         is_before = bool(procedures) and section.line < procedures[0].line
         if section.is_safe_to_share and is_about_rollback(section):
             if section.title_role is Role.VERIFICATION:
-                is_last = not is_before and section.parent.role in (Role.GROUP, Role.PROCEDURE)
-                return Role.VERIFICATION if is_last else Role.SHARED
+                runs_last = not is_before and section.parent.role in (Role.GROUP, Role.PROCEDURE)
+                return Role.VERIFICATION if runs_last else Role.SHARED
             if is_before and PREPARATION_RE.search(section.title):
                 return Role.SHARED
+
         if section.guidance_role:
             return section.guidance_role
         if self._inherits_steps(section, section.parent):
             return Role.STEPS
         if section.is_numbered and any(procedure.is_numbered for procedure in procedures):
             return Role.BACKGROUND  # the coverage check asks about all such siblings at once
-        return self._ask_about_section(section, Role.BACKGROUND) if section.has_instructions else Role.BACKGROUND
+        if section.has_instructions:
+            self._ask_about_section(section, default=Role.BACKGROUND)
+        return Role.BACKGROUND
 
     def _ask_about_order(self, parent: Section, sections: Sequence[Section]) -> str:
-        """Ask whether sections are alternatives, and return the answer that applies."""
-        text = f"Are {list_titles([section.title for section in sections])} alternatives?"
+        """Record a question on whether the sections are alternatives, and return its answer or else its default."""
+        titles = list_titles([section.title for section in sections])
+        text = f"Are {titles} alternatives?"
         is_one_procedure = self._is_chosen_as_one_procedure(parent) and not find_same_effect(sections)
-        is_one_rollback = self.numbered_steps.issuperset(sections) and are_checkout_and_deployment(sections)
+        are_numbered_steps = all(section in self.numbered_steps for section in sections)
+        is_one_rollback = are_numbered_steps and are_checkout_and_deployment(sections)
         default = IN_ORDER if is_one_procedure or is_one_rollback else SEPARATE
         kind = QuestionKind.ALTERNATIVES
         question = self.choices.build_question(kind, sections[0].line, text, default, id_line=parent.line)
@@ -267,6 +335,7 @@ class _RoleAssigner:
         return question.answer or default
 
     def _ask_about_section(self, section: Section, default: Role, kind: QuestionKind = QuestionKind.SECTION) -> Role:
+        """Record a question about the section's role, and return the default role."""
         text = f"Is “{section.title}” part of the rollback?"
         if kind is QuestionKind.SKIPPED_SECTION:
             text = f"“{section.full_title}” is not in the same playbook as the other numbered sections. Should it be?"
@@ -279,5 +348,8 @@ def list_titles(titles: Sequence[str]) -> str:
     """Return quoted titles as an enumeration, shortened if there are many."""
     quoted = [f"“{title}”" for title in titles]
     if len(quoted) > MAX_LISTED_TITLES:
-        quoted[MAX_LISTED_TITLES - 1 :] = [f"{len(quoted) - MAX_LISTED_TITLES + 1} more"]
-    return f"{', '.join(quoted[:-1])} and {quoted[-1]}" if len(quoted) > 1 else quoted[0]
+        named = quoted[: MAX_LISTED_TITLES - 1]
+        omitted_count = len(quoted) - len(named)
+        quoted = [*named, f"{omitted_count} more"]
+    *leading, last = quoted
+    return f"{', '.join(leading)} and {last}" if leading else last

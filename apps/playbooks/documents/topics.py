@@ -203,6 +203,9 @@ CONDITIONAL_RE = re.compile(
     re.IGNORECASE,
 )
 CHOICE_RE = re.compile(r"\bor\b|\bvs\.?\b|\bversus\b|\boder\b|\bou\b|[?？]", re.IGNORECASE)  # “Revert or fix?”
+FILLER_RE = re.compile(
+    r"\b(?:the|a|an|to|of|for|and|how|do|it|this|by|go|detailed|details|execute|perform|guide)\b", re.I
+)
 MAX_TITLE_LENGTH = 400  # longer headings are truncated before matching
 ROLE_PATTERNS = {role: _compile_multiline(keywords) for role, keywords in ROLE_KEYWORDS.items()}
 
@@ -215,7 +218,8 @@ def remove_inline_markup(text: str) -> str:
 def strip_markup(text: str) -> str:
     """Return a heading as plain text, without leading symbols. A keycap or circled digit becomes “1.”."""
     text = remove_inline_markup(text[:MAX_TITLE_LENGTH])
-    text = unicodedata.normalize("NFKC", KEYCAP_RE.sub(lambda match: f"{match[1] or match[2]}. ", text))
+    text = KEYCAP_RE.sub(r"\1\2. ", text)  # only one of the two groups matches
+    text = unicodedata.normalize("NFKC", text)
     return LEADING_SYMBOLS_RE.sub("", text.strip()).strip(" :")
 
 
@@ -227,20 +231,26 @@ def clean_title(text: str) -> str:
 
 def is_generic_title(title: str) -> bool:
     """Return True if a heading is generic, such as “Rollback steps”, and does not name its subject."""
-    title = ROLE_PATTERNS[Role.STEPS].sub("", ROLLBACK_RE.sub("", title))
-    filler = r"\b(?:the|a|an|to|of|for|and|how|do|it|this|by|go|detailed|details|execute|perform|guide)\b"
-    return not re.search(r"[^\W\d_]{2}", re.sub(filler, "", title, flags=re.IGNORECASE))
+    remainder = title
+    for generic_words in (ROLLBACK_RE, ROLE_PATTERNS[Role.STEPS], FILLER_RE):
+        remainder = generic_words.sub("", remainder)
+    has_other_word = re.search(r"[^\W\d_]{2}", remainder)  # two consecutive letters
+    return not has_other_word
 
 
 @lru_cache(maxsize=MAX_LINES)
 def detect_role(title: str) -> Role | None:
     """Return the role that a heading indicates, or None. `Role.STEPS` means a heading such as “Procedure”."""
-    if NO_ROLLBACK_RE.search(title) and not CHOICE_RE.search(title):
+    if NO_ROLLBACK_RE.search(title) and not CHOICE_RE.search(title):  # not “Roll back or fix forward?”
         return Role.WHEN_NOT
     if PROHIBITION_RE.match(title):
         return Role.PROHIBITIONS
-    subject = title.partition("(")[0].strip() or title  # “At once (no approval needed)” is not about approvers
+
+    # Ignore a remark in parentheses: “At once (no approval needed)” is not about approvers.
+    main_part, _, _ = title.partition("(")
+    subject = main_part.strip() or title
+    # The first match wins, except that “Post-rollback verification” is verification and not a checklist.
     roles = [role for role, pattern in ROLE_PATTERNS.items() if pattern.search(subject)]
-    if roles[:2] == [Role.CHECKLIST, Role.VERIFICATION]:  # “Post-rollback verification”
+    if roles[:2] == [Role.CHECKLIST, Role.VERIFICATION]:
         return Role.VERIFICATION
     return roles[0] if roles else None

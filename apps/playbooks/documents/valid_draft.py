@@ -26,6 +26,7 @@ FALLBACK_STEP = {
 REQUIRED_FIELDS = ("version", "slug", "name", "steps")
 FALLBACK_IDENTITY = {"slug": "imported-procedure", "name": "Imported procedure"}
 MAX_ATTEMPTS = 60
+WHOLE_FIELD = -1  # in place of a list index
 
 
 def build_valid_definition(fields: Fields) -> tuple[Definition, tuple[str, ...]]:
@@ -42,6 +43,8 @@ def build_valid_definition(fields: Fields) -> tuple[Definition, tuple[str, ...]]
         if len(to_yaml(definition).encode()) <= MAX_PLAYBOOK_BYTES:
             return definition, tuple(omissions)
         _drop_invalid_fields(fields, (Problem("The playbook exceeds the size limit."),), omissions)
+
+    # No attempt succeeded, so fall back to one step that refers to the document.
     identity = {name: fields[name] for name in ("version", "slug", "name")}
     return parse_json(identity | {"steps": [FALLBACK_STEP]}), (*omissions, "all steps")
 
@@ -49,26 +52,27 @@ def build_valid_definition(fields: Fields) -> tuple[Definition, tuple[str, ...]]
 def _truncate(fields: Fields, omissions: list[str]) -> None:
     """Cut lists and texts that exceed their limit, which would otherwise be dropped whole."""
     for name, value in fields.items():
-        limit, unit = (MAX_ENTRIES, "entries") if isinstance(value, list) else (MAX_TEXT_LENGTH, "characters")
+        limit = MAX_ENTRIES if isinstance(value, list) else MAX_TEXT_LENGTH
+        unit = "entries" if isinstance(value, list) else "characters"
         if isinstance(value, list | str) and len(value) > limit:
             omissions.append(f"“{name}” is limited to {limit:,} {unit}. The rest is kept in the source document.")
             fields[name] = value[:limit]
 
 
 def _drop_invalid_fields(fields: Fields, problems: tuple[Problem, ...], omissions: list[str]) -> None:
-    """Remove the entries that `problems` refer to, last first. An invalid step becomes a manual step."""
-    problems_by_field = {
-        (match[1], int(match[2]) if match[2] else -1): problem
-        for problem in problems
-        if (match := FIELD_PATH_RE.match(problem.path))
-    }
-    if not problems_by_field:
-        largest_field = max(
-            (name for name in fields if name not in REQUIRED_FIELDS),
-            key=lambda name: len(str(fields[name])),
-            default="",
-        )
-        problems_by_field = {(largest_field or "steps", -1): problems[0]}
+    """Remove what `problems` refer to from `fields`, and note it in `omissions`. An invalid step becomes manual."""
+    problems_by_field = {}
+    for problem in problems:
+        if match := FIELD_PATH_RE.match(problem.path):  # such as `summary` or `steps[2]`
+            name, index_text = match.groups()
+            index = int(index_text) if index_text else WHOLE_FIELD
+            problems_by_field[name, index] = problem
+    if not problems_by_field:  # the playbook as a whole is at fault, so drop its largest optional field
+        optional_names = [key for key in fields if key not in REQUIRED_FIELDS]
+        largest_field = max(optional_names, key=lambda key: len(str(fields[key])), default="steps")
+        problems_by_field[largest_field, WHOLE_FIELD] = problems[0]
+
+    # Go backwards, so that deleting an entry does not shift the remaining indexes.
     for (name, index), problem in sorted(problems_by_field.items(), reverse=True):
         value = fields.get(name)
         if name in FALLBACK_IDENTITY:
@@ -79,14 +83,21 @@ def _drop_invalid_fields(fields: Fields, problems: tuple[Problem, ...], omission
             del value[index]
         else:
             fields.pop(name, None)
-        omissions.append(f"{problem.path[:80] or name}: {problem.message} It is kept in the source document.")
+        location = problem.path[:80] or name
+        omissions.append(f"{location}: {problem.message} It is kept in the source document.")
 
 
 def _make_step_manual(steps: object, index: int) -> list[Fields]:
     """Replace the step at `index` with a manual step. If that cannot help, return only the fallback step."""
-    if not isinstance(steps, list) or not 0 <= index < len(steps) or steps[index].keys() == {"name", "human"}:
+    if not isinstance(steps, list) or not 0 <= index < len(steps):
         return [FALLBACK_STEP]
     step = steps[index]
-    name = " ".join(str(step.get("name", "")).split())[:MAX_NAME_LENGTH] or FALLBACK_STEP["name"]
-    steps[index] = {"name": name, "human": escape_braces(str(step.get("human") or name))[:MAX_TEXT_LENGTH]}
+    is_already_manual = step.keys() == {"name", "human"}
+    if is_already_manual:
+        return [FALLBACK_STEP]
+
+    name_words = str(step.get("name", "")).split()
+    name = " ".join(name_words)[:MAX_NAME_LENGTH] or FALLBACK_STEP["name"]
+    instructions = escape_braces(str(step.get("human") or name))
+    steps[index] = {"name": name, "human": instructions[:MAX_TEXT_LENGTH]}
     return steps

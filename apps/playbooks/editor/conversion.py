@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import count
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
@@ -48,9 +47,13 @@ class Conversion:
 
     def find_positions(self, steps: Sequence[Step]) -> range:
         """Return the current positions of the new steps, or an empty range if they were renamed or separated."""
-        names, length = [step.name for step in steps], len(self.step_names)
-        starts = (index + 1 for index in range(len(names)) if names[index : index + length] == self.step_names)
-        return next((range(start, start + length) for start in starts), range(0))
+        names = [step.name for step in steps]
+        length = len(self.step_names)
+        for index in range(len(names)):
+            if names[index : index + length] == self.step_names:
+                first_position = index + 1
+                return range(first_position, first_position + length)
+        return range(0)
 
 
 def get_manual_step(steps: Sequence[Step], position: int) -> HumanStep:
@@ -64,16 +67,17 @@ def get_manual_step(steps: Sequence[Step], position: int) -> HumanStep:
 
 
 def list_absorbable(steps: Sequence[Step], position: int) -> list[int]:
-    """Return the positions of the adjacent manual steps that the action can replace too."""
+    """Return the 1-based positions of the adjacent manual steps that can be replaced together with this one."""
     step = get_manual_step(steps, position)
-
-    def iter_run(direction: int) -> Iterator[int]:
-        for other in range(position + direction, position + direction * (MAX_ADJACENT_STEPS + 1), direction):
-            if not (1 <= other <= len(steps) and _can_absorb(step, steps[other - 1])):
-                return
-            yield other
-
-    return sorted([*iter_run(-1), *iter_run(1)])
+    positions = []
+    for direction in (-1, 1):  # backwards, then forwards
+        for distance in range(1, MAX_ADJACENT_STEPS + 1):
+            other_position = position + direction * distance
+            is_in_range = 1 <= other_position <= len(steps)
+            if not is_in_range or not _can_absorb(step, steps[other_position - 1]):
+                break
+            positions.append(other_position)
+    return sorted(positions)
 
 
 def _can_absorb(step: HumanStep, other: Step) -> bool:
@@ -107,31 +111,36 @@ def convert(
     replacement = find_replacement(step, key, connections, get_surroundings(steps, position))
     if replacement is None:
         raise InvalidInputError("Select an action. Nothing was changed.", field="action")
-    absorbed = _get_replaced_positions(steps, position, absorb)
+    replaced = _get_replaced_positions(steps, position, absorb)
     if replacement.risk and key not in accepted_keys:
         raise InvalidInputError(
             f"{replacement.risk} Accept the risk to convert the step.", code="confirmation_required", field="confirm"
         )
-    document = to_standard_names(read_document(content))
-    new_steps = _build_steps(document["steps"][position - 1], replacement, name)
-    action_index = _find_action(new_steps)
-    affected = [*absorbed, *(position + covered.offset for covered in replacement.covered_steps)]
+
+    # The rewritten range also includes nearby steps that only lose some of their commands to the action.
+    covered_positions = [position + covered.offset for covered in replacement.covered_steps]
+    affected = [*replaced, *covered_positions]
     positions = range(min(affected), max(affected) + 1)
-    before = _keep_steps(document["steps"], range(positions.start, absorbed.start), position, replacement)
-    after = _keep_steps(document["steps"], range(absorbed.stop, positions.stop), position, replacement)
-    new_steps = [*before, *new_steps, *after]
-    _make_names_unique(new_steps, [other.name for number, other in enumerate(steps, 1) if number not in positions])
+    document = to_standard_names(read_document(content))
+    converted_steps = _build_steps(document["steps"][position - 1], replacement, name)
+    action_index = _find_action(converted_steps)
+    earlier_steps = _keep_steps(document["steps"], range(positions.start, replaced.start), position, replacement)
+    later_steps = _keep_steps(document["steps"], range(replaced.stop, positions.stop), position, replacement)
+    new_steps = [*earlier_steps, *converted_steps, *later_steps]
+    other_names = [other.name for number, other in enumerate(steps, 1) if number not in positions]
+    _make_names_unique(new_steps, other_names)
     lines = "\n".join([*step_order.get_comments(content, positions), *map(step_order.render_step, new_steps)])
     declared_inputs = document.get("inputs") or {}
     added_inputs = {name: fields for name, fields in replacement.inputs.items() if name not in declared_inputs}
 
     def change(text: str) -> str:
         text = step_order.replace(text, positions, lines)
-        return set_fields(text, {"inputs": (read_document(text).get("inputs") or {}) | added_inputs})
+        inputs = read_document(text).get("inputs") or {}
+        return set_fields(text, {"inputs": inputs | added_inputs})
 
     apply_change(playbook, by=by, expected_digest=expected_digest, change=change)
     return Conversion(
-        action_position=positions.start + len(before) + action_index,
+        action_position=positions.start + len(earlier_steps) + action_index,
         original_name=step.name,
         original_lines=step_order.get_lines(content, positions),
         original_instructions="\n\n".join(get_manual_step(steps, number).instructions for number in positions),
@@ -163,9 +172,12 @@ def undo(playbook: Playbook, conversion: Conversion, *, by: Person, expected_dig
 
 
 def _get_replaced_positions(steps: Sequence[Step], position: int, absorb: Collection[int]) -> range:
+    """Return `position` and the adjacent positions in `absorb` as one range. Raises `InvalidInputError`."""
     selected = {position, *absorb}
     positions = range(min(selected), max(selected) + 1)
-    if not set(absorb) <= set(list_absorbable(steps, position)) or len(positions) != len(selected):
+    absorbable = list_absorbable(steps, position)
+    has_gaps = len(positions) != len(selected)
+    if has_gaps or any(other not in absorbable for other in absorb):
         raise InvalidInputError(
             "Select only steps that are directly before or after this one, without gaps. Nothing was changed.",
             field="absorb",
@@ -185,7 +197,10 @@ def _build_steps(original: Mapping[str, object], replacement: Replacement, name:
             fields |= pick([field_name for field_name in MANUAL_STEP_FIELDS if field_name not in fields])
     steps[0] |= pick(FIRST_STEP_FIELDS)
     steps[-1] |= pick(LAST_STEP_FIELDS)
-    steps[_find_action(steps)] |= pick(["data_loss"]) | ({"name": name} if name else {})
+    action_step = steps[_find_action(steps)]
+    action_step.update(pick(["data_loss"]))
+    if name:
+        action_step["name"] = name
     return steps
 
 
@@ -203,21 +218,24 @@ def _keep_steps(
     for position in positions:
         original = dict(steps[position - 1])
         if position in covered_steps:
-            kept_steps += [
-                fields | original | {"manual": fields["manual"]} for fields in build_remainder(covered_steps[position])
-            ]
+            # The step keeps its own fields, but gets the shortened instructions. It is dropped if none remain.
+            for remainder in build_remainder(covered_steps[position]):
+                kept_steps.append({**remainder, **original, "manual": remainder["manual"]})
         else:
             kept_steps.append(original)
     return kept_steps
 
 
 def _make_names_unique(new_steps: Sequence[dict[str, object]], other_names: Collection[str]) -> None:
+    """Add a suffix such as “ (2)” to each new step whose name is already in use, ignoring case."""
     used_names = {name.casefold() for name in other_names}
     for fields in new_steps:
-        name = original_name = str(fields["name"])
-        numbers = count(2)
+        original_name = str(fields["name"])
+        name = original_name
+        number = 1
         while name.casefold() in used_names:
-            suffix = f" ({next(numbers)})"
+            number += 1
+            suffix = f" ({number})"
             name = original_name[: MAX_NAME_LENGTH - len(suffix)] + suffix
         fields["name"] = name
         used_names.add(name.casefold())

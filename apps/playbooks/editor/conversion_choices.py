@@ -67,29 +67,31 @@ class ReplacementGroup:
 
 
 def get_surroundings(steps: Sequence[Step], position: int) -> Surroundings:
-    """Return the steps around the one at `position`. Those with safeguards of their own are pinned."""
-    step = steps[position - 1]
+    """Return the steps around the 1-based `position`. Those that a conversion must not change are pinned."""
+    index = position - 1
+    step = steps[index]
 
     def describe(other: Step) -> NearbyStep:
-        if not isinstance(other, HumanStep):
+        if not isinstance(other, HumanStep):  # `replaces` has the instructions that it was converted from
             return NearbyStep(other.name, Script(other.replaces), is_pinned=True)
         is_pinned = other.restores or not shares_safeguards(step, other)
         return NearbyStep(other.name, Script(other.instructions), is_pinned=is_pinned)
 
-    start = max(0, position - 1 - MAX_NEARBY_STEPS)
-    nearby_steps = [describe(other) for other in steps[start : position + MAX_NEARBY_STEPS]]
-    return Surroundings.around(nearby_steps, position - 1 - start)
+    start = max(0, index - MAX_NEARBY_STEPS)
+    stop = index + MAX_NEARBY_STEPS + 1
+    nearby_steps = [describe(other) for other in steps[start:stop]]
+    return Surroundings.around(nearby_steps, index - start)
 
 
 def shares_safeguards(step: Step, other: Step) -> bool:
     """Return True if `other` runs under the same conditions as `step`, and has no safeguard that `step` lacks."""
-    return (
-        set(other.only_if) == set(step.only_if)
-        and other.approvals in (None, step.approvals)
-        and other.if_it_fails in ("", step.if_it_fails)
-        and set(other.losses) <= set(step.losses)
-        and not (other.turns_on or other.turns_off)
-    )
+    if set(other.only_if) != set(step.only_if):
+        return False
+    has_own_approvals = other.approvals is not None and other.approvals != step.approvals
+    has_own_fallback = other.if_it_fails and other.if_it_fails != step.if_it_fails
+    has_own_losses = any(loss not in step.losses for loss in other.losses)
+    toggles_mode = other.turns_on or other.turns_off
+    return not (has_own_approvals or has_own_fallback or has_own_losses or toggles_mode)
 
 
 def build_remainder(covered: CoveredStep) -> list[dict[str, object]]:
@@ -109,16 +111,25 @@ def list_groups(
     connected: dict[str, Replacement] = {}
     unconnected: dict[str, Replacement] = {}
     for use, implementations in get_installed_catalogue().actions_by_use:
-        role = use.partition(".")[0]
-        if available := [candidate for candidate in implementations if (role, candidate.provider) in connections]:
+        role, _, _action_name = use.partition(".")
+        available = [candidate for candidate in implementations if (role, candidate.provider) in connections]
+        specific = [candidate for candidate in implementations if candidate.provider != GENERIC_PROVIDER]
+        if available:
             provider_names = " or ".join(dict.fromkeys(candidate.name for candidate in available))
-            connected[use] = _build_action(step, use, available[0], provider_names)
-        elif specific := [candidate for candidate in implementations if candidate.provider != GENERIC_PROVIDER]:
-            unconnected[use] = _build_action(step, use, specific[0], f"{ROLES[role]}, not connected")
-    common = [connected.pop(use) for use in COMMON_USES if use in connected]
+            connected[use] = _build_action(step, use, available[0], note=provider_names)
+        elif specific:
+            unconnected[use] = _build_action(step, use, specific[0], note=f"{ROLES[role]}, not connected")
+
+    # Suggested actions move out of their own groups. A rollback is suggested even if it is not connected.
+    suggested = list_offers(step, surroundings)
     if ROLLBACK_USE in unconnected:
-        common.insert(0, unconnected.pop(ROLLBACK_USE))
-    groups = [ReplacementGroup("Suggested", [*list_offers(step, surroundings), *common, _build_http_check(step)])]
+        suggested.append(unconnected.pop(ROLLBACK_USE))
+    for common_use in COMMON_USES:
+        if common_use in connected:
+            suggested.append(connected.pop(common_use))
+    suggested.append(_build_http_check(step))
+
+    groups = [ReplacementGroup("Suggested", suggested)]
     for role, heading in ROLES.items():
         in_role = [replacement for use, replacement in connected.items() if use.startswith(f"{role}.")]
         groups.append(ReplacementGroup(heading, sorted(in_role, key=lambda replacement: replacement.title)))
@@ -178,12 +189,15 @@ def _describe_risk(step: HumanStep, title: str, steps: Sequence[Mapping[str, obj
     sentences = []
     if is_destructive:
         sentences.append(f"“{title}” runs automatically and can permanently delete or overwrite data.")
-        sentences += [f"Data loss: {action.lost.rstrip('.')}." for action in destructive_actions if action.lost][:1]
+        losses = [action.lost.rstrip(".") for action in destructive_actions if action.lost]
+        if losses:
+            sentences.append(f"Data loss: {losses[0]}.")
     if step.risk is Risk.DESTRUCTIVE and not destructive_actions:
         sentences.append(
             "The action is not marked as destructive, so approval rules for destructive steps will not cover it."
         )
-    if step.restores and not any(_is_restore(str(fields.get("use", ""))) for fields in steps):
+    uses = [str(fields.get("use", "")) for fields in steps]
+    if step.restores and not any(_is_restore(use) for use in uses):
         sentences.append("The action is not marked as a restore, so approval rules for restores will not cover it.")
     return " ".join(sentences)
 

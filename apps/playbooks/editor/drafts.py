@@ -116,7 +116,8 @@ def save(playbook: Playbook, *, by: Person, content: str, version: DraftVersion)
     if draft is None or draft.number != version.number:
         raise _build_draft_conflict(playbook, draft, content)
     # -1 never matches an edit count, so saving over a draft that the form did not know about is a conflict.
-    return lifecycle.revise(draft, by=by, content=content, edits=-1 if version.edits is None else version.edits)
+    expected_edits = -1 if version.edits is None else version.edits
+    return lifecycle.revise(draft, by=by, content=content, edits=expected_edits)
 
 
 @transaction.atomic
@@ -160,11 +161,13 @@ def create(organisation: Organisation, *, by: Person, content: str) -> Revision:
 
 
 def _create_first_draft(playbook: Playbook, *, by: Person, content: str, number: int | None) -> Revision:
+    """Create a draft from the published revision `number`. Raises a conflict if another one was published since."""
     definition = lifecycle.parse_content(content).definition
     if definition.slug != playbook.slug:
         raise lifecycle.build_slug_mismatch_error(playbook)
     draft = lifecycle.create_draft(playbook.organisation, by=by, content=content)  # locks the playbook
-    if (draft.based_on.number if draft.based_on else None) != number:
+    base_number = draft.based_on.number if draft.based_on else None
+    if base_number != number:
         raise _build_draft_conflict(playbook, None, content)
     return draft
 

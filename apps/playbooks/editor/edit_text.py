@@ -13,6 +13,7 @@ from ruamel.yaml.comments import CommentedMap, CommentedSeq
 from ruamel.yaml.error import YAMLError
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString, LiteralScalarString
 
+from apps.playbooks.editor.field_specs import EMPTY_VALUES
 from apps.playbooks.file_format.field_names import standardise_text, to_standard_names, to_stored_names
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.yaml_text import reader
@@ -32,15 +33,19 @@ class LineRange:
 def set_fields(content: str, fields: Mapping[str, object]) -> str:
     """Return `content` with the given top-level fields set. None or an empty value removes a field.
 
-    `content` must be valid YAML. A document that is a single flow mapping is re-emitted in full. `fields` may use
-    either spelling; a field that changes is written with the standard names.
+    `content` must be valid YAML. A document that is a single flow mapping is re-emitted in full. A renamed field has an
+    old stored name and a standard name. `fields` may use either; a field that changes gets the standard name.
     """
     for name, value in to_stored_names(dict(fields)).items():
-        if read_document(content).get(name) not in (value, value or None):
-            content = standardise_text(content, only_field=name)
-            [(standard_name, standard_value)] = to_standard_names({name: value}).items()
-            document = reader.parse_yaml(content).to_python()
-            content = _set_field(content, document, name if name in document else standard_name, standard_value)
+        current_value = read_document(content).get(name)
+        is_already_absent = current_value is None and not value
+        if current_value == value or is_already_absent:
+            continue
+        content = standardise_text(content, only_field=name)
+        [(standard_name, standard_value)] = to_standard_names({name: value}).items()
+        document = reader.parse_yaml(content).to_python()
+        name_in_text = name if name in document else standard_name
+        content = _set_field(content, document, name_in_text, standard_value)
     return content
 
 
@@ -50,51 +55,67 @@ def read_document(content: str) -> Any:
 
 
 def find_field_ranges(content: str) -> dict[str, LineRange] | None:
-    """Return the line range of each top-level field, or None if fields share lines."""
+    """Return the zero-based line range of each top-level field, or None unless each key starts a line of its own."""
     root = reader.parse_yaml(content)
     if not isinstance(root.value, dict):
         return None
     lines = content.split("\n")
-    starts = {name: (node.key_line or 0) - 1 for name, node in root.value.items()}
-    on_separate_lines = len(set(starts.values())) == len(starts)
-    if not on_separate_lines or any(lines[index][:1] in {" ", "{", "?", ""} for index in starts.values()):
+    starts = {name: (node.key_line or 0) - 1 for name, node in root.value.items()}  # `key_line` is 1-based
+    if len(set(starts.values())) < len(starts):
         return None
+    for index in starts.values():
+        if not lines[index] or lines[index].startswith((" ", "{", "?")):  # indented, flow-style or an explicit key
+            return None
+
+    # Each field ends where the next one starts.
     sorted_starts = sorted(starts.values())
-    ends = dict(zip(sorted_starts, [*sorted_starts[1:], len(lines)], strict=True))
-    return {
-        name: LineRange(start, _trim_trailing_comments(lines, start, ends[start])) for name, start in starts.items()
-    }
+    end_by_start = dict(zip(sorted_starts, [*sorted_starts[1:], len(lines)], strict=True))
+    ranges = {}
+    for name, start in starts.items():
+        end = _trim_trailing_comments(lines, start, end_by_start[start])
+        ranges[name] = LineRange(start, end)
+    return ranges
 
 
 def _trim_trailing_comments(lines: list[str], start: int, end: int) -> int:
     """Return `end` moved up past blank lines and comments, which belong to the next field."""
-    while end > start + 1 and (not lines[end - 1].strip() or lines[end - 1].startswith("#")):
+    while end > start + 1:
+        last_line = lines[end - 1]
+        if last_line.strip() and not last_line.startswith("#"):
+            break
         end -= 1
     return end
 
 
 def _set_field(content: str, document: dict[str, object], name: str, value: object) -> str:
+    """Return the YAML with one top-level field inserted, replaced or, if `value` is empty, removed."""
     ranges = find_field_ranges(content)
-    if ranges is None:
+    if ranges is None:  # the fields share lines, so rewrite the whole document
         updated = {**document, name: value}
-        return emit({key: field_value for key, field_value in updated.items() if field_value not in (None, "", [], {})})
+        return emit({key: field_value for key, field_value in updated.items() if field_value not in EMPTY_VALUES})
     lines = content.split("\n")
     if name not in ranges:
         index = _find_insert_line(name, ranges)
         return "\n".join([*lines[:index], *_emit_field(name, value), *lines[index:]])
+
     field_range = ranges[name]
     old_text = "\n".join(lines[field_range.start : field_range.end]) + "\n"
-    new_lines = _emit_field(name, value) if value not in (None, "", [], {}) else []
-    if new_lines and (merged := _merge_field(old_text, name, value)):
-        new_lines = merged
+    new_lines = []
+    if value not in EMPTY_VALUES:
+        plain_lines = _emit_field(name, value)
+        merged_lines = _merge_field(old_text, name, value)  # preserves comments, but is empty if merging fails
+        new_lines = merged_lines or plain_lines
     return "\n".join([*lines[: field_range.start], *new_lines, *lines[field_range.end :]])
 
 
 def _find_insert_line(name: str, ranges: Mapping[str, LineRange]) -> int:
     """Return the line at which to insert a new field: after the last field that precedes it in the schema."""
     order = list(json_schema()["properties"])
-    preceding_ends = [ranges[field_name].end for field_name in order[: order.index(name)] if field_name in ranges]
-    return max(preceding_ends[-1:] or [min(field_range.start for field_range in ranges.values())])
+    earlier_names = order[: order.index(name)]
+    for field_name in reversed(earlier_names):
+        if field_name in ranges:
+            return ranges[field_name].end
+    return min(field_range.start for field_range in ranges.values())  # before the first field
 
 
 def _emit_field(name: str, value: object) -> list[str]:
@@ -104,7 +125,8 @@ def _emit_field(name: str, value: object) -> list[str]:
 def _merge_field(old_text: str, name: str, value: object) -> list[str]:
     """Return the field's lines with `value` merged into the existing YAML, or an empty list if that fails."""
     yaml = YAML(typ="rt", pure=True)
-    yaml.preserve_quotes, yaml.width = True, 1_000_000
+    yaml.preserve_quotes = True
+    yaml.width = 1_000_000  # never wrap lines
     # Match the list indentation that the author used.
     first_item = LIST_ITEM_RE.search(old_text)
     offset = len(first_item[1]) if first_item else 2
@@ -127,7 +149,8 @@ def merge(old: object, new: object) -> object:
     if old == new and type(old) is not bool:
         return old
     if isinstance(old, CommentedMap) and isinstance(new, dict):
-        for name in [name for name in old if name not in new]:
+        removed_names = [name for name in old if name not in new]
+        for name in removed_names:
             del old[name]
         for name, value in new.items():
             old[name] = merge(old[name], value) if name in old else to_yaml_value(value)
@@ -145,14 +168,15 @@ def to_yaml_value(value: object) -> object:
         return [to_yaml_value(child) for child in value]
     if not isinstance(value, str) or is_plain_scalar(value):
         return value
-    fits_literal_block = (
-        "\n" in value and all(line == line.rstrip() for line in value.split("\n")) and not value[0].isspace()
-    )
+    has_trailing_spaces = any(line != line.rstrip() for line in value.split("\n"))
+    has_leading_space = value != value.lstrip()
+    fits_literal_block = "\n" in value and not has_trailing_spaces and not has_leading_space
     return LiteralScalarString(value) if fits_literal_block else DoubleQuotedScalarString(value)
 
 
 def _merge_list(old: CommentedSeq, new: list[object]) -> CommentedSeq:
-    """Merge lists by reusing equal entries and updating changed entries in place."""
+    """Return `new` as a YAML sequence that keeps the comments and style of the corresponding entries in `old`."""
+    # First pair each new value with an equal old entry. Its origin is that entry's index.
     unmatched = list(range(len(old)))
     origins: list[int | None] = []
     for value in new:
@@ -160,13 +184,17 @@ def _merge_list(old: CommentedSeq, new: list[object]) -> CommentedSeq:
         origins.append(match_index)
         if match_index is not None:
             unmatched.remove(match_index)
+
     merged = CommentedSeq()
     for index, (value, origin) in enumerate(zip(new, origins, strict=True)):
-        if origin is None and index in unmatched:
+        if origin is None and index in unmatched:  # assume that the old entry at this position was edited
             unmatched.remove(index)
             origin = index
-        merged.append(to_yaml_value(value) if origin is None else merge(old[origin], value))
-        if origin is not None and origin in old.ca.items:
+        if origin is None:
+            merged.append(to_yaml_value(value))
+            continue
+        merged.append(merge(old[origin], value))
+        if origin in old.ca.items:  # ruamel.yaml keeps comments in `ca`, and the format in `fa`
             merged.ca.items[index] = old.ca.items[origin]
     merged.ca.comment = old.ca.comment
     if old.fa.flow_style():
@@ -185,6 +213,7 @@ def update_step(content: str, position: int, fields: dict[str, object]) -> str:
 
 
 def _deep_update(original: object, fields: dict[str, object]) -> dict[str, object]:
+    """Return a copy of `original` with `fields` merged in recursively. A value of None removes the key."""
     updated = dict(original) if isinstance(original, dict) else {}
     for name, value in fields.items():
         if value is None:

@@ -82,12 +82,12 @@ def build_spec(path: str, schema: Schema) -> FieldSpec:
         return replace(spec, kind="choice", options=tuple(schema["enum"]), default=schema.get("default", ""))
     if schema.get("type") == "array":
         return _build_list_spec(spec, path, schema["items"])
-    if isinstance(schema.get("additionalProperties"), dict):
+    if isinstance(schema.get("additionalProperties"), dict):  # a mapping, edited as rows that have a name column
         name_spec = replace(_build_line_spec(f"{path}.name"), maximum=MAX_NAME_LENGTH)
         fields = _build_member_specs(path, schema["additionalProperties"])
         return replace(spec, kind="named", fields=(name_spec, *fields))
     if fields := _build_member_specs(path, schema):
-        is_rule = any(member.name == "all_of" for member in fields)
+        is_rule = any(member.name == "all_of" for member in fields)  # only an approval rule has this member
         return replace(spec, kind="rule" if is_rule else "group", fields=fields)
     return _build_scalar_spec(spec, schema)
 
@@ -99,6 +99,7 @@ def _unwrap_optional(schema: Schema) -> Schema:
 
 
 def _build_list_spec(spec: FieldSpec, path: str, items: Schema) -> FieldSpec:
+    """Return the spec of an array field, whose kind depends on the schema of its `items`."""
     if spec.name in ROLE_LIST_FIELDS:
         return replace(spec, kind="roles")
     if "enum" in items:
@@ -108,16 +109,19 @@ def _build_list_spec(spec: FieldSpec, path: str, items: Schema) -> FieldSpec:
     fields = _build_member_specs(path, object_schema)
     if not fields:
         return replace(spec, kind="lines")
+
+    # If an item can also be a plain string, that string is shorthand for its text or its title.
     accepts_scalar = any("type" in option and "properties" not in option for option in options)
-    short_names = ("text", "title") if accepts_scalar else ()
-    short = next((name for name in short_names if name in object_schema["properties"]), "")
+    short = ""
+    if accepts_scalar:
+        short = next((name for name in ("text", "title") if name in object_schema["properties"]), "")
     return replace(spec, kind="rows", fields=fields, short=short)
 
 
 def _build_member_specs(path: str, schema: Schema) -> tuple[FieldSpec, ...]:
     """Return the specs of an object's properties, including those of all `oneOf` variants."""
     properties: dict[str, Schema] = {}
-    for variant in (schema, *(variant for variant in schema.get("oneOf", ()) if "properties" in variant)):
+    for variant in (schema, *schema.get("oneOf", ())):
         properties |= variant.get("properties", {})
     return tuple(build_spec(f"{path}.{name}", member_schema) for name, member_schema in properties.items())
 
@@ -173,6 +177,7 @@ def _preserve_rows_notation(row_spec: FieldSpec, old: list[object], new: list[ob
     """Return the `new` rows, reusing equivalent rows from `old` and the notation of rows that were edited in place."""
     unmatched = list(old)
     rows = list(new)
+    # An unchanged row is reused exactly as it was written, even if it has moved.
     for index, row in enumerate(new):
         normalised_row = normalise_value(row_spec, row)
         for old_row in unmatched:
@@ -180,6 +185,8 @@ def _preserve_rows_notation(row_spec: FieldSpec, old: list[object], new: list[ob
                 rows[index] = old_row
                 unmatched.remove(old_row)
                 break
+
+    # A changed row is taken to be an edit of the unmatched old row at the same position.
     for index, (old_row, row) in enumerate(zip(old, rows, strict=False)):
         was_edited_in_place = row not in old and old_row in unmatched
         if was_edited_in_place and isinstance(old_row, dict) and isinstance(row, dict):
@@ -188,26 +195,32 @@ def _preserve_rows_notation(row_spec: FieldSpec, old: list[object], new: list[ob
 
 
 def _preserve_group_notation(spec: FieldSpec, old: dict[str, object], new: dict[str, object]) -> dict[str, object]:
+    """Merge a mapping's members, keeping their old order and notation. Members without a spec are left unchanged."""
     fields = {member.name: member for member in spec.fields}
     merged = {}
     for name in dict.fromkeys([*old, *new]):
-        value = preserve_notation(fields[name], old.get(name), new.get(name)) if name in fields else old.get(name)
-        if name == "all_of" and [] in (old.get(name), new.get(name)):
-            value = new.get(name)  # an empty list means no approval is needed; a missing key does not
-        if value not in EMPTY_VALUES or (name == "all_of" and value == []):
+        old_value = old.get(name)
+        new_value = new.get(name)
+        value = preserve_notation(fields[name], old_value, new_value) if name in fields else old_value
+        # `all_of: []` means that no approval is needed, so it is not equivalent to a missing key.
+        is_approver_list = name == "all_of"
+        if is_approver_list and (old_value == [] or new_value == []):
+            value = new_value
+        waives_approval = is_approver_list and value == []
+        if waives_approval or value not in EMPTY_VALUES:
             merged[name] = value
     return merged
 
 
 def normalise_value(spec: FieldSpec, value: object) -> object:
-    """Return a canonical form of `value`, so that equivalent notations compare equal."""
+    """Return a canonical form of `value`, so that equivalent notations compare equal. Anything empty becomes None."""
     if value is None:
         return None
     if spec.kind in ("group", "rule"):
         mapping = spec.expand(value)
         members = {member.name: normalise_value(member, mapping.get(member.name)) for member in spec.fields}
         if mapping.get("all_of") == []:
-            members["all_of"] = "nobody"
+            members["all_of"] = "nobody"  # “no approval needed” must not compare equal to a missing key
         return {name: member_value for name, member_value in members.items() if member_value is not None} or None
     if spec.kind == "named" and isinstance(value, dict):
         return {name: normalise_value(spec.row_spec, row) for name, row in value.items()} or None
@@ -215,7 +228,8 @@ def normalise_value(spec: FieldSpec, value: object) -> object:
         return [normalise_value(spec.row_spec, row) for row in value] or None
     if isinstance(value, list) and spec.kind != "free":
         return [" ".join(str(element).split()) for element in value] or None
-    if (spec.kind == "choice" and value == spec.default) or value is False:
+    is_default_choice = spec.kind == "choice" and value == spec.default
+    if is_default_choice or value is False:
         return None
     if spec.kind in ("line", "text", "role", "playbook", "check"):
         return str(value).replace("\r\n", "\n").strip() or None
