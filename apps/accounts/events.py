@@ -93,7 +93,7 @@ ACTION_DENIED = register_event_kind("deed.refused", "Permission denied for {acto
 
 @dataclass(frozen=True)
 class RoleDetails(EventDetails):
-    """The details of `ROLE_REVOKED` and `ROLE_CHANGED`."""
+    """The details of the events that take permissions from a role or a person."""
 
     role_name: str = field(default="", metadata={"key": "role"})
     removed_permissions: Sequence[str] = field(default=(), metadata={"key": "lost"})

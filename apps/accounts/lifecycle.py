@@ -173,7 +173,8 @@ def revoke_role(person: Person, role: Role, *, by: Actor, source: str | None = N
     deleted_count, _ = assignment.delete()
     if deleted_count:
         grants.remove_from_role_group(person, role)
-        record_event(ROLE_REVOKED, person, by=by, name=person.name, role=role.name)
+        lost_permissions = sorted(get_role_permissions(role))
+        record_event(ROLE_REVOKED, person, by=by, name=person.name, role=role.name, lost=lost_permissions)
     return person
 
 
@@ -207,7 +208,8 @@ def deactivate_person(person: Person, *, by: Person | System) -> Person:
     if not person.active:
         raise ApplicationError(f"{person.name} is already deactivated.", state="deactivated")
     revoke_access(person)
-    record_event(PERSON_DEACTIVATED, person, by=by, name=person.name)
+    lost_permissions = sorted(grants.get_combined_permissions(person.roles.all()))
+    record_event(PERSON_DEACTIVATED, person, by=by, name=person.name, lost=lost_permissions)
     return person
 
 

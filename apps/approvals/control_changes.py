@@ -18,7 +18,14 @@ from django.db.models.functions import Now
 
 from apps.accounts.actors import Actor
 from apps.accounts.dual_control import CHANGE_HANDLERS, PendingChange, SensitiveChange
-from apps.accounts.events import PERSON_DEACTIVATED, ROLE_CHANGED, ROLE_REVOKED, RoleDetails
+from apps.accounts.events import (
+    PERSON_DEACTIVATED,
+    PERSON_ERASED,
+    ROLE_CHANGED,
+    ROLE_GRANT_CHANGED,
+    ROLE_REVOKED,
+    RoleDetails,
+)
 from apps.accounts.models import Grant, Person, Role, RoleAssignment
 from apps.accounts.people.duplicate_accounts import (
     COMMAND_HINT_MESSAGE,
@@ -47,6 +54,7 @@ PERMISSIONS_STRONGEST_FIRST = (APPROVE_RESTORES, APPROVE_DESTRUCTION, APPROVE)
 POLICY_NAME = "Weakening a control requires a second approver"
 EXPIRES_MINUTES = 7 * 24 * 60
 APPROVER_REMOVAL_COOLDOWN = timedelta(days=7)
+REMOVAL_EVENT_KINDS = (PERSON_DEACTIVATED, PERSON_ERASED, ROLE_REVOKED, ROLE_CHANGED, ROLE_GRANT_CHANGED)
 RECENT_CHANGE_WINDOW = timedelta(days=14)
 MAX_LISTED = 4
 MAX_TEXT_LENGTH = 300  # of a request's title and reason
@@ -290,24 +298,30 @@ def _enforce_removal_cooldown(by: Person) -> None:
     cutoff = database_now() - APPROVER_REMOVAL_COOLDOWN
     recent_events = Event.objects.filter(
         organisation_id=by.organisation_id,
-        kind__in=[PERSON_DEACTIVATED.name, ROLE_REVOKED.name, ROLE_CHANGED.name],
+        kind__in=[kind.name for kind in REMOVAL_EVENT_KINDS],
         occurred_at__gt=cutoff,
     )
-    approver_roles = Role.objects.filter(organisation_id=by.organisation_id, permission_codes__contains=[APPROVE])
-    approver_role_names = {role.name for role in approver_roles}
-    inactive_assignments = RoleAssignment.objects.filter(role__in=approver_roles, person__active=False)
-    deactivated_ids = {str(assignment.person_id) for assignment in inactive_assignments}
-
-    for event in recent_events.exclude(actor_id=None).order_by("-pk"):
-        details = RoleDetails.parse(event.details)
-        approver_deactivated = event.kind == PERSON_DEACTIVATED.name and event.subject_id in deactivated_ids
-        revoked_from_other_person = event.kind == ROLE_REVOKED.name and event.subject_id != str(by.pk)
-        approver_role_revoked = revoked_from_other_person and details.role_name in approver_role_names
-        permission_removed = APPROVE in details.removed_permissions
-        if approver_deactivated or approver_role_revoked or permission_removed:
+    changes_to_others = recent_events.exclude(actor_id=None).exclude(subject_id=str(by.pk))
+    for event in changes_to_others.order_by("-pk"):
+        if _removes_approver(event):
             cooldown_end = (event.occurred_at + APPROVER_REMOVAL_COOLDOWN).strftime("%d %B")
             raise ApplicationError(
                 f"Another approver was recently removed: {event.text} Nothing was changed. Restore an "
                 f"approver, or wait until {cooldown_end} to make this change without approval.",
                 code="others_removed",
             )
+
+
+def _removes_approver(event: Event) -> bool:
+    """Return whether the event took the permission to approve from a role or a person, in any scope."""
+    details = RoleDetails.parse(event.details)
+    if details.removed_permissions:
+        return APPROVE in details.removed_permissions
+
+    # Earlier versions did not record which permissions a person lost, so use the roles as they are now.
+    approver_roles = Role.objects.filter(organisation_id=event.organisation_id, permission_codes__contains=[APPROVE])
+    if event.kind == ROLE_REVOKED.name:
+        return approver_roles.filter(name=details.role_name).exists()
+    if event.kind == PERSON_DEACTIVATED.name:
+        return RoleAssignment.objects.filter(role__in=approver_roles, person_id=event.subject_id).exists()
+    return False

@@ -14,6 +14,7 @@ from apps.accounts import lifecycle
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.mfa_policy import set_required
 from apps.accounts.models import GroupMapping, Organisation, Person, Role
+from apps.accounts.people import erasure
 from apps.accounts.roles import changes, directory_groups
 from apps.approvals import rule_lifecycle, single_operator
 from apps.approvals.ballot import Ballot
@@ -29,6 +30,7 @@ from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
+from tests.errors import raises_code
 
 TWO_APPROVER_RULE = {"name": "Two", "kinds": ["rollback.start"], "all_of": ["cto", "founder"]}
 
@@ -128,6 +130,12 @@ LOOSENING_CHANGES: dict[str, tuple[Action, Callable[[Organisation], bool]]] = {
         ),
         lambda team: get_or_create_rule(team).severities == ["P3"],
     ),
+    "limit a rule to requests with a severity": (
+        lambda team, ada: rule_lifecycle.change_rule(
+            get_or_create_rule(team), by=ada, rule_input={**TWO_APPROVER_RULE, "severities": ["P0", "P1", "P2", "P3"]}
+        ),
+        lambda team: bool(get_or_create_rule(team).severities),
+    ),
     "add a no-approval rule": (
         lambda team, ada: rule_lifecycle.create_rule(
             team, by=ada, rule_input={"name": "At once", "severities": ["P1"]}
@@ -201,6 +209,51 @@ def test_deactivating_other_approvers_does_not_bypass_approval(team: Any, ada: A
     assert "Ada deactivated Carl" in exc_info.value.message
     with pytest.raises(ApplicationError):
         single_operator.enable(team, by=ada)
+
+
+@pytest.mark.parametrize("is_scoped", [False, True])
+@pytest.mark.parametrize("removal", ["deactivate", "erase", "deactivate and erase", "revoke and rename", "restrict"])
+def test_every_removal_of_the_other_approver_starts_the_cooldown(team, ada, removal, is_scoped) -> None:
+    service = ServiceFactory(organisation=team)
+    role = get_role(team, "auditor" if is_scoped else "cto")
+    if is_scoped:
+        changes.set_grant(role, service, permission_codes=["approve"], by=SYSTEM)
+    approver = PersonFactory(organisation=team, roles=[role.slug])
+
+    match removal:
+        case "deactivate":
+            lifecycle.deactivate_person(approver, by=ada)
+        case "erase":
+            erasure.erase(approver, by=ada)
+        case "deactivate and erase":
+            lifecycle.deactivate_person(approver, by=ada)
+            erasure.erase(approver, by=ada)
+        case "revoke and rename":
+            lifecycle.revoke_role(approver, role, by=ada)
+            changes.change_role(role, name="Renamed", duties="", permission_codes=role.permission_codes, by=ada)
+        case "restrict" if is_scoped:
+            changes.set_grant(role, service, permission_codes=[], by=ada)
+        case "restrict":
+            changes.change_role(role, name=role.name, duties="", permission_codes=["see"], by=ada)
+
+    with raises_code("others_removed"):
+        rule_lifecycle.create_rule(team, by=ada, rule_input={"name": "At once"})
+
+
+def test_erasing_a_stakeholder_or_giving_up_a_role_starts_no_cooldown(team, ada) -> None:
+    erasure.erase(get_or_create_helper(team), by=ada)
+    lifecycle.revoke_role(ada, get_role(team, "incident-commander"), by=ada)
+    assert rule_lifecycle.create_rule(team, by=ada, rule_input={"name": "At once"})
+
+
+def test_backup_approver_for_a_scoped_role_needs_a_second_approver(team, ada, carl) -> None:
+    role = get_role(team, "auditor")
+    changes.set_grant(role, ServiceFactory(organisation=team), permission_codes=["approve"], by=SYSTEM)
+    helper = get_or_create_helper(team)
+    changes.set_substitutes(role, [helper], by=ada)
+    assert not helper.substitutes_for.exists()
+    approve_control_change(team, carl)
+    assert helper.substitutes_for.exists()
 
 
 def test_person_who_enabled_break_glass_cannot_use_it(team: Any, ada: Any, carl: Any) -> None:

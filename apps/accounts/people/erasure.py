@@ -11,7 +11,7 @@ from uuid import UUID
 
 from django.db import connection, transaction
 
-from apps.accounts import lifecycle, sessions
+from apps.accounts import grants, lifecycle, sessions
 from apps.accounts.events import PERSON_ERASED
 from apps.accounts.models import FailedSignIn, Person, User
 from apps.accounts.permission_codes import ADMINISTER
@@ -73,7 +73,9 @@ def erase(person: Person, *, by: Person | System) -> Person:
     may(by, ADMINISTER, person).raise_if_denied()
     if denial_reason := get_denial_reason(person, by=by):
         raise ApplicationError(denial_reason)
+    lost_permissions: list[str] = []
     if person.active:
+        lost_permissions = sorted(grants.get_combined_permissions(person.roles.all()))
         lifecycle.revoke_access(person)
     user = person.user
     with connection.cursor() as cursor:
@@ -87,7 +89,16 @@ def erase(person: Person, *, by: Person | System) -> Person:
         cleanup(person)
     if user:
         _delete_unused_user(user)
-    record_event(PERSON_ERASED, person, by=by, name=person.name, changed=changed_count, entries=entries, digest=digest)
+    record_event(
+        PERSON_ERASED,
+        person,
+        by=by,
+        name=person.name,
+        changed=changed_count,
+        entries=entries,
+        digest=digest,
+        lost=lost_permissions,
+    )
     return person
 
 

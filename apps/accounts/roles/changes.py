@@ -14,7 +14,7 @@ from django.utils.text import slugify
 from apps.accounts import grants
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.events import ROLE_CHANGED, ROLE_CREATED, ROLE_GRANT_CHANGED, ROLE_SUBSTITUTES_CHANGED
-from apps.accounts.grants import reject_self_escalation
+from apps.accounts.grants import get_role_permissions, reject_self_escalation
 from apps.accounts.models import Grant, GroupMapping, Organisation, Person, Role, RoleAssignment, Substitute
 from apps.accounts.permission_codes import ADMINISTER, ALL_PERMISSIONS, PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.accounts.permissions import may
@@ -184,6 +184,7 @@ def _apply_grant(
         place=str(target),
         deeds=_format_permissions(grant.permission_codes),
         had=sorted(old_permissions),
+        lost=sorted(old_permissions - set(grant.permission_codes)),
     )
     return grant if grant.permission_codes else None
 
@@ -206,11 +207,12 @@ def set_substitutes(role: Role, people: Sequence[Person], *, by: Person | System
 
     existing_ids = set(Substitute.objects.filter(role=role).values_list("person_id", flat=True))
     added_people = [person for person in substitutes if person.pk not in existing_ids]
+    role_permissions = get_role_permissions(role)
     if any(person.pk == by.pk for person in added_people):
-        reject_self_escalation(by, role, set(role.permission_codes), self_assigning=True)
+        reject_self_escalation(by, role, role_permissions, self_assigning=True)
 
     added_names = " and ".join(person.name for person in added_people)
-    affected_permissions = frozenset(role.permission_codes) if added_people else frozenset()
+    affected_permissions = frozenset(role_permissions) if added_people else frozenset()
     arguments = {"role": str(role.pk), "people": [str(person.pk) for person in substitutes]}
     change = SensitiveChange(
         action="role.substitutes",

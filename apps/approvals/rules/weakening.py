@@ -81,8 +81,9 @@ def _iter_situations(rules: Sequence[Rule], changed_rules: Sequence[Rule]) -> It
         impacts.update(rule.impacts)
     impact_sets = [frozenset[str]()]  # no impact, then each impact on its own
     impact_sets += [frozenset({impact}) for impact in sorted(impacts)]
+    severities = [*SEVERITIES, ""]  # a request outside an incident has no severity
 
-    combinations = product(sorted(kinds), SEVERITIES, sorted(procedures), _list_scopes(rules), impact_sets)
+    combinations = product(sorted(kinds), severities, sorted(procedures), _list_scopes(rules), impact_sets)
     for kind, severity, procedure, scope, impact_set in combinations:
         situation = Situation(kind, severity, procedure, (scope,), impact_set)
         if any(rule_matches(rule, situation) for rule in changed_rules):
