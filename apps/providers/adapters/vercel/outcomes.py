@@ -66,10 +66,12 @@ def has_error_body(response: Response) -> bool:
 def classify_error(access: ConnectionConfig, response: Response, operation: str, *, secret: str = "") -> Outcome:
     """Return the outcome of an error response. `operation` is a verb phrase, such as "pause the project".
 
-    Vercel's error text is omitted if it contains `secret`. A 402 means a plan limit.
+    `secret` is never quoted from Vercel's error text. A 402 means a plan limit.
     """
-    error_text = API.extract_error_text(access, response)
-    if secret and secret in error_text:
+    # Credentials are redacted before the text is truncated, which could otherwise leave part of the secret.
+    access_with_secret = replace(access, credentials={**access.credentials, "request_secret": secret})
+    error_text = API.extract_error_text(access_with_secret, response)
+    if secret and secret in error_text:  # too short to be redacted
         error_text = ""
     if response.status == 402:
         quote = f" Error: “{error_text}”." if error_text else ""

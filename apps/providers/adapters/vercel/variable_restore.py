@@ -315,9 +315,9 @@ def _classify_success_response(response: Response, name: str, operation: str, se
     failures = dig(body, "failed") or []
     if failures:
         error = dig(failures, 0, "error")
-        error_text = sanitise_text(dig(error, "message") or dig(error, "code"))
+        error_text = str(dig(error, "message") or dig(error, "code") or "")
         is_safe_to_quote = bool(error_text) and secret not in error_text
-        quote = f" Error: “{error_text}”." if is_safe_to_quote else ""
+        quote = f" Error: “{sanitise_text(error_text)}”." if is_safe_to_quote else ""
         return rejected_outcome(f"Vercel could not {operation}.{quote} Nothing was changed.", response=response)
 
     # A creation returns a list or an object under "created". An update returns the variable itself.

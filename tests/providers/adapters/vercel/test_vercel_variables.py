@@ -355,6 +355,22 @@ def test_value_echoed_in_error_is_redacted(
     assert str(status) in outcome.message or status == 402
 
 
+@pytest.mark.parametrize("status", [201, 400])
+@pytest.mark.parametrize("value", [SECRET * 20, f"{SECRET}\n{SECRET}"], ids=["long", "multi-line"])
+def test_echoed_value_is_redacted_before_the_error_is_shortened(status, value, vercel, serve, attempt_context) -> None:
+    error = {"error": {"message": f"bad value {value}"}}
+    routes = {
+        "GET /v10/projects/prj_1/env": respond_with(200, {"envs": []}),
+        f"GET /v3/env/pull/{PREVIOUS}": respond_with(200, {"env": {NAME: value}}),
+        "GET /v3/env/pull/prj_1/production": respond_with(200, {"env": {}}),
+        "POST /v10/projects/prj_1/env": respond_with(status, {"failed": [error]} if status == 201 else error),
+    }
+    access = replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url)
+    outcome = vercel.apply(access, RESTORE_VARIABLE, attempt_context)
+    assert outcome.kind is OutcomeKind.REJECTED
+    assert SECRET not in repr(outcome)
+
+
 def test_check_lists_differences_and_flags_unreadable_values(
     vercel: Vercel, access: ConnectionConfig, account: accounts.Vercel, simulators: Simulators
 ) -> None:
