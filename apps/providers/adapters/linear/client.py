@@ -74,19 +74,27 @@ def parse_error(access: ConnectionConfig, response: Response) -> GraphQLErrorInf
     error = dig(errors, 0)
     if not isinstance(error, dict):
         return None
-    code = str(dig(error, "extensions", "code") or "").lower().replace("_", " ")
-    error_type = str(dig(error, "extensions", "type") or "").lower() or code or "unknown"
-    error_type = RATE_LIMITED if RATE_LIMITED in (error_type, code) else error_type
-    message = dig(error, "extensions", "userPresentableMessage") or dig(error, "message") or error_type
-    return GraphQLErrorInfo(error_type, sanitise_text(redact(str(message), extract_secrets(access.credentials))))
+
+    extensions = error.get("extensions")
+    code = str(dig(extensions, "code") or "").lower().replace("_", " ")  # spelled like a type
+    reported_type = str(dig(extensions, "type") or "").lower()
+    error_type = reported_type or code or "unknown"
+    if code == RATE_LIMITED:  # takes precedence over the reported type
+        error_type = RATE_LIMITED
+
+    message = dig(extensions, "userPresentableMessage") or error.get("message") or error_type
+    redacted_message = redact(str(message), extract_secrets(access.credentials))
+    return GraphQLErrorInfo(error_type, sanitise_text(redacted_message))
 
 
 def get_retry_delay(response: Response, now: float | None = None) -> float | None:
     """Return the seconds to wait after a rate limit. The reset header is in epoch seconds or milliseconds."""
     headers = response.headers
-    for budget in RATE_LIMIT_BUDGETS:
-        if "retry-after" not in headers and headers.get(f"x-ratelimit-{budget}-remaining") == "0":
-            return parse_retry_delay({"x-ratelimit-reset": headers.get(f"x-ratelimit-{budget}-reset", "")}, now)
+    if "retry-after" not in headers:  # fall back to the reset time of the exhausted budget
+        for budget in RATE_LIMIT_BUDGETS:
+            if headers.get(f"x-ratelimit-{budget}-remaining") == "0":
+                reset_at = headers.get(f"x-ratelimit-{budget}-reset", "")
+                return parse_retry_delay({"x-ratelimit-reset": reset_at}, now)
     return parse_retry_delay({"retry-after": headers.get("retry-after", "")}, now)
 
 
@@ -96,23 +104,23 @@ def run_query(
     """Return a query's `data`. Raises ProviderError (AccessDeniedError for a permanent rejection)."""
     response = API.read(access, "/graphql", method="POST", body={"query": query, "variables": dict(variables or {})})
     if error := parse_error(access, response):
-        message = f"{subject or 'Linear'} could not be read. Linear error: “{error.message}” ({error.error_type})."
-        is_not_found = NOT_FOUND_RE.search(error.message)
-        is_permanent = is_not_found or error.error_type in PERMANENT_ERROR_TYPES
-        transient_category = (
-            ErrorCategory.RATE_LIMIT if error.error_type == RATE_LIMITED else ErrorCategory.SERVER_ERROR
-        )
-        default_category = ErrorCategory.REJECTED if is_permanent else transient_category
-        category = CATEGORY_BY_ERROR_TYPE.get(error.error_type, default_category)
-        raise (AccessDeniedError if is_permanent else ProviderError)(
-            message, cause=ErrorCause(category, response.status, error.message)
-        )
+        raise _build_query_error(error, response.status, subject or "Linear")
     if not response.ok:
         raise API.build_read_error(access, response, subject or "Linear")
     data = dig(response.json(), "data")
     if not isinstance(data, dict):
         raise ProviderError("Linear returned a response with no data.")
     return data
+
+
+def _build_query_error(error: GraphQLErrorInfo, status: int, subject: str) -> ProviderError:
+    """Return the exception for a failed query: AccessDeniedError if the failure is permanent."""
+    message = f"{subject} could not be read. Linear error: “{error.message}” ({error.error_type})."
+    if error.error_type in PERMANENT_ERROR_TYPES or NOT_FOUND_RE.search(error.message):
+        category = CATEGORY_BY_ERROR_TYPE.get(error.error_type, ErrorCategory.REJECTED)
+        return AccessDeniedError(message, cause=ErrorCause(category, status, error.message))
+    category = ErrorCategory.RATE_LIMIT if error.error_type == RATE_LIMITED else ErrorCategory.SERVER_ERROR
+    return ProviderError(message, cause=ErrorCause(category, status, error.message))
 
 
 def send_mutation(

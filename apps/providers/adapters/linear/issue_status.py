@@ -45,7 +45,8 @@ def parse_webhook(payload: Mapping[str, object]) -> Sequence[IssueStatus]:
 
 
 def _parse_status(issue: object) -> IssueStatus | None:
-    identifier, state_type = dig(issue, "identifier"), dig(issue, "state", "type")
+    identifier = dig(issue, "identifier")
+    state_type = dig(issue, "state", "type")
     if not isinstance(identifier, str) or not isinstance(state_type, str):
         return None
     closed_at_text = dig(issue, "completedAt") or dig(issue, "canceledAt")

@@ -58,9 +58,12 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
 
 
 def _observe_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    issue = search.find_by_id(access, "issue", derive_entity_id(attempt)) if attempt else None
-    if not attempt:
+    """Report whether the attempt created its issue. Before any attempt, only check that the team exists."""
+    if attempt:
+        issue = search.find_by_id(access, "issue", derive_entity_id(attempt))
+    else:
         search.get_team(access)  # raises if the team does not exist
+        issue = None
     if issue is None:
         return Observation(ObservedState.OTHER, "The issue has not been created yet.", {"issue": "absent"})
     summary = f"Issue {sanitise_text(dig(issue, 'identifier'))} exists: {sanitise_text(dig(issue, 'title'))}."
@@ -76,9 +79,8 @@ def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     if params.get("priority"):
         issue_input["priority"] = PRIORITIES[params["priority"]]
     if params.get("status"):
-        issue_input["stateId"] = _read_prerequisite(
-            partial(search.resolve_status, access, team["id"], params["status"])
-        )["id"]
+        status = _read_prerequisite(partial(search.resolve_status, access, team["id"], params["status"]))
+        issue_input["stateId"] = status["id"]
     if params.get("labels"):
         issue_input["labelIds"] = [
             _read_prerequisite(partial(search.get_label_id, access, team["id"], label_name))
@@ -86,6 +88,7 @@ def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
         ]
     if params.get("assignee"):
         issue_input["assigneeId"] = _read_prerequisite(partial(search.get_user_id, access, params["assignee"]))
+
     response = send_mutation(access, attempt, CREATE_ISSUE_MUTATION, {"input": issue_input})
     outcome = outcomes.from_response(
         access, response, "issueCreate", "issue", f"create an issue in {sanitise_text(dig(team, 'key'))}"
@@ -95,9 +98,11 @@ def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 
 def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     identifier = call.parameters["issue"]
-    if not attempt:
+    if attempt:
+        comment = search.find_by_id(access, "comment", derive_entity_id(attempt))
+    else:
         search.get_issue(access, identifier)  # raises if the issue does not exist
-    comment = search.find_by_id(access, "comment", derive_entity_id(attempt)) if attempt else None
+        comment = None
     if comment is None:
         return Observation(
             ObservedState.OTHER, f"The comment has not been added to {identifier} yet.", {"comment": "absent"}
@@ -110,9 +115,8 @@ def _apply_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     comment_input = {"id": derive_entity_id(attempt), "issueId": issue["id"], "body": call.parameters["body"]}
     response = send_mutation(access, attempt, CREATE_COMMENT_MUTATION, {"input": comment_input})
     operation = f"comment on {call.parameters['issue']}"
-    return _accept_if_already_created(
-        access, "comment", attempt, outcomes.from_response(access, response, "commentCreate", "comment", operation)
-    )
+    outcome = outcomes.from_response(access, response, "commentCreate", "comment", operation)
+    return _accept_if_already_created(access, "comment", attempt, outcome)
 
 
 def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
@@ -125,6 +129,7 @@ def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 
 
 def _apply_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Attach a URL to an issue. A rejection counts as success if the issue already has the link."""
     params = call.parameters
     issue = _read_prerequisite(partial(search.get_issue, access, params["issue"]))
     attachment_input = {
@@ -137,9 +142,9 @@ def _apply_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
     outcome = outcomes.from_response(
         access, response, "attachmentCreate", "attachment", f"add a link to {params['issue']}"
     )
-    if outcome.kind is OutcomeKind.REJECTED and (
-        existing := _try_lookup(search.find_link, access, params["issue"], params["url"])
-    ):
+    if outcome.kind is not OutcomeKind.REJECTED:
+        return outcome
+    if existing := _try_lookup(search.find_link, access, params["issue"], params["url"]):
         return outcomes.build_already_applied(
             f"{params['issue']} already has a link to {sanitise_text(params['url'])}.", existing
         )
@@ -149,7 +154,8 @@ def _apply_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
 def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     issue = search.get_issue(access, call.parameters["issue"])
     target_status = search.resolve_status(access, str(dig(issue, "team", "id")), call.parameters["status"])
-    identifier, current_name = sanitise_text(dig(issue, "identifier")), str(dig(issue, "state", "name"))
+    identifier = sanitise_text(dig(issue, "identifier"))
+    current_name = str(dig(issue, "state", "name"))
     state = ObservedState.DESIRED if dig(issue, "state", "id") == dig(target_status, "id") else ObservedState.OTHER
     return Observation(state, f"{identifier} has the status {sanitise_text(current_name)}.", {"status": current_name})
 
@@ -166,7 +172,7 @@ def _apply_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     outcome = outcomes.from_response(access, response, "issueUpdate", "issue", operation)
     if outcome.kind is OutcomeKind.SUCCEEDED:
         actual_status_id = dig(response.json(), "data", "issueUpdate", "issue", "state", "id")
-        if actual_status_id not in (target_status["id"], None):
+        if actual_status_id is not None and actual_status_id != target_status["id"]:
             return outcomes.build_unconfirmed(response, operation)
     return outcome
 
@@ -175,9 +181,9 @@ def _accept_if_already_created(
     access: ConnectionConfig, entity_type: str, attempt: AttemptContext, outcome: Outcome
 ) -> Outcome:
     """Turn a rejection into success if an earlier attempt already created the object with the same ID."""
-    if outcome.kind is OutcomeKind.REJECTED and (
-        existing := _try_lookup(search.find_by_id, access, entity_type, derive_entity_id(attempt))
-    ):
+    if outcome.kind is not OutcomeKind.REJECTED:
+        return outcome
+    if existing := _try_lookup(search.find_by_id, access, entity_type, derive_entity_id(attempt)):
         return outcomes.build_already_applied(f"This step's {entity_type} already exists in Linear.", existing)
     return outcome
 

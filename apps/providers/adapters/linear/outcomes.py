@@ -33,19 +33,20 @@ def from_response(access: ConnectionConfig, response: Response, field: str, enti
         return _from_error(response, error.error_type, error.message, operation)
     if not response.ok:
         return classify_error_response(response, operation, "")
+
     payload = dig(response.json(), "data", field)
     entity = dig(payload, entity_key)
     if dig(payload, "success") is not True or not isinstance(dig(entity, "id"), str):
-        return ambiguous_outcome(
-            (
-                f"Linear returned {response.status}, but did not confirm the request to {operation}. "
-                f"{UNKNOWN_EFFECT_MESSAGE}"
-            ),
-            response,
-        )
+        problem = f"Linear returned {response.status}, but did not confirm the request to {operation}."
+        return ambiguous_outcome(f"{problem} {UNKNOWN_EFFECT_MESSAGE}", response)
+
+    evidence = {entity_key: dig(entity, "id")}
     identifier = sanitise_text(dig(entity, "identifier") or "")
-    message = f"Linear completed the request to {operation}{f': {identifier}' if identifier else ''}."
-    evidence = {entity_key: dig(entity, "id"), **({"identifier": identifier} if identifier else {})}
+    suffix = ""
+    if identifier:
+        evidence["identifier"] = identifier
+        suffix = f": {identifier}"
+    message = f"Linear completed the request to {operation}{suffix}."
     url = str(dig(entity, "url") or "")
     return Outcome(OutcomeKind.SUCCEEDED, message, response.status, evidence=evidence, external_url=url)
 
@@ -57,6 +58,7 @@ def build_already_applied(message: str, entity: object) -> Outcome:
 
 
 def _from_error(response: Response, error_type: str, error_text: str, operation: str) -> Outcome:
+    """Map a mutation's GraphQL error to a retry, a rejection or, if its effect is unknown, an ambiguous outcome."""
     prefix = f"The request to {operation} failed. Linear returned {response.status}: “{error_text}” ({error_type})."
     if error_type == RATE_LIMITED:
         requested_delay = get_retry_delay(response)

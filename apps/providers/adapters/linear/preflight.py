@@ -48,7 +48,8 @@ def _check_team(access: ConnectionConfig) -> list[Finding]:
         states = run_query(access, search.STATES_QUERY, {"id": team["id"], "after": None}, "The team's statuses")
     except ProviderError as error:
         return [Finding.from_error(error, "team")]
-    names = ", ".join(sanitise_text(dig(state, "name")) for state in dig(states, "team", "states", "nodes") or [])
+    nodes = dig(states, "team", "states", "nodes") or []
+    names = ", ".join(sanitise_text(dig(state, "name")) for state in nodes)
     return [Finding("ok", f"Found team {sanitise_text(dig(team, 'name'))}. Statuses: {names}.", "team")]
 
 
@@ -75,8 +76,10 @@ def _check_rate_limits(access: ConnectionConfig) -> list[Finding]:
         return [Finding("warning", str(error), "rate-limit")]
     findings = []
     for budget in RATE_LIMIT_BUDGETS:
-        remaining, limit = (response.headers.get(f"x-ratelimit-{budget}-{name}", "") for name in ("remaining", "limit"))
-        if remaining.isdigit() and limit.isdigit() and int(remaining) < int(limit) * LOW_RATE_LIMIT_FRACTION:
+        remaining = response.headers.get(f"x-ratelimit-{budget}-remaining", "")
+        limit = response.headers.get(f"x-ratelimit-{budget}-limit", "")
+        is_reported = remaining.isdigit() and limit.isdigit()
+        if is_reported and int(remaining) < int(limit) * LOW_RATE_LIMIT_FRACTION:
             message = f"Rate limit nearly reached for {budget}: {remaining} of {limit} remaining this hour."
             findings.append(Finding("warning", message, "rate-limit"))
     return findings

@@ -77,19 +77,22 @@ class Linear(Provider):
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
         """Add validation of the issue identifier and the link URL."""
-        errors = list(super().validate_action(call))
-        if not errors and "issue" in call.parameters and (error := validate_issue_reference(call.parameters["issue"])):
-            errors.append(error)
-        if not errors and call.action == "link" and not trackers.is_http_url(call.parameters["url"]):
-            errors.append("“url” must be an HTTP or HTTPS URL.")
-        return errors
+        if errors := super().validate_action(call):
+            return list(errors)
+        if "issue" in call.parameters:
+            reference_error = validate_issue_reference(call.parameters["issue"])
+            if reference_error:
+                return [reference_error]
+        if call.action == "link" and not trackers.is_http_url(call.parameters["url"]):
+            return ["“url” must be an HTTP or HTTPS URL."]
+        return []
 
     def validate_check(self, call: ActionCall) -> Sequence[str]:
         """Add validation of the issue identifier."""
-        errors = list(super().validate_check(call))
-        if not errors and (error := validate_issue_reference(call.parameters["issue"])):
-            errors.append(error)
-        return errors
+        if errors := super().validate_check(call):
+            return list(errors)
+        reference_error = validate_issue_reference(call.parameters["issue"])
+        return [reference_error] if reference_error else []
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Check authentication, the team, its statuses, the plan and the rate limits. Read-only."""
@@ -122,7 +125,8 @@ class Linear(Provider):
         """Check that an issue has the expected status, for example to confirm that prerequisite work is done."""
         observation = issues.observe(access, ActionCall("set_status", call.parameters), None)
         passed = observation.state is ObservedState.DESIRED
-        return CheckResult(passed, observation.summary, (("done" if passed else "failed", observation.summary),))
+        mark = "done" if passed else "failed"
+        return CheckResult(passed, observation.summary, readings=((mark, observation.summary),))
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
         """Return the call that restores the previous status."""

@@ -103,30 +103,27 @@ def get_team(access: ConnectionConfig) -> Any:
     """Fetch the connection's team by key or ID. Raises AccessDeniedError if it does not exist."""
     key_or_id = access.settings.get("team", "").strip()
     if UUID_RE.match(key_or_id):
-        team = dig(run_query(access, TEAM_BY_ID_QUERY, {"id": key_or_id}, "The team"), "team")
-        nodes = [team] if team else []
+        data = run_query(access, TEAM_BY_ID_QUERY, {"id": key_or_id}, "The team")
+        team = dig(data, "team")
     else:
-        nodes = dig(
-            run_query(access, TEAM_BY_KEY_QUERY, {"key": key_or_id.upper()}, f"Team {sanitise_text(key_or_id)}"),
-            "teams",
-            "nodes",
-        )
+        data = run_query(access, TEAM_BY_KEY_QUERY, {"key": key_or_id.upper()}, f"Team {sanitise_text(key_or_id)}")
+        nodes = dig(data, "teams", "nodes")
         if not isinstance(nodes, list):
             raise ProviderError("Linear returned an invalid team list.")
-    if not nodes or not isinstance(dig(nodes, 0, "id"), str):
+        team = nodes[0] if nodes else None
+
+    if not isinstance(dig(team, "id"), str):
         raise AccessDeniedError(
             f"Team “{sanitise_text(key_or_id)}” not found in Linear, or the token does not have access to it."
         )
-    return nodes[0]
+    return team
 
 
 def get_label_id(access: ConnectionConfig, team_id: str, name: str) -> str:
     """Return the ID of a team or workspace label. Raises AccessDeniedError if it does not exist."""
-    nodes = (
-        dig(run_query(access, LABELS_QUERY, {"name": name}, f"Label {sanitise_text(name)}"), "issueLabels", "nodes")
-        or []
-    )
-    matches = [label for label in nodes if dig(label, "team", "id") in (team_id, None)]
+    data = run_query(access, LABELS_QUERY, {"name": name}, f"Label {sanitise_text(name)}")
+    nodes = dig(data, "issueLabels", "nodes") or []
+    matches = [label for label in nodes if dig(label, "team", "id") in (team_id, None)]  # workspace labels have no team
     if not matches:
         raise AccessDeniedError(f"Label “{sanitise_text(name)}” not found for this Linear team.")
     return str(dig(matches, 0, "id"))
@@ -143,7 +140,7 @@ def get_user_id(access: ConnectionConfig, email: str) -> str:
 def _fetch_all_nodes(
     access: ConnectionConfig, query: str, parent_id: str, parent_field: str, connection_field: str, subject: str
 ) -> list[object]:
-    """Fetch a connection's nodes, up to `MAX_PAGES` pages. Raises AccessDeniedError if the parent is missing."""
+    """Fetch up to `MAX_PAGES` pages of a GraphQL connection. Raises AccessDeniedError if its parent is missing."""
 
     def fetch_page(cursor: str | None) -> Page[object, str | None]:
         parent = dig(run_query(access, query, {"id": parent_id, "after": cursor}, subject), parent_field)

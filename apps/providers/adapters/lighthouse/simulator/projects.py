@@ -6,7 +6,7 @@ from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .seed import Build, Project, Run
+from .seed import Build, Project, Run, derive_child_id
 from .server import (
     PLAIN_TEXT_HEADERS,
     build_not_found_error,
@@ -47,17 +47,17 @@ def get_project(world: World, request: Request, project: str) -> Response:
 @ROUTES.add("GET", "/v1/projects/{project}/builds")
 def list_builds(world: World, request: Request, project: str) -> Response:
     """List builds by branch, hash and lifecycle, latest first (ten by default). Empty for an unknown project."""
-    project_record = next(
-        (candidate for candidate in world.state("lighthouse")["projects"].values() if candidate["id"] == project), None
-    )
+    projects = world.state("lighthouse")["projects"].values()
+    project_record = next((candidate for candidate in projects if candidate["id"] == project), None)
     if project_record is None:
         return json_response(200, [])
     matches = project_record["builds"]
     for name in ("branch", "hash", "lifecycle"):
         if filter_value := request.query_param(name):
             matches = [build for build in matches if build.get(name) == filter_value]
-    latest = sorted(matches, key=lambda build: -build["at"])[: request.int_query_param("limit", 10)]
-    return json_response(200, [serialize_build(project_record, build) for build in latest])
+    latest_first = sorted(matches, key=lambda build: build["at"], reverse=True)
+    limit = request.int_query_param("limit", 10)
+    return json_response(200, [serialize_build(project_record, build) for build in latest_first[:limit]])
 
 
 @ROUTES.add("GET", "/v1/projects/{project}/branches")
@@ -83,19 +83,16 @@ def get_ancestor(world: World, request: Request, project: str, build: str) -> Re
         for candidate in project_record["builds"]
         if candidate["branch"] == project_record["baseBranch"] and candidate is not build_record
     ]
-    by_hash = [
-        candidate
-        for candidate in base_builds
-        if build_record["ancestor"] and candidate["hash"] == build_record["ancestor"]
-    ]
-    earlier = sorted(
-        (candidate for candidate in base_builds if candidate["at"] <= build_record["at"]),
-        key=lambda candidate: -candidate["at"],
-    )
-    ancestor = next(iter([*by_hash, *earlier]), None)
-    if ancestor is None:
+    ancestor_hash = build_record["ancestor"]
+    for candidate in base_builds:
+        if ancestor_hash and candidate["hash"] == ancestor_hash:
+            return json_response(200, serialize_build(project_record, candidate))
+
+    earlier = [candidate for candidate in base_builds if candidate["at"] <= build_record["at"]]
+    if not earlier:
         raise build_not_found_error()
-    return json_response(200, serialize_build(project_record, ancestor))
+    previous = max(earlier, key=lambda candidate: candidate["at"])
+    return json_response(200, serialize_build(project_record, previous))
 
 
 @ROUTES.add("GET", "/v1/projects/{project}/builds/{build}/runs")
@@ -116,17 +113,14 @@ def list_statistics(world: World, request: Request, project: str, build: str) ->
     if build_record["lifecycle"] != "sealed":
         return json_response(200, [])
     use_averages = world.settings("lighthouse")["averages"]
-    return json_response(
-        200,
-        [
-            statistic
-            for run in build_record["runs"]
-            for statistic in _build_statistics(project_record, build_record, run, use_averages)
-        ],
-    )
+    statistics: list[dict[str, object]] = []
+    for run in build_record["runs"]:
+        statistics += _build_statistics(project_record, build_record, run, use_averages)
+    return json_response(200, statistics)
 
 
 def _build_statistics(project: Project, build: Build, run: Run, use_averages: bool) -> list[dict[str, object]]:
+    """Return a run's statistics for each category. Older servers report averages instead of medians."""
     aggregates = ("average", "min", "max") if use_averages else ("median", "min", "max")
     common_fields = {
         "projectId": project["id"],
@@ -134,19 +128,20 @@ def _build_statistics(project: Project, build: Build, run: Run, use_averages: bo
         "url": run["url"],
         "version": 1 if use_averages else 2,
     }
-    statistics = [
-        {**common_fields, "name": f"category_{category}_{aggregate}", "value": run["scores"].get(category, -1)}
-        for category in ("performance", "accessibility", "best-practices", "seo", "pwa")
-        for aggregate in aggregates
-    ]
-    return [{"id": f"{build['id'][:-4]}{number:04d}", **statistic} for number, statistic in enumerate(statistics)]
+    statistics: list[dict[str, object]] = []
+    for category in ("performance", "accessibility", "best-practices", "seo", "pwa"):
+        score = run["scores"].get(category, -1)  # -1 means “not measured”
+        for aggregate in aggregates:
+            statistic_id = derive_child_id(build["id"], len(statistics))
+            name = f"category_{category}_{aggregate}"
+            statistics.append({"id": statistic_id, **common_fields, "name": name, "value": score})
+    return statistics
 
 
 def _serialize_run(project: Project, build: Build, number: int, run: Run) -> dict[str, object]:
     report = {"finalUrl": run["url"], "categories": {key: {"score": value} for key, value in run["scores"].items()}}
-    key = f"{build['id'][:-4]}{number:04d}"
     return {
-        "id": key,
+        "id": derive_child_id(build["id"], number),
         "projectId": project["id"],
         "buildId": build["id"],
         "representative": True,

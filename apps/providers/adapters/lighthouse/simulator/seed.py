@@ -48,6 +48,11 @@ def format_build_id(project_number: int, number: int) -> str:
     return f"7a9d3b60-{project_number:04d}-4000-8000-{number:012d}"
 
 
+def derive_child_id(build_id: str, number: int) -> str:
+    """Return the ID of a run or statistic: its build's ID with `number` as the last four digits."""
+    return f"{build_id[:-4]}{number:04d}"
+
+
 def build_initial_state(epoch: float) -> State:
     """Seed one project per organisation, with a build for each release that went live."""
     return {
@@ -82,7 +87,7 @@ def _build_project(organisation: Organisation, number: int, epoch: float) -> Pro
     builds: list[Build] = [
         {
             "id": format_build_id(number, build_number),
-            "hash": (release.commit * 6)[:40],
+            "hash": (release.commit * 6)[:40],  # repeat the short SHA to the length of a full one
             "branch": "main",
             "lifecycle": "sealed",
             "message": release.message,

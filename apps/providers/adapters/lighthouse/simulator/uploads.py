@@ -7,7 +7,7 @@ from apps.providers.simulation.messages import MalformedRequestError, Request, R
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .seed import HEALTHY_SCORES, Build, Project, create_runs, format_build_id
+from .seed import HEALTHY_SCORES, Build, Project, create_runs, derive_child_id, format_build_id
 from .server import (
     build_not_found_error,
     build_validation_error,
@@ -32,14 +32,14 @@ def find_project_by_token(world: World, request: Request) -> Response:
 @ROUTES.add("POST", "/v1/projects/{project}/builds")
 def create_build(world: World, request: Request, project: str) -> Response:
     """Create an unsealed build. Each commit of a branch can have only one."""
-    project_record, payload = require_project(world, project), request.json_object()
+    project_record = require_project(world, project)
+    payload = request.json_object()
     if payload.get("lifecycle") != "unsealed":
         raise build_validation_error("Invalid lifecycle value")
-    if any(
-        (existing["branch"], existing["hash"]) == (payload.get("branch"), payload.get("hash"))
-        for existing in project_record["builds"]
-    ):
-        raise build_validation_error(f'Build already exists for hash "{payload.get("hash")}"')
+    for existing in project_record["builds"]:
+        if existing["branch"] == payload.get("branch") and existing["hash"] == payload.get("hash"):
+            raise build_validation_error(f'Build already exists for hash "{payload.get("hash")}"')
+
     build = _add_build(world, project_record, str(payload.get("hash", "")), str(payload.get("branch", "")), "unsealed")
     build |= {"message": payload.get("commitMessage", ""), "ancestor": payload.get("ancestorHash", "")}
     request.record_effect("build", build=build["id"])
@@ -49,21 +49,20 @@ def create_build(world: World, request: Request, project: str) -> Response:
 @ROUTES.add("POST", "/v1/projects/{project}/builds/{build}/runs")
 def create_run(world: World, request: Request, project: str, build: str) -> Response:
     """Add a run's report to an unsealed build."""
-    build_record, payload = require_build(require_project(world, project), build), request.json_object()
+    build_record = require_build(require_project(world, project), build)
+    payload = request.json_object()
     if build_record["lifecycle"] != "unsealed":
         raise build_validation_error("Invalid build")
     try:
-        categories = json.loads(payload.get("lhr", "")).get("categories", {})
+        report = json.loads(payload.get("lhr", ""))  # "lhr" is the Lighthouse result
     except ValueError as error:
         raise MalformedRequestError(str(error)) from error
-    build_record["runs"].append(
-        {
-            "url": payload.get("url", ""),
-            "scores": {category: result["score"] for category, result in categories.items()},
-        }
-    )
+
+    scores = {category: result["score"] for category, result in report.get("categories", {}).items()}
+    build_record["runs"].append({"url": payload.get("url", ""), "scores": scores})
     request.record_effect("run", build=build)
-    return json_response(200, {"id": f"{build[:-4]}{len(build_record['runs']):04d}", **payload})
+    run_id = derive_child_id(build, len(build_record["runs"]))
+    return json_response(200, {"id": run_id, **payload})
 
 
 @ROUTES.add("PUT", "/v1/projects/{project}/builds/{build}/lifecycle")

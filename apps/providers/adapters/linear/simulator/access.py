@@ -57,17 +57,13 @@ def authenticate(world: World, request: Request) -> Response | None:
         return json_response(
             401, {"errors": [build_error("authentication error", "Authentication required, not authenticated")]}
         )
-    if (header != token) is not token_record["oauth"]:
-        return json_response(
-            400,
-            {
-                "errors": [
-                    build_error(
-                        "authentication error", API_KEY_AS_BEARER_MESSAGE if header != token else "Bearer is missing"
-                    )
-                ]
-            },
-        )
+
+    has_bearer_prefix = header.startswith("Bearer ")
+    needs_bearer_prefix = token_record["oauth"]
+    if has_bearer_prefix != needs_bearer_prefix:
+        message = API_KEY_AS_BEARER_MESSAGE if has_bearer_prefix else "Bearer is missing"
+        return json_response(400, {"errors": [build_error("authentication error", message)]})
+
     settings = world.settings("linear")
     if settings["requests_left"] <= 0:
         return json_response(settings["limit_status"], {"errors": [build_error("ratelimited", "Rate limit exceeded")]})
@@ -77,13 +73,17 @@ def authenticate(world: World, request: Request) -> Response | None:
 def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
     settings = world.settings("linear")
     reset_at = int(world.now()) + 30
-    remaining = max(settings["requests_left"], 0)
-    limits = {"requests-limit": 1500, "requests-remaining": remaining, "complexity-limit": 250000}
-    limits |= {
+    if settings["reset_in"] == "ms":
+        reset_at *= 1000
+    limits = {
+        "requests-limit": 1500,
+        "requests-remaining": max(settings["requests_left"], 0),
+        "complexity-limit": 250000,
         "complexity-remaining": 249000,
-        "requests-reset": reset_at * (1000 if settings["reset_in"] == "ms" else 1),
+        "requests-reset": reset_at,
     }
-    response.headers = {**{f"x-ratelimit-{name}": str(value) for name, value in limits.items()}, **response.headers}
+    default_headers = {f"x-ratelimit-{name}": str(value) for name, value in limits.items()}
+    response.headers = {**default_headers, **response.headers}
     return response
 
 

@@ -15,7 +15,8 @@ UUID4_RE = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[
 
 
 def create_issue(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
-    fields, issue_limit = args["input"], world.settings("linear")["issue_limit"]
+    fields = args["input"]
+    issue_limit = world.settings("linear")["issue_limit"]
     if fields.get("teamId") != workspace["team"]["id"]:
         raise serializers.build_not_found_error("Team")
     if not fields.get("title"):
@@ -24,10 +25,13 @@ def create_issue(world: World, request: Request, workspace: Workspace, args: Arg
         raise build_field_error(
             "usage limit exceeded", "usage limit exceeded", "You've reached the issue limit of your plan."
         )
-    state = _require_record(workspace, "states", fields.get("stateId") or next(iter(workspace["states"])))
+
+    default_state_id = next(iter(workspace["states"]))
+    state = _require_record(workspace, "states", fields.get("stateId") or default_state_id)
+    last_number = max((existing["number"] for existing in workspace["issues"].values()), default=0)
     issue = {
         "id": _allocate_id(workspace, "issues", fields),
-        "number": max([existing["number"] for existing in workspace["issues"].values()], default=0) + 1,
+        "number": last_number + 1,
         "title": str(fields["title"]),
         "description": fields.get("description"),
         "priority": int(fields.get("priority") or 0),
@@ -45,13 +49,15 @@ def create_issue(world: World, request: Request, workspace: Workspace, args: Arg
 
 def update_issue(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
     """Update an issue. Setting the same state again is harmless."""
-    issue, fields = serializers.require_issue(world, workspace, str(args["id"])), args["input"]
+    issue = serializers.require_issue(world, workspace, str(args["id"]))
+    fields = args["input"]
     if "stateId" in fields:
         issue["state"] = _require_record(workspace, "states", fields["stateId"])["id"]
     stored_keys = {"title": "title", "description": "description", "priority": "priority", "assigneeId": "assignee"}
-    issue.update(
-        {stored_key: fields[name] for name, stored_key in stored_keys.items() if name in fields}, changed=world.now()
-    )
+    for name, stored_key in stored_keys.items():
+        if name in fields:
+            issue[stored_key] = fields[name]
+    issue["changed"] = world.now()
     request.record_effect("update", id=issue["id"], state=workspace["states"][issue["state"]]["name"])
     return {"issue": serializers.serialize_issue(world, workspace, issue)}
 
@@ -80,7 +86,8 @@ def create_comment(world: World, request: Request, workspace: Workspace, args: A
 
 
 def delete_comment(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
-    if workspace["comments"].pop(str(args["id"]), None) is None:
+    deleted = workspace["comments"].pop(str(args["id"]), None)
+    if deleted is None:
         raise serializers.build_not_found_error("Comment")
     request.record_effect("delete_comment", id=args["id"])
     return {"entityId": args["id"]}
@@ -92,12 +99,9 @@ def create_attachment(world: World, request: Request, workspace: Workspace, args
     issue = serializers.require_issue(world, workspace, str(fields.get("issueId")))
     if not str(fields.get("url") or "").startswith(("https://", "http://")):
         raise build_field_error("invalid input", "Argument Validation Error", "url must be a URL address")
-    duplicates = (
-        existing
-        for existing in workspace["attachments"].values()
-        if (existing["issue"], existing["url"]) == (issue["id"], fields["url"])
-    )
-    attachment = next(duplicates, None)
+
+    issue_links = [link for link in workspace["attachments"].values() if link["issue"] == issue["id"]]
+    attachment = next((link for link in issue_links if link["url"] == fields["url"]), None)
     if attachment is not None and not world.settings("linear")["upserts_links"]:
         raise build_field_error("invalid input", "Attachment already exists", "This link has been added already.")
     if attachment is None:
@@ -108,12 +112,8 @@ def create_attachment(world: World, request: Request, workspace: Workspace, args
             "at": world.now(),
         }
         workspace["attachments"][attachment["id"]] = attachment
-    details = {
-        "title": fields.get("title"),
-        "subtitle": fields.get("subtitle"),
-        "metadata": fields.get("metadata") or {},
-    }
-    attachment.update(details)
+
+    attachment.update(title=fields.get("title"), subtitle=fields.get("subtitle"), metadata=fields.get("metadata") or {})
     request.record_effect("attachment", id=attachment["id"], issue=issue["id"], url=attachment["url"])
     return {"attachment": serializers.serialize_attachment(world, workspace, attachment)}
 
@@ -125,7 +125,8 @@ def link_url(world: World, request: Request, workspace: Workspace, args: Argumen
 
 
 def delete_attachment(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
-    if workspace["attachments"].pop(str(args["id"]), None) is None:
+    deleted = workspace["attachments"].pop(str(args["id"]), None)
+    if deleted is None:
         raise serializers.build_not_found_error("Attachment")
     request.record_effect("delete_attachment", id=args["id"])
     return {"entityId": args["id"]}

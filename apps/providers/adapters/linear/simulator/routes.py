@@ -48,6 +48,12 @@ def _run_mutation(world: World, request: Request, workspace: Workspace, mutate: 
 
 
 def _build_query_resolvers(world: World, workspace: Workspace) -> dict[str, Any]:
+    """Return a resolver for each top-level query field. A resolver takes the field's GraphQL arguments."""
+    return {**_build_list_resolvers(world, workspace), **_build_object_resolvers(world, workspace)}
+
+
+def _build_list_resolvers(world: World, workspace: Workspace) -> dict[str, object]:
+    """Return the resolvers of the query fields that return paginated lists."""
     node_loaders = {
         "issues": lambda: serializers.serialize_issues(world, workspace),
         "teams": lambda: [serializers.serialize_team(world, workspace)],
@@ -66,10 +72,17 @@ def _build_query_resolvers(world: World, workspace: Workspace) -> dict[str, Any]
     }
     list_resolvers = {name: partial(_resolve_list, load_nodes) for name, load_nodes in node_loaders.items()}
 
-    def find_links(args: dict[str, object]) -> list[Any]:
-        return [attachment for attachment in node_loaders["attachments"]() if attachment["url"] == args["url"]]
+    def resolve_attachments_for_url(args: Arguments) -> object:
+        attachments = node_loaders["attachments"]()
+        matches = [attachment for attachment in attachments if attachment["url"] == args["url"]]
+        return paginate(matches, args)
 
-    object_resolvers = {
+    return {**list_resolvers, "attachmentsForURL": resolve_attachments_for_url}
+
+
+def _build_object_resolvers(world: World, workspace: Workspace) -> dict[str, object]:
+    """Return the resolvers of the query fields that return a single object."""
+    return {
         "issue": lambda args: serializers.serialize_issue(
             world, workspace, serializers.require_issue(world, workspace, str(args["id"]))
         ),
@@ -84,11 +97,6 @@ def _build_query_resolvers(world: World, workspace: Workspace) -> dict[str, Any]
         ),
         "team": lambda args: _resolve_team(world, workspace, str(args["id"])),
         "user": lambda args: _resolve_user(world, workspace, str(args["id"])),
-    }
-    return {
-        **list_resolvers,
-        **object_resolvers,
-        "attachmentsForURL": lambda args: paginate(find_links(args), args),
         "viewer": lambda _: serializers.serialize_user(world, workspace, workspace["users"][0]),
         "organization": lambda _: serializers.serialize_organization(world, workspace),
     }
@@ -96,7 +104,9 @@ def _build_query_resolvers(world: World, workspace: Workspace) -> dict[str, Any]
 
 def _resolve_list(load_nodes: Callable[[], list[Any]], args: Arguments) -> dict[str, object]:
     matches = [node for node in load_nodes() if serializers.matches_filter(node, args.get("filter") or {})]
-    return paginate([node for node in matches if args.get("includeArchived") or not node.get("archivedAt")], args)
+    if not args.get("includeArchived"):
+        matches = [node for node in matches if not node.get("archivedAt")]
+    return paginate(matches, args)
 
 
 def _require_record(workspace: Workspace, collection: str, args: Arguments) -> Any:

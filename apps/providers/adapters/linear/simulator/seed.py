@@ -62,7 +62,9 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
     """Add an organisation's tokens and workspace to the state."""
     state["tokens"][get_api_key(organisation)] = {"organisation": organisation.slug, "oauth": False}
     state["tokens"][get_oauth_token(organisation)] = {"organisation": organisation.slug, "oauth": True}
-    slug, key = organisation.slug, get_team_key(organisation)
+
+    slug = organisation.slug
+    key = get_team_key(organisation)
     states = {
         derive_uuid(slug, name): {"id": derive_uuid(slug, name), "name": name, "type": state_type, "position": number}
         for number, (name, state_type) in enumerate(WORKFLOW_STATES)
@@ -75,32 +77,33 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
         "at": epoch - 400 * DAY,
         "team": {"id": derive_uuid(slug, key), "key": key, "name": organisation.project_name},
         "states": states,
-        "users": [
-            _build_user(slug, name, admin) for name, admin in (("Rollback Portal", True), ("Technical Lead", False))
-        ],
+        "users": [_build_user(slug, "Rollback Portal", admin=True), _build_user(slug, "Technical Lead", admin=False)],
         "labels": [{"id": derive_uuid(slug, name), "name": name, "team": None} for name in LABELS],
-        **{name: {} for name in ("issues", "comments", "attachments")},
+        "issues": {},
+        "comments": {},
+        "attachments": {},
     }
     state["workspaces"][slug] = workspace
+
     seed_issues = (
         ("Compensate the migration of share links", "In Progress"),
         ("Share links fail after the release", "Todo"),
     )
     for number, (title, status) in enumerate(seed_issues, start=FIRST_ISSUE_NUMBER):
-        core_fields = {
-            "id": derive_uuid(slug, number),
+        issue_id = derive_uuid(slug, number)
+        workspace["issues"][issue_id] = {
+            "id": issue_id,
             "number": number,
             "title": title,
             "state": derive_uuid(slug, status),
-        }
-        details: dict[str, object] = {
             "description": None,
             "priority": 2,
             "labels": [],
             "assignee": None,
             "archived": None,
+            "at": epoch - DAY,
+            "changed": epoch - DAY,
         }
-        workspace["issues"][core_fields["id"]] = {**core_fields, **details, "at": epoch - DAY, "changed": epoch - DAY}
 
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
