@@ -48,15 +48,20 @@ def parse_retry_delay(headers: Mapping[str, str], now: float | None = None) -> f
     Reads Retry-After as seconds or an HTTP date. Falls back to a rate limit reset header in epoch milliseconds
     (LaunchDarkly), epoch seconds (Vercel, Sentry) or seconds from now (PagerDuty, Datadog). `now` is in epoch seconds.
     """
-    now = time.time() if now is None else now
+    if now is None:
+        now = time.time()
     seconds = _parse_retry_after(headers.get("retry-after", ""), now)
     for name in RESET_HEADERS:
-        if seconds is None:
-            seconds = _parse_reset_header(headers.get(name, ""), now)
-    return None if seconds is None else min(max(seconds, 0.0), MAX_WAIT_SECONDS)
+        if seconds is not None:
+            break
+        seconds = _parse_reset_header(headers.get(name, ""), now)
+    if seconds is None:
+        return None
+    return min(max(seconds, 0.0), MAX_WAIT_SECONDS)
 
 
 def _parse_retry_after(text: str, now: float) -> float | None:
+    """Return the delay in seconds from a Retry-After value, which is a number or an HTTP date, or None."""
     if re.fullmatch(r"\s*\d{1,12}(\.\d+)?\s*", text):
         return float(text)
     try:
@@ -72,7 +77,9 @@ def _parse_reset_header(text: str, now: float) -> float | None:
     number = float(text)
     if number >= 1e11:  # epoch milliseconds
         return number / 1000 - now
-    return number - now if number >= 1e9 else number  # epoch seconds, or a relative delay
+    if number >= 1e9:  # epoch seconds
+        return number - now
+    return number  # seconds from now
 
 
 def get_retry_delay(response: Response) -> float | None:
@@ -109,7 +116,8 @@ def rejected_outcome(
     `error_text` is the provider's redacted error text. Pass `category` if the status code does not imply it.
     """
     status = response.status if response else None
-    category = category or CATEGORY_BY_STATUS.get(status or 0, ErrorCategory.REJECTED)
+    if category is None:
+        category = CATEGORY_BY_STATUS.get(status or 0, ErrorCategory.REJECTED)
     cause = ErrorCause(category, status, error_text)
     return Outcome(OutcomeKind.REJECTED, message, status=status, needs_operator=needs_operator, cause=cause)
 
@@ -155,16 +163,17 @@ def classify_error_response(
 
 
 def _classify_status(response: Response, operation: str, error_text: str, unchanged: str) -> Outcome:
+    """Map an error status to an outcome. `unchanged` is a sentence, without its full stop, on what was not changed."""
     detail = f" Response: “{error_text}”." if error_text else ""
     summary = (
         f"{response.name} returned {response.status} {_get_status_phrase(response.status)} for the request to "
         f"{operation}.{detail}"
     )
-    if response.status in (423, 425, 429):
+    if response.status in (HTTPStatus.LOCKED, HTTPStatus.TOO_EARLY, HTTPStatus.TOO_MANY_REQUESTS):
         return retry_later_outcome(f"{summary} {unchanged}. The request can be retried later.", response)
-    if response.status in (307, 308):
+    if response.status in (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT):
         return rejected_outcome(f"{summary} Redirects are not followed. {unchanged}. Update the connection's URL.")
-    if response.status in (401, 403):
+    if response.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
         return rejected_outcome(
             f"{summary} {unchanged}. Check the connection's credentials and permissions.", response=response
         )
@@ -179,27 +188,39 @@ def get_cause(outcome: Outcome) -> ErrorCause | None:
         return None
     if outcome.cause:
         return outcome.cause
-    if outcome.kind is OutcomeKind.RETRY_LATER and outcome.partial and 200 <= (outcome.status or 0) < 300:
-        return None  # see `continue_later_outcome`
+    has_success_status = outcome.status is not None and 200 <= outcome.status < 300
+    is_partial_success = outcome.partial and has_success_status
+    if outcome.kind is OutcomeKind.RETRY_LATER and is_partial_success:
+        return None  # the provider did part of the work, and the next attempt continues it
     if outcome.kind is OutcomeKind.NOT_SENT:
         return ErrorCause(ErrorCategory.UNREACHABLE)
     if outcome.kind is OutcomeKind.AMBIGUOUS:
-        return ErrorCause.from_status(outcome.status) if outcome.status else ErrorCause(ErrorCategory.NO_RESPONSE)
+        if outcome.status:
+            return ErrorCause.from_status(outcome.status)
+        return ErrorCause(ErrorCategory.NO_RESPONSE)
+
     category = CATEGORY_BY_STATUS.get(outcome.status or 0, ErrorCategory.REJECTED)
     if outcome.kind is OutcomeKind.RETRY_LATER and category in FIXABLE_CATEGORIES:
-        category = ErrorCategory.RATE_LIMIT  # GitHub, for example, reports rate limits with 403
+        # A temporary rejection that looks like a permission or quota error is a rate limit, such as GitHub's 403.
+        category = ErrorCategory.RATE_LIMIT
     return ErrorCause(category, outcome.status)
 
 
 def sanitise_text(text: object) -> str:
     """Return a provider's text as one line without control characters, truncated to 200 characters."""
-    line = " ".join("".join(character if character.isprintable() else " " for character in str(text or "")).split())
-    return line if len(line) <= MAX_QUOTE_LENGTH else line[: MAX_QUOTE_LENGTH - 1] + "…"
+    raw_text = str(text or "")
+    printable_text = "".join(character if character.isprintable() else " " for character in raw_text)
+    line = " ".join(printable_text.split())
+    if len(line) <= MAX_QUOTE_LENGTH:
+        return line
+    return line[: MAX_QUOTE_LENGTH - 1] + "…"
 
 
 def sanitise_url(url: object) -> str:
     """Return a provider's URL if it is safe as a link, otherwise "": HTTP(S), no credentials, no markup characters."""
-    return url if isinstance(url, str) and len(url) <= MAX_URL_LENGTH and _LINK_URL_RE.fullmatch(url) else ""
+    if not isinstance(url, str) or len(url) > MAX_URL_LENGTH:
+        return ""
+    return url if _LINK_URL_RE.fullmatch(url) else ""
 
 
 def dig(value: object, *path: str | int) -> Any:
@@ -207,8 +228,11 @@ def dig(value: object, *path: str | int) -> Any:
     for key in path:
         if isinstance(value, dict) and isinstance(key, str):
             value = value.get(key)
-        elif isinstance(value, list) and isinstance(key, int) and -len(value) <= key < len(value):
-            value = value[key]
+        elif isinstance(value, list) and isinstance(key, int):
+            try:
+                value = value[key]
+            except IndexError:
+                return None
         else:
             return None
     return value

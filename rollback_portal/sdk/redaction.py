@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import math
 from collections.abc import Iterable, Mapping
 from urllib.parse import quote, quote_plus
 
@@ -16,8 +17,9 @@ def extract_secrets(credentials: object) -> tuple[str, ...]:
     candidates = set(_iter_strings(credentials))
     for text in list(candidates):
         candidates.update(text.split())  # redact both "Bearer abc" and "abc"
-        candidates.update(text.split(":", 1))
-    return tuple(sorted((text for text in candidates if len(text) >= MIN_SECRET_LENGTH), key=len, reverse=True))
+        candidates.update(text.split(":", 1))  # and both halves of "user:password"
+    secrets = [text for text in candidates if len(text) >= MIN_SECRET_LENGTH]
+    return tuple(sorted(secrets, key=len, reverse=True))
 
 
 def redact(text: str, secrets: Iterable[str]) -> str:
@@ -44,12 +46,16 @@ def _iter_strings(value: object) -> Iterable[str]:
 def _list_encoded_variants(secret: str) -> list[str]:
     """Return the forms in which a secret may appear in text (plain, URL, JSON, hex, base64), longest first."""
     raw = secret.encode()
-    variants = {secret, quote(secret, safe=""), quote(secret), quote_plus(secret), json.dumps(secret)[1:-1]}
+    json_escaped = json.dumps(secret)[1:-1]  # without the enclosing quotes
+    variants = {secret, quote(secret, safe=""), quote(secret), quote_plus(secret), json_escaped}
     variants |= {raw.hex(), raw.hex().upper()}
     for offset in range(3):  # base64 output depends on the byte offset (mod 3) within a longer text
-        encoded = base64.b64encode(b"\0" * offset + raw).decode().rstrip("=")
-        # Drop the leading and trailing characters that also depend on the neighbouring bytes.
-        inner = encoded[(0, 2, 3)[offset] :]
-        stable_part = inner if (offset + len(raw)) % 3 == 0 else inner[:-1]
-        variants |= {stable_part, stable_part.replace("+", "-").replace("/", "_")}
-    return sorted((variant for variant in variants if len(variant) >= MIN_SECRET_LENGTH), key=len, reverse=True)
+        encoded = base64.b64encode(b"\0" * offset + raw).decode()
+        # Each character holds six bits. Keep the characters whose bits all come from the secret.
+        start_bit = offset * 8
+        end_bit = start_bit + len(raw) * 8
+        stable_part = encoded[math.ceil(start_bit / 6) : end_bit // 6]
+        url_safe_part = stable_part.replace("+", "-").replace("/", "_")
+        variants |= {stable_part, url_safe_part}
+    maskable_variants = [variant for variant in variants if len(variant) >= MIN_SECRET_LENGTH]
+    return sorted(maskable_variants, key=len, reverse=True)

@@ -196,7 +196,8 @@ class CheckResult:
         cls, passed: bool, message: str, *, as_of: datetime | None = None, is_transient: bool = False
     ) -> CheckResult:
         """Return a result whose only reading is its message."""
-        readings = (("done" if passed else "failed", message),)
+        status = "done" if passed else "failed"
+        readings = ((status, message),)
         return cls(passed, message, readings, as_of=as_of, is_transient=is_transient)
 
 

@@ -23,15 +23,20 @@ def connect_first(dial: Dial, addresses: Sequence[Address], timeout_seconds: flo
     """Return the first connection established and close the rest. If all fail, raise the last error."""
     if len(addresses) == 1:
         return dial(addresses[0])
-    deadline, untried_addresses = time.monotonic() + timeout_seconds, interleave_families(addresses)
+    deadline = time.monotonic() + timeout_seconds
+    untried_addresses = interleave_families(addresses)
     attempts = _ConnectionAttempts(dial)
     error: Exception = httpcore.ConnectTimeout("connection timed out")
-    while (untried_addresses or attempts.pending_count) and (seconds_remaining := deadline - time.monotonic()) > 0:
+    while untried_addresses or attempts.pending_count:
+        wait_seconds = deadline - time.monotonic()
+        if wait_seconds <= 0:
+            break
         if untried_addresses:
-            attempts.start(untried_addresses.pop(0))
-        stream_or_error = attempts.wait_for_result(
-            min(seconds_remaining, ATTEMPT_DELAY_SECONDS) if untried_addresses else seconds_remaining
-        )
+            address = untried_addresses.pop(0)
+            attempts.start(address)
+        if untried_addresses:  # more remain, so wait only until the next one is due
+            wait_seconds = min(wait_seconds, ATTEMPT_DELAY_SECONDS)
+        stream_or_error = attempts.wait_for_result(wait_seconds)  # None on timeout
         if isinstance(stream_or_error, Exception):
             error = stream_or_error
         elif stream_or_error:
@@ -45,14 +50,19 @@ def interleave_families(addresses: Sequence[Address]) -> list[Address]:
     """Interleave IPv4 and IPv6 addresses, starting with the family of the first address."""
     first_family = [address for address in addresses if address.version == addresses[0].version]
     other_family = [address for address in addresses if address.version != addresses[0].version]
-    return [address for pair in itertools.zip_longest(first_family, other_family) for address in pair if address]
+    interleaved: list[Address] = []
+    for pair in itertools.zip_longest(first_family, other_family):
+        interleaved.extend(address for address in pair if address is not None)
+    return interleaved
 
 
 class _ConnectionAttempts:
     """Concurrent connection attempts, one thread each."""
 
     def __init__(self, dial: Dial) -> None:
-        self.dial, self.pending_count, self.closed = dial, 0, False
+        self.dial = dial
+        self.pending_count = 0
+        self.closed = False
         self.results: SimpleQueue[httpcore.NetworkStream | Exception] = SimpleQueue()
         self.lock = threading.Lock()
 
@@ -75,10 +85,12 @@ class _ConnectionAttempts:
         with self.lock:
             self.closed = True
         while not self.results.empty():
-            if not isinstance(stream_or_error := self.results.get(), Exception):
+            stream_or_error = self.results.get()
+            if not isinstance(stream_or_error, Exception):
                 stream_or_error.close()
 
     def _connect(self, address: Address) -> None:
+        """Dial the address and queue the stream or the error. Close a stream that arrives after `close()`."""
         try:
             stream_or_error: httpcore.NetworkStream | Exception = self.dial(address)
         except Exception as error:

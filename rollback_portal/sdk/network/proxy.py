@@ -43,16 +43,24 @@ def get_proxy_for(host: str, port: int) -> Proxy | None:
     proxy_url = getproxies_environment().get("https", "")
     if not proxy_url or proxy_bypass(f"{host}:{port}"):
         return None
-    url_parts = urlsplit(proxy_url if "://" in proxy_url else f"http://{proxy_url}")
+
+    if "://" not in proxy_url:
+        proxy_url = f"http://{proxy_url}"
+    url_parts = urlsplit(proxy_url)
+    malformed_error = httpcore.ConnectError("HTTPS_PROXY must be a URL such as http://proxy.example:3128")
+    if url_parts.scheme not in DEFAULT_PORTS or not url_parts.hostname:
+        raise malformed_error
     try:
-        proxy_host, proxy_port = url_parts.hostname, url_parts.port
+        proxy_port = url_parts.port or DEFAULT_PORTS[url_parts.scheme]
     except ValueError:
-        proxy_host, proxy_port = None, None
-    if url_parts.scheme not in DEFAULT_PORTS or not proxy_host:
-        raise httpcore.ConnectError("HTTPS_PROXY must be a URL such as http://proxy.example:3128")
-    credentials = f"{unquote(url_parts.username or '')}:{unquote(url_parts.password or '')}"
-    basic_auth = base64.b64encode(credentials.encode()).decode() if url_parts.username else ""
-    return Proxy(proxy_host, proxy_port or DEFAULT_PORTS[url_parts.scheme], url_parts.scheme == "https", basic_auth)
+        raise malformed_error from None
+
+    basic_auth = ""
+    if url_parts.username:
+        username = unquote(url_parts.username)
+        password = unquote(url_parts.password or "")
+        basic_auth = base64.b64encode(f"{username}:{password}".encode()).decode()
+    return Proxy(url_parts.hostname, proxy_port, tls=url_parts.scheme == "https", basic_auth=basic_auth)
 
 
 def open_tunnel(
@@ -66,8 +74,11 @@ def open_tunnel(
         stream = stream.start_tls(certificates.create_ssl_context(), proxy.host, seconds_remaining())
     target = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     lines = [f"CONNECT {target} HTTP/1.1", f"Host: {target}"]
-    lines += [f"Proxy-Authorization: Basic {proxy.basic_auth}"] if proxy.basic_auth else []
-    stream.write(("\r\n".join(lines) + "\r\n\r\n").encode(), seconds_remaining())
+    if proxy.basic_auth:
+        lines.append(f"Proxy-Authorization: Basic {proxy.basic_auth}")
+    request_head = "\r\n".join(lines) + "\r\n\r\n"
+    stream.write(request_head.encode(), seconds_remaining())
+
     response_head = b""
     while not response_head.endswith(b"\r\n\r\n"):
         # Read one byte at a time: anything after the headers belongs to the tunnelled connection.
@@ -76,7 +87,9 @@ def open_tunnel(
         if not byte or len(response_head) > MAX_RESPONSE_BYTES:
             stream.close()
             raise httpcore.ConnectError(f"{proxy.name} returned an invalid CONNECT response")
-    status = response_head.split(b"\r\n")[0].decode("ascii", "replace").partition(" ")[2]
+
+    status_line, _, _ = response_head.decode("ascii", "replace").partition("\r\n")
+    _http_version, _, status = status_line.partition(" ")  # such as "200 Connection established"
     if not status.startswith("2"):
         stream.close()
         advice = "; add the proxy username and password to HTTPS_PROXY" if status.startswith("407") else ""

@@ -42,7 +42,7 @@ class Mutation:
 def send(
     runner: RunnerChannel, request: RoutedRequest, timeout_seconds: float, mutation: Mutation | None
 ) -> RoutedResponse:
-    """Return the response. Without `mutation`, the job is read-only.
+    """Send the request as a job on the runner and return the response. Without `mutation`, the job is read-only.
 
     Raises NotDeliveredError or UnknownResultError.
     """
@@ -52,9 +52,15 @@ def send(
         raise NotDeliveredError(str(error)) from None
     table_name = _find_table(runner, parse_url(request.url).endpoint)
     operation = WRITE_OPERATION if mutation else READ_OPERATION
-    result = runner.run(
-        Job(JobKind.HTTP, table_name, operation, request.as_json(), not mutation, timeout_seconds), mutation
+    job = Job(
+        JobKind.HTTP,
+        table_name,
+        operation,
+        request.as_json(),
+        read_only=mutation is None,
+        timeout_seconds=timeout_seconds,
     )
+    result = runner.run(job, mutation)
     if result.status.changed_nothing:
         raise NotDeliveredError(result.message)
     if result.status is not JobStatus.FINISHED or result.exit_code != 0:
@@ -70,11 +76,11 @@ def _find_table(runner: RunnerChannel, endpoint: Endpoint) -> str:
     status = runner.get_status()
     if status.unavailable_reason:
         raise NotDeliveredError(status.unavailable_reason)
-    names = [
-        name
-        for name, table in status.inventory.get(JobKind.HTTP, {}).items()
-        if isinstance(table.get("hosts"), list) and str(endpoint) in table["hosts"]
-    ]
+    names = []
+    for name, table in status.inventory.get(JobKind.HTTP, {}).items():
+        hosts = table.get("hosts")
+        if isinstance(hosts, list) and str(endpoint) in hosts:
+            names.append(name)
     if not names:
         raise NotDeliveredError(
             f"Runner “{status.name}” does not allow {endpoint}. Add it to “hosts” in an [http.NAME] table of the "

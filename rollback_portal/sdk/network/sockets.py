@@ -19,8 +19,9 @@ def open_websocket_socket(url: str, provider_name: str) -> socket.socket:
     secure = url.startswith("wss://")
     if not secure and not url.startswith("ws://"):
         raise NotSentError(f"{provider_name} provided an invalid WebSocket URL. Nothing was sent.")
+    http_url = "http" + url.removeprefix("ws")  # ws:// becomes http://, and wss:// becomes https://
     try:
-        host, port = egress_policy.parse_host_and_port(f"http{url.removeprefix('ws')}")
+        host, port = egress_policy.parse_host_and_port(http_url)
     except egress_policy.AddressNotAllowedError as error:
         raise NotSentError(f"Could not connect to {provider_name}. {error}") from None
     return open_socket(host, port, provider_name, secure=secure)
@@ -30,6 +31,7 @@ def open_socket(
     host: str, port: int, provider_name: str, *, secure: bool, timeout: float = CONNECT_TIMEOUT_SECONDS
 ) -> socket.socket:
     """Open a socket to a host, with implicit TLS if `secure`. Raises `NotSentError`."""
+    # The guarded backend reads its deadline from this context variable.
     exchange = transport.Exchange(time.monotonic() + timeout, always_permitted)
     token = transport.current_exchange.set(exchange)
     try:

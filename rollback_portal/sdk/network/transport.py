@@ -114,7 +114,8 @@ class GuardedBackend(httpcore.NetworkBackend):
         the operator has allowed are reached directly. Raises the egress policy's error if the host is blocked or cannot
         be resolved.
         """
-        exchange, proxy_server = current_exchange.get(), proxy.get_proxy_for(host, port)
+        exchange = current_exchange.get()
+        proxy_server = proxy.get_proxy_for(host, port)
         addresses = egress_policy.resolve(
             host,
             port,
@@ -122,23 +123,28 @@ class GuardedBackend(httpcore.NetworkBackend):
             public_ports=exchange.public_ports,
             resolved_by_proxy=proxy_server is not None,
         )
-        if proxy_server and all(egress_policy.is_public(address) for address in addresses):
+        has_private_address = any(not egress_policy.is_public(address) for address in addresses)
+        if has_private_address:
+            proxy_server = None
+        if proxy_server:
             dial_addresses = egress_policy.system_lookup(proxy_server.host, egress_policy.DNS_TIMEOUT_SECONDS)
+            dial_port = proxy_server.port
         else:
-            dial_addresses, proxy_server = addresses, None
+            dial_addresses = addresses
+            dial_port = port
+
         deadline = time.monotonic() + exchange.get_timeout(timeout, httpcore.ConnectTimeout)
 
         def seconds_left() -> float:
             return max(deadline - time.monotonic(), 0.01)
 
         def dial(address: egress_policy.IPAddress) -> httpcore.NetworkStream:
-            dial_port = proxy_server.port if proxy_server else port
             return self.backend.connect_tcp(str(address), dial_port, seconds_left(), local_address, socket_options)
 
         stream = happy_eyeballs.connect_first(dial, dial_addresses, seconds_left())
-        return GuardedStream(
-            proxy.open_tunnel(stream, proxy_server, host, port, seconds_left) if proxy_server else stream
-        )
+        if proxy_server:
+            stream = proxy.open_tunnel(stream, proxy_server, host, port, seconds_left)
+        return GuardedStream(stream)
 
 
 def create_guarded_pool(ssl_context: ssl.SSLContext, *, max_keepalive: int) -> httpcore.ConnectionPool:

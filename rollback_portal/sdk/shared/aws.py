@@ -156,7 +156,8 @@ class AwsClient(ApiClient):
         request = super().build_request(access, method, path, query, **request_kwargs)
         credentials = get_credentials(access)
         signed = _sign(request, credentials, self.service, get_region(access))
-        return replace(signed, secrets=(*extract_secrets(credentials.as_mapping()), *request.secrets))
+        signing_secrets = extract_secrets(credentials.as_mapping())
+        return replace(signed, secrets=(*signing_secrets, *request.secrets))
 
     def build_call(self, operation: str, body: Mapping[str, object]) -> dict[str, Any]:
         """Return the keyword arguments with which a POST to `/` calls an operation of the JSON protocol."""
@@ -164,7 +165,8 @@ class AwsClient(ApiClient):
             "X-Amz-Target": f"{self.target_prefix}.{operation}",
             "Content-Type": f"application/x-amz-json-{self.json_version}",
         }
-        return {"body": body, "headers": headers, "shown": f"/ ({operation})"}
+        display_path = f"/ ({operation})"  # for the request log
+        return {"body": body, "headers": headers, "shown": display_path}
 
     def call(self, access: ConnectionConfig, operation: str, body: Mapping[str, object], subject: str) -> Any:
         """Call a read-only operation of the JSON protocol, and return the parsed response. Raises ProviderError."""
@@ -174,12 +176,16 @@ class AwsClient(ApiClient):
         return response.json()
 
     def extract_error_text(self, access: ConnectionConfig, response: Response) -> str:
-        """Return the error's code and message, redacted: a signature error quotes the session token."""
+        """Return the error's code and message, with secrets redacted."""
         body = _parse_json(response)
         message = dig(body, "message") or dig(body, "Message") or get_xml_text(response, "Message")
+        code = get_error_code(response)
+        text = ": ".join(str(part) for part in (code, message) if part)
+
+        # Redact the cached role sessions too, because a signature error quotes the session token.
         sessions = [session.as_mapping() for session in list(_session_cache.values())]
-        text = ": ".join(str(part) for part in (get_error_code(response), message) if part)
-        return sanitise_text(redact(text, extract_secrets([access.credentials, sessions])))
+        secrets = extract_secrets([access.credentials, sessions])
+        return sanitise_text(redact(text, secrets))
 
     def build_read_error(self, access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
         """Return the error for a failed read. The error code takes precedence over the status."""
@@ -187,7 +193,8 @@ class AwsClient(ApiClient):
         if category is None:
             return super().build_read_error(access, response, subject)
         error_text = self.extract_error_text(access, response)
-        return (ProviderError if category is ErrorCategory.RATE_LIMIT else AccessDeniedError)(
+        error_class = ProviderError if category is ErrorCategory.RATE_LIMIT else AccessDeniedError
+        return error_class(
             f"{subject} could not be read: {response.name} returned {response.status}. Response: “{error_text}”."
             f"{ADVICE_BY_CATEGORY[category]}",
             cause=ErrorCause(category, response.status, error_text),
@@ -197,7 +204,8 @@ class AwsClient(ApiClient):
         """Return the outcome of a mutating request that did not succeed, or None if it did."""
         if response.ok:
             return None
-        error_text, category = self.extract_error_text(access, response), get_error_category(response)
+        error_text = self.extract_error_text(access, response)
+        category = get_error_category(response)
         if category is None:
             return classify_error_response(response, operation, error_text)
         message = (
@@ -227,7 +235,8 @@ def get_region(access: ConnectionConfig) -> str:
 def get_endpoint(access: ConnectionConfig, service: str) -> str:
     """Return the official URL of a service in the connection's region."""
     region = get_region(access)
-    domain = DOMAIN_BY_REGION_PREFIX.get(region.partition("-")[0], "amazonaws.com")
+    region_prefix, _, _ = region.partition("-")
+    domain = DOMAIN_BY_REGION_PREFIX.get(region_prefix, "amazonaws.com")
     return ENDPOINT_TEMPLATE.format(service=service, region=region, domain=domain)
 
 
@@ -238,24 +247,27 @@ def get_credentials(access: ConnectionConfig) -> AwsCredentials:
     """
     role_arn = str(access.settings.get("role_arn") or "").strip()
     has_own_key = any(access.credentials.get(credential.name) for credential in AWS_CREDENTIALS)
-    if has_own_key or not role_arn:
+    if role_arn and not has_own_key:
+        credentials = _get_portal_session(access)
+    else:
         credentials = AwsCredentials(
             require_credential(access, "access_key_id", "AWS"),
             require_credential(access, "secret_access_key", "AWS"),
             str(access.credentials.get("session_token") or "").strip(),
         )
-    else:
-        credentials = _get_portal_session(access)
-    return _assume_role(access, credentials, role_arn) if role_arn else credentials
+    if role_arn:
+        return _assume_role(access, credentials, role_arn)
+    return credentials
 
 
 def list_ambient_credentials(access: ConnectionConfig) -> tuple[Account, ...]:
-    """Return the role that the portal assumes, if any. A role's name is unique in its account, whatever its path."""
+    """Return the IAM role that the connection assumes, if any."""
     role_arn = str(access.settings.get("role_arn") or "").strip()
     if not role_arn:
         return ()
     account_prefix, _, path = role_arn.partition(":role/")
-    return (Account.from_names("AWS role", role=f"{account_prefix} {path.rpartition('/')[2]}"),)
+    _, _, role_name = path.rpartition("/")  # a role's name is unique in its account, whatever its path
+    return (Account.from_names("AWS role", role=f"{account_prefix} {role_name}"),)
 
 
 def get_caller_identity(access: ConnectionConfig) -> CallerIdentity:
@@ -278,13 +290,19 @@ def build_eks_token(access: ConnectionConfig, cluster_name: str) -> str:
     url = f"{get_endpoint(access, 'sts')}/?Action=GetCallerIdentity&Version={STS_VERSION}"
     request = Request(STS.name, "GET", url, {"x-k8s-aws-id": cluster_name})
     signed = _sign(request, get_credentials(access), "sts", get_region(access), presign_seconds=EKS_TOKEN_SECONDS)
-    return "k8s-aws-v1." + base64.urlsafe_b64encode(signed.url.encode()).decode().rstrip("=")
+    encoded_url = base64.urlsafe_b64encode(signed.url.encode()).decode().rstrip("=")
+    return f"k8s-aws-v1.{encoded_url}"
 
 
 def get_error_code(response: Response) -> str:
     """Return the code of an error response in any of the JSON and XML protocols, or ""."""
-    code = response.headers.get("x-amzn-errortype") or dig(_parse_json(response), "__type")
-    return str(code or get_xml_text(response, "Code")).partition(":")[0].rpartition("#")[2]
+    error_type = response.headers.get("x-amzn-errortype") or dig(_parse_json(response), "__type")
+    if not error_type:
+        error_type = get_xml_text(response, "Code")
+    # The full form is "namespace#Code:URL", where the namespace and the URL are optional.
+    qualified_code, _, _url = str(error_type).partition(":")
+    _namespace, _, code = qualified_code.rpartition("#")
+    return code
 
 
 def get_error_category(response: Response) -> ErrorCategory | None:
@@ -308,6 +326,7 @@ def _parse_json(response: Response) -> Any:
 
 
 def _sign(request: Request, key: AwsCredentials, service: str, region: str, presign_seconds: int = 0) -> Request:
+    """Return the request signed with Signature Version 4: in its headers or, with `presign_seconds`, in its URL."""
     from botocore.auth import SigV4Auth, SigV4QueryAuth
     from botocore.awsrequest import AWSRequest
     from botocore.credentials import Credentials
@@ -337,23 +356,28 @@ def _get_portal_session(access: ConnectionConfig) -> AwsCredentials:
     if not role_arn:
         raise AccessDeniedError("The portal has no identity for this cloud: AWS_ROLE_ARN is not set.", cause=denied)
     form = {"Action": "AssumeRoleWithWebIdentity", "RoleArn": role_arn, "WebIdentityToken": token}
-    source = ConnectionConfig(get_endpoint(access, "sts"), access.settings, {"token": token})
-    return _get_session(_UNSIGNED_STS, source, form, "Ask the portal's operator to check its AWS identity.")
+    sts_access = ConnectionConfig(
+        base_url=get_endpoint(access, "sts"), settings=access.settings, credentials={"token": token}
+    )
+    return _get_session(_UNSIGNED_STS, sts_access, form, advice="Ask the portal's operator to check its AWS identity.")
 
 
 def _assume_role(access: ConnectionConfig, credentials: AwsCredentials, role_arn: str) -> AwsCredentials:
     if not access.external_id:
         raise MisconfiguredError("A role cannot be assumed without the organisation's external ID. Nothing was sent.")
     form = {"Action": "AssumeRole", "RoleArn": role_arn, "ExternalId": access.external_id}
-    source = replace(access, settings={"region": get_region(access)}, credentials=credentials.as_mapping())
+    # Leave the role out of the settings, so that the STS request itself is signed with `credentials`.
+    sts_access = replace(access, settings={"region": get_region(access)}, credentials=credentials.as_mapping())
     advice = f"Check the access key, and that the role's trust policy allows the external ID {access.external_id}."
-    return _get_session(STS, source, form, advice)
+    return _get_session(STS, sts_access, form, advice)
 
 
 def _get_session(client: ApiClient, source: ConnectionConfig, form: Mapping[str, str], advice: str) -> AwsCredentials:
-    """Return a cached session or a new one. The key includes the secrets, so only a caller that has them gets a hit."""
-    inputs = [source.base_url or get_endpoint(source, "sts"), dict(source.credentials), form]
-    cache_key = hashlib.sha256(json.dumps(inputs, sort_keys=True).encode()).hexdigest()
+    """Return temporary credentials for the STS request in `form`, from the cache unless they expire soon."""
+    # The cache key includes the secrets, so only a caller that has them gets a hit.
+    endpoint = source.base_url or get_endpoint(source, "sts")
+    key_material = json.dumps([endpoint, dict(source.credentials), form], sort_keys=True)
+    cache_key = hashlib.sha256(key_material.encode()).hexdigest()
     session = _session_cache.get(cache_key)
     if session and session.expires_at - time.time() >= REFRESH_MARGIN_SECONDS:
         return session
@@ -363,6 +387,7 @@ def _get_session(client: ApiClient, source: ConnectionConfig, form: Mapping[str,
         raise
     except ProviderError as error:  # the request that needed the session was never sent
         raise NotSentError(f"{error} Nothing was changed.", cause=error.cause) from None
+
     for key, cached in list(_session_cache.items()):
         if cached.expires_at < time.time():
             _session_cache.pop(key, None)
@@ -371,6 +396,7 @@ def _get_session(client: ApiClient, source: ConnectionConfig, form: Mapping[str,
 
 
 def _fetch_session(client: ApiClient, source: ConnectionConfig, form: Mapping[str, str], advice: str) -> AwsCredentials:
+    """Request temporary credentials from STS. `advice` is appended to the error if access is denied."""
     response = _call_sts(client, source, {**form, "RoleSessionName": SESSION_NAME})
     if not response.ok:
         error = STS.build_read_error(source, response, "The role's credentials")
@@ -378,13 +404,17 @@ def _fetch_session(client: ApiClient, source: ConnectionConfig, form: Mapping[st
             raise error
         error_text = STS.extract_error_text(source, response)
         raise AccessDeniedError(f"The role could not be assumed. Response: “{error_text}”. {advice}", cause=error.cause)
-    key_id, secret, token = (get_xml_text(response, tag) for tag in ("AccessKeyId", "SecretAccessKey", "SessionToken"))
+
+    key_id = get_xml_text(response, "AccessKeyId")
+    secret = get_xml_text(response, "SecretAccessKey")
+    token = get_xml_text(response, "SessionToken")
     expiration = parse_timestamp(get_xml_text(response, "Expiration"))
-    if not (key_id and secret and token and expiration):
+    if expiration is None or not all((key_id, secret, token)):
         raise InvalidResponseError(f"{STS.name} did not return credentials.")
     return AwsCredentials(key_id, secret, token, expiration.timestamp())
 
 
 def _call_sts(client: ApiClient, access: ConnectionConfig, form: Mapping[str, str]) -> Response:
-    form, headers = {**form, "Version": STS_VERSION}, {"Accept": "text/xml"}
+    form = {**form, "Version": STS_VERSION}
+    headers = {"Accept": "text/xml"}
     return client.read(access, "/", method="POST", form=form, headers=headers, shown=f"/ ({form['Action']})")

@@ -76,12 +76,18 @@ def get_cloud(access: ConnectionConfig) -> Cloud:
 
 
 def list_ambient_credentials(access: ConnectionConfig) -> tuple[Account, ...]:
-    """Return the app registration if it trusts the portal's identity. A client ID that is no GUID may be any app's."""
-    if str(access.credentials.get("azure_client_secret") or "").strip():
+    """Return the app registration if the connection signs in with the portal's identity instead of a secret."""
+    if _get_client_secret(access):
         return ()
     client_id = access.settings.get("azure_client_id", "").strip().lower().replace("-", "")
     is_guid = re.fullmatch(r"[0-9a-f]{32}", client_id)
-    return (Account.from_names("Azure federated credential", client_id=client_id if is_guid else ""),)
+    if not is_guid:
+        client_id = ""  # it could name any app, and an account without an identifier matches all of them
+    return (Account.from_names("Azure federated credential", client_id=client_id),)
+
+
+def _get_client_secret(access: ConnectionConfig) -> str:
+    return str(access.credentials.get("azure_client_secret") or "").strip()
 
 
 def get_access_token(access: ConnectionConfig, scope: str, *, authority_url: str = "") -> str:
@@ -98,23 +104,29 @@ def discard_access_token(access: ConnectionConfig, scope: str, *, authority_url:
 
 
 def _build_token_request(access: ConnectionConfig, scope: str, authority_url: str) -> oauth_tokens.TokenRequest:
+    """Build a token request with the client secret or, if there is none, with the portal's federated identity."""
     tenant_id = access.settings.get("azure_tenant_id", "").strip()
     client_id = access.settings.get("azure_client_id", "").strip()
     if not tenant_id or not client_id:
         raise AccessDeniedError("The connection needs an Azure tenant ID and client ID.", cause=INVALID_CREDENTIALS)
-    path = f"/{quote_path_segment(tenant_id, 'an Azure tenant ID', 253)}/oauth2/v2.0/token"
+    tenant_segment = quote_path_segment(tenant_id, "an Azure tenant ID", max_length=253)
+    path = f"/{tenant_segment}/oauth2/v2.0/token"
     form = {"grant_type": "client_credentials", "client_id": client_id, "scope": scope}
     official_url = get_cloud(access).authority_url
-    if secret := str(access.credentials.get("azure_client_secret") or "").strip():
+
+    if secret := _get_client_secret(access):
+        server_url = authority_url or official_url
         return oauth_tokens.TokenRequest(
             "Microsoft Entra ID",
-            (authority_url or official_url).rstrip("/") + path,
+            server_url.rstrip("/") + path,
             {**form, "client_secret": secret},
             "Check the tenant ID, client ID and client secret. Client secrets expire.",
             runner=access.runner,
         )
+
     assertion = read_identity_token(access, IDENTITY_FILE_VARIABLE)
-    if scope != AKS_SCOPE and not _uses_official_endpoint(access):  # a cluster token goes to the user's own cluster
+    # The resulting token may go only to Azure itself, except for an AKS token, which is for the user's own cluster.
+    if scope != AKS_SCOPE and not _uses_official_endpoint(access):
         raise AccessDeniedError(
             "Federated credentials cannot be used with a custom base URL or a runner. Enter a client secret.",
             cause=INVALID_CREDENTIALS,

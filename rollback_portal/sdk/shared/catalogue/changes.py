@@ -60,8 +60,10 @@ class SchemaChange:
 
 def build_change(item: CatalogueObject, code: str, severity: Severity, predicate: str) -> SchemaChange:
     """Return a change that affects the users of the object or its table. `predicate` completes the sentence."""
-    affected_keys = (item.key, _get_table_key(item)) if item.kind in TABLE_PART_KINDS else (item.key,)
-    return SchemaChange(item.key, code, severity, f"{_describe(item)} {predicate}.", affected_keys)
+    affected_keys = [item.key]
+    if item.kind in TABLE_PART_KINDS:
+        affected_keys.append(_get_table_key(item))
+    return SchemaChange(item.key, code, severity, f"{_describe(item)} {predicate}.", tuple(affected_keys))
 
 
 def build_insert_failure(column: CatalogueObject, code: str, predicate: str) -> SchemaChange:
@@ -85,8 +87,9 @@ def compare_remaining(
 ) -> Iterator[SchemaChange]:
     """Compare privileges, and report a difference in any attribute that is not `handled` as a possible break."""
     yield from _compare_grants(old, new)
-    names = (old.attributes.keys() | new.attributes.keys()) - {"grants", *handled}
-    if any(old.attributes.get(name) != new.attributes.get(name) for name in names):
+    all_names = {*old.attributes, *new.attributes}
+    unhandled_names = all_names - {"grants", *handled}
+    if any(old.attributes.get(name) != new.attributes.get(name) for name in unhandled_names):
         yield build_change(old, f"{old.kind}_changed", Severity.MAY_BREAK, "has a different definition")
 
 
@@ -100,18 +103,21 @@ def format_values(values: Iterable[str]) -> str:
 
 
 def _compare_grants(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:
+    """Yield one change if any role has lost a privilege that it does not still have through PUBLIC."""
     new_grants = _parse_grants(new)
     losses = []
     for role, old_privileges in sorted(_parse_grants(old).items()):
         lost_privileges = old_privileges - new_grants[role] - new_grants[PUBLIC_ROLE]
-        names = [name for letter, name in PRIVILEGE_NAMES.items() if letter in lost_privileges]
+        names = ", ".join(name for letter, name in PRIVILEGE_NAMES.items() if letter in lost_privileges)
         if names:
-            losses.append(f"{', '.join(names)} to `{role or 'PUBLIC'}`")
+            role_name = "PUBLIC" if role == PUBLIC_ROLE else role
+            losses.append(f"{names} to `{role_name}`")
     if losses:
         yield build_change(old, "privilege_revoked", Severity.MAY_BREAK, f"no longer grants {' or '.join(losses)}")
 
 
 def _parse_grants(item: CatalogueObject) -> defaultdict[str, set[str]]:
+    """Return each role's privilege letters, from access control list entries such as `app=arwd`."""
     privileges_by_role = defaultdict(set)
     for entry in item.attributes.get("grants", ()):
         role, _, letters = entry.rpartition("=")
@@ -124,8 +130,10 @@ def _get_table_key(part: CatalogueObject) -> str:
 
 
 def _describe(item: CatalogueObject) -> str:
+    """Return the object as the subject of a sentence, such as "The unique index `a` on `orders`"."""
     if item.kind == "column":
         return f"`{item.name}`"
+    # "form" names a special kind of table, such as a view.
     noun = item.attributes.get("form") or item.kind.replace("_", " ")
     if item.kind == "index" and item.attributes.get("exclusion"):
         noun = "exclusion constraint"
@@ -134,5 +142,7 @@ def _describe(item: CatalogueObject) -> str:
     elif item.kind == "check":
         noun = "check constraint"
     if item.kind in TABLE_PART_KINDS:
-        return f"The {noun} `{format_path(item.path[2:])}` on `{get_object_name(_get_table_key(item))}`"
+        name_in_table = format_path(item.path[2:])  # without the schema and the table
+        table_name = get_object_name(_get_table_key(item))
+        return f"The {noun} `{name_in_table}` on `{table_name}`"
     return f"The {noun} `{item.name}`"
