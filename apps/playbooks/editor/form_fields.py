@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, cast
 
 from django import forms
 
@@ -59,26 +59,37 @@ class HiddenJSONField(forms.CharField):
 
 def build_field(spec: FieldSpec, value: Any, available: AvailableChoices) -> forms.Field:
     """Return the form field for `spec`, with `value` as its initial value."""
-    if spec.kind == "text" and isinstance(value, list):  # the default of a list input
-        value = "\n".join(map(str, value))
-    elif spec.kind == "lines":
-        value = [" ".join(str(line).split()) for line in value or ()]
-    elif spec.kind == "choice":
-        value = value or spec.default
-    elif spec.kind == "conditions":
-        value = [value] if isinstance(value, str) else value or []
-    selected = value if isinstance(value, list) else [value]
-    form_field = _build_choice_field(spec, filter(None, selected), available) or _build_input_field(spec)
+    initial = _to_initial_value(spec, value)
+    values = initial if isinstance(initial, list) else [initial]
+    selected = [entry for entry in values if entry]
+    form_field = _build_choice_field(spec, selected, available) or _build_input_field(spec)
     form_field.label = spec.title
     form_field.help_text = spec.hint
-    form_field.initial = value
+    form_field.initial = initial
     return form_field
+
+
+def _to_initial_value(spec: FieldSpec, value: object) -> object:
+    """Convert a value from the playbook to the form that its widget displays."""
+    if spec.kind == "text" and isinstance(value, list):  # the default of a list input
+        return "\n".join(map(str, value))
+    if spec.kind == "lines":  # each entry must fit on one line
+        entries = cast(Iterable[object], value or ())
+        return [" ".join(str(entry).split()) for entry in entries]
+    if spec.kind == "choice":
+        return value or spec.default
+    if spec.kind == "conditions":
+        if isinstance(value, str):  # a single condition
+            return [value]
+        return value or []
+    return value
 
 
 def _build_input_field(spec: FieldSpec) -> forms.Field:
     match spec.kind:
         case "line":
-            return forms.CharField(required=False, max_length=int(spec.maximum or 0) or None)
+            max_length = int(spec.maximum) if spec.maximum else None
+            return forms.CharField(required=False, max_length=max_length)
         case "text":
             return forms.CharField(required=False, widget=forms.Textarea(attrs={"rows": 2}), strip=False)
         case "lines":
@@ -95,7 +106,7 @@ def _build_input_field(spec: FieldSpec) -> forms.Field:
 def _build_integer_field(spec: FieldSpec) -> forms.Field:
     minimum = None if spec.minimum is None else int(spec.minimum)
     maximum = None if spec.maximum is None else int(spec.maximum)
-    unit = spec.name.rpartition("_")[2]
+    _, _, unit = spec.name.rpartition("_")  # such as "minutes" in "due_minutes"
     if unit in ("minutes", "seconds"):
         return DurationField(required=False, unit=unit, min_value=minimum, max_value=maximum)
     return forms.IntegerField(required=False, min_value=minimum, max_value=maximum)
@@ -104,18 +115,25 @@ def _build_integer_field(spec: FieldSpec) -> forms.Field:
 def _build_choice_field(spec: FieldSpec, selected: Iterable[object], available: AvailableChoices) -> forms.Field | None:
     """Return a select or a group of checkboxes, or None if the value is entered rather than selected."""
     options = [(option, get_choice_label(option)) for option in spec.options]
-    references = {"role": available.roles, "playbook": available.playbooks, "check": available.checks}
-    if spec.kind == "choice":
-        return forms.ChoiceField(required=False, choices=options if spec.default else [("", "Not set"), *options])
-    if spec.kind in references:
-        choices = with_current_values(references[spec.kind], selected)
-        return forms.ChoiceField(required=False, choices=[("", "None"), *choices])
-    if spec.kind == "roles":
-        options = with_current_values(available.roles, selected)
-    elif spec.kind == "conditions":
-        options = with_current_values(CONDITION_CHOICES, selected)
-    elif spec.kind != "choices":
-        return None
+    options_by_reference_kind = {"role": available.roles, "playbook": available.playbooks, "check": available.checks}
+    match spec.kind:
+        case "choice":
+            if not spec.default:
+                options.insert(0, ("", "Not set"))
+            return forms.ChoiceField(required=False, choices=options)
+        case "role" | "playbook" | "check":
+            choices = with_current_values(options_by_reference_kind[spec.kind], selected)
+            return forms.ChoiceField(required=False, choices=[("", "None"), *choices])
+        case "choices":
+            return _build_checkboxes(options)
+        case "roles":
+            return _build_checkboxes(with_current_values(available.roles, selected))
+        case "conditions":
+            return _build_checkboxes(with_current_values(CONDITION_CHOICES, selected))
+    return None
+
+
+def _build_checkboxes(options: Choices) -> forms.Field:
     return forms.MultipleChoiceField(required=False, choices=options, widget=forms.CheckboxSelectMultiple)
 
 

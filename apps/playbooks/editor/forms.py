@@ -122,14 +122,14 @@ class PublicationForm(forms.Form):
         self.open_findings = [finding for finding in lint_report.warnings if finding.key not in earlier_reasons]
         if self.open_findings:
             self.fields["comment"].help_text = "Describe what changed, and why any warning below is acceptable."
-        if len(self.open_findings) > 1:
+        if len(self.open_findings) > 1:  # a single warning uses the declared `reason` field
             self.fields |= {finding.key: JustificationField() for finding in self.open_findings}
 
     def iter_reason_fields(self) -> Iterator[tuple[Finding, forms.BoundField]]:
         """Yield each open finding with the field for its justification."""
-        return (
-            (finding, self[finding.key if finding.key in self.fields else "reason"]) for finding in self.open_findings
-        )
+        for finding in self.open_findings:
+            field_name = finding.key if finding.key in self.fields else "reason"
+            yield finding, self[field_name]
 
     def get_reasons(self) -> Justifications:
         """Return the submitted justifications. The form must be valid."""

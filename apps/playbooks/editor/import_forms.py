@@ -42,7 +42,9 @@ class DocumentForm(forms.Form):
     def clean(self) -> None:
         """Require a file or text, and reject an oversized file without reading it."""
         file = self.cleaned_data.get("file")
-        if file is None and not (self.cleaned_data.get("text") or "").strip() and not self.errors:
+        text = self.cleaned_data.get("text") or ""
+        is_empty = file is None and not text.strip()
+        if is_empty and not self.errors:
             raise forms.ValidationError("Choose a file or paste the document text.")
         if file is not None and file.size > MAX_DOCUMENT_BYTES:
             raise forms.ValidationError(
@@ -86,22 +88,26 @@ class ChoicesForm(forms.Form):
     restore = forms.RegexField(DRAFT_KEYS_PATTERN, required=False)
 
     def __init__(self, data: QueryDict) -> None:
+        """Add a field for each submitted `role-<line>` that differs from its initial value."""
         super().__init__(data)
-        self.role_lines = {
-            name: int(match[1])
-            for name in data
-            if (match := ROLE_FIELD_RE.fullmatch(name)) and data[name] != data.get(f"initial-{name}")
-        }
+        self.role_lines: dict[str, int] = {}
+        for field_name in data:
+            match = ROLE_FIELD_RE.fullmatch(field_name)
+            if match and data[field_name] != data.get(f"initial-{field_name}"):
+                self.role_lines[field_name] = int(match[1])
         choices = [(value, value) for value in (*Role, PRESELECTED)]
         self.fields |= {name: forms.ChoiceField(choices=choices) for name in self.role_lines}
 
     def get_changes(self) -> ChoiceChanges:
         """Return the choices. The form must be valid."""
         values = self.cleaned_data
-        roles = {line: values[name] for name, line in self.role_lines.items()}
+        roles = {}
+        for name, line in self.role_lines.items():
+            roles[line] = None if values[name] == PRESELECTED else Role(values[name])
+        answer_pairs = [pair.split("=") for pair in values["answers"].split(" ") if pair]  # "ID=ANSWER ID=ANSWER"
         return ChoiceChanges(
-            roles={line: None if role == PRESELECTED else Role(role) for line, role in roles.items()},
-            answers=dict(pair.split("=") for pair in values["answers"].split(" ") if pair),
+            roles=roles,
+            answers=dict(answer_pairs),
             discard=[int(key) for key in values["discard"].split()],
             restore=[int(key) for key in values["restore"].split()],
         )

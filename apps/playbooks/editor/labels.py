@@ -140,7 +140,8 @@ def get_label(path: str) -> Label:
     """Return the label for a field path without indexes, such as `checklists.items.text`."""
     segments = path.split(".")
     name = segments[-1]
-    for key in (".".join(segments[-2:]), name):
+    qualified_name = ".".join(segments[-2:])  # such as `items.text`, which overrides `text`
+    for key in (qualified_name, name):
         if key in FIELD_LABELS:
             return Label(*FIELD_LABELS[key])
     if plain_field := get_plain_fields().get(name):

@@ -103,13 +103,16 @@ def preview_step(
     """Return a preview of the message that a step sends through the connection with this role."""
     if rejection := reject_unusable(definition, text, subject):
         return rejection
+    # Measured values are not available to steps. As None, they are reported as missing.
     values = build_sample_values(organisation, definition) | dict.fromkeys(placeholders.MEASURED_PLACEHOLDERS)
     try:
-        subject, text = (_to_text(placeholders.substitute(template, values)) for template in (subject, text))
+        filled_subject = _to_text(placeholders.substitute(subject, values))
+        filled_text = _to_text(placeholders.substitute(text, values))
     except placeholders.MissingPlaceholderError as error:
         return MessagePreview(error=str(error))
     note = f"Sent through the environment's {role} connection when the step runs."
-    return MessagePreview([Rendering(*STEP_CHANNELS[role], Delivery.ENABLED, note, subject, text)])
+    channel, title = STEP_CHANNELS[role]
+    return MessagePreview([Rendering(channel, title, Delivery.ENABLED, note, filled_subject, filled_text)])
 
 
 def _to_text(value: object) -> str:
@@ -117,10 +120,14 @@ def _to_text(value: object) -> str:
 
 
 def reject_unusable(definition: Definition, text: str, subject: str) -> MessagePreview | None:
-    """Return the preview of a message that is empty or has invalid placeholders, otherwise None."""
+    """Return an error preview for invalid placeholders, a blank one for an empty message, or None if it is usable."""
     input_names = [playbook_input.name for playbook_input in definition.inputs]
-    names = dict.fromkeys(placeholders.iter_nested_names([subject, text]))
-    if errors := [error for name in names if (error := placeholders.get_name_error(name, input_names))]:
+    unique_names = dict.fromkeys(placeholders.iter_nested_names([subject, text]))
+    errors = []
+    for name in unique_names:
+        if error := placeholders.get_name_error(name, input_names):
+            errors.append(error)
+    if errors:
         return MessagePreview(error=" ".join(errors))
     return None if text.strip() else MessagePreview()
 

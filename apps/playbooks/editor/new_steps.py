@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 from uuid import UUID
 
@@ -35,12 +36,19 @@ def list_step_choices(organisation_id: UUID) -> list[ChoiceGroup]:
 def build_new_step(step_type: str) -> dict[str, object]:
     """Return a new step, prefilled from the shipped playbooks. Raises `InvalidInputError` for an unknown type."""
     if step_type in BUILT_IN_STEPS:
-        return dict(BUILT_IN_STEPS[step_type][1])
+        _label, fields = BUILT_IN_STEPS[step_type]
+        return dict(fields)
+
+    # Other types are "use:<role>.<action>" for a provider action, or "ask:<role>.<check>" for a provider check.
     kind, _, use = step_type.partition(":")
-    if kind == "use" and (provider_actions := get_installed_catalogue().get_actions(use)):
-        return {"name": provider_actions[0].action.title, "use": use, **_get_example_parameters("use", use)}
-    if kind == "ask" and (checks := get_installed_catalogue().get_checks(use)):
-        return {"name": checks[0].check.title, "check": {"use": use, **_get_example_parameters("check", use)}}
+    catalogue = get_installed_catalogue()
+    actions = catalogue.get_actions(use) if kind == "use" else ()
+    if actions:
+        return {"name": actions[0].action.title, "use": use, **_get_example_parameters("use", use)}
+    checks = catalogue.get_checks(use) if kind == "ask" else ()
+    if checks:
+        check = {"use": use, **_get_example_parameters("check", use)}
+        return {"name": checks[0].check.title, "check": check}
     raise InvalidInputError("Select a step type. No step was added.", field="step_type")
 
 
@@ -53,28 +61,31 @@ def list_connections(organisation_id: UUID) -> set[tuple[str, str]]:
 def _iter_connected_choices(organisation_id: UUID) -> Iterator[ChoiceGroup]:
     """Yield a group of actions and checks for each connection role that the organisation has connected."""
     connected = list_connections(organisation_id)
+    catalogue = get_installed_catalogue()
+    labels_by_role: dict[str, dict[str, str]] = defaultdict(dict)  # each maps step types to their labels
+    for use, provider_actions in catalogue.actions_by_use:
+        role, _, _name = use.partition(".")
+        for provider_action in provider_actions:
+            if (role, provider_action.provider) in connected:
+                labels_by_role[role][f"use:{use}"] = provider_action.action.title
+    for use, provider_checks in catalogue.checks_by_use:
+        role, _, _name = use.partition(".")
+        for provider_check in provider_checks:
+            if (role, provider_check.provider.slug) in connected:
+                labels_by_role[role][f"ask:{use}"] = f"Check: {provider_check.check.title}"
+
     for role, heading in ROLES.items():
-        choices = {
-            f"use:{use}": provider_action.action.title
-            for use, provider_actions in get_installed_catalogue().actions_by_use
-            for provider_action in provider_actions
-            if use.startswith(f"{role}.") and (role, provider_action.provider) in connected
-        }
-        choices |= {
-            f"ask:{use}": f"Check: {provider_check.check.title}"
-            for use, checks in get_installed_catalogue().checks_by_use
-            for provider_check in checks
-            if use.startswith(f"{role}.") and (role, provider_check.provider.slug) in connected
-        }
-        if choices:
-            yield heading[:1].upper() + heading[1:], list(choices.items())
+        if role in labels_by_role:
+            capitalised_heading = heading[:1].upper() + heading[1:]
+            yield capitalised_heading, list(labels_by_role[role].items())
 
 
 def _get_example_parameters(kind: str, use: str) -> dict[str, object]:
     """Return the parameters that a shipped playbook uses for the same action or check, as a starting point."""
     for shipped_playbook in load_built_in():
         for step in reader.parse_yaml(shipped_playbook.text).to_python()["steps"]:
-            usage = step if kind == "use" else step.get("check") or {}
-            if usage.get("use") == use and usage.get("with"):
+            # An action has `use` and `with` on the step itself. A check nests them under `check`.
+            usage = step if kind == "use" else step.get("check")
+            if usage and usage.get("use") == use and usage.get("with"):
                 return {"with": usage["with"]}
     return {}

@@ -87,7 +87,8 @@ class DynamicForm(forms.Form):
         """Require roles if approval is required, because an empty list would mean that no approval is needed."""
         cleaned_data = super().clean() or self.cleaned_data
         for prefix in self.rule_prefixes:
-            if cleaned_data.get(f"{prefix}-who") in ("all", "any") and cleaned_data.get(f"{prefix}-voters") == []:
+            requires_approval = cleaned_data.get(f"{prefix}-who") in ("all", "any")
+            if requires_approval and cleaned_data.get(f"{prefix}-voters") == []:
                 self.add_error(f"{prefix}-voters", "Select at least one role, or choose “No approval required”.")
         return cleaned_data
 
@@ -102,10 +103,13 @@ class DynamicForm(forms.Form):
             path = to_stored_path(problem.path)
             while path and path not in field_by_path:
                 path = get_parent_path(path)
-            line_prefix = f"Line {problem.line}: " if problem.line and not path else ""
-            self.add_error(field_by_path.get(path), f"{line_prefix}{problem.message}")
+            message = problem.message
+            if not path and problem.line:  # there is no field to show it on, so name the line
+                message = f"Line {problem.line}: {message}"
+            self.add_error(field_by_path.get(path), message)
 
     def _build_node(self, spec: FieldSpec, value: Any, name: str) -> LayoutNode:
+        """Return the layout node for a spec, and add the form fields of its leaves to the form."""
         if spec.kind == "rule":
             return LayoutNode(spec, name, children=self._build_rule_nodes(spec, value or {}, name))
         if spec.kind == "group":
@@ -132,10 +136,11 @@ class DynamicForm(forms.Form):
             widget=forms.CheckboxSelectMultiple,
             choices=with_current_values(self.available.roles, voters),
         )
-        mode_nodes = [
-            LayoutNode(FieldSpec(suffix, "line", ""), f"{name}-{suffix}", control=self[f"{name}-{suffix}"])
-            for suffix in ("who", "voters")
-        ]
+        mode_nodes = []
+        for suffix in ("who", "voters"):
+            field_name = f"{name}-{suffix}"
+            leaf_spec = FieldSpec(name=suffix, kind="line", title="")  # these two have no spec in the schema
+            mode_nodes.append(LayoutNode(leaf_spec, field_name, control=self[field_name]))
         other_specs = [member for member in spec.fields if member.name not in ("all_of", "any_of")]
         return mode_nodes + self._build_members(other_specs, rule, name)
 
@@ -150,15 +155,17 @@ class DynamicForm(forms.Form):
 
     def _list_posted_rows(self, name: str) -> list[int]:
         """Return the indexes of a list's posted rows, after adding or removing the requested row."""
-        row_pattern = re.compile(rf"{re.escape(name)}-(\d{{1,4}})-")
-        posted = {int(match[1]) for key in self.data if (match := row_pattern.match(key))}
+        row_pattern = re.compile(re.escape(name) + r"-(?P<index>\d{1,4})-")  # as in "contacts-0-email"
+        matches = [row_pattern.match(key) for key in self.data]
+        posted = {int(match["index"]) for match in matches if match}
         indexes = sorted(index for index in posted if f"{name}-{index}" != self.remove_row)
         if self.add_row == name:
             indexes.append(max(indexes, default=-1) + 1)
         return indexes
 
     def _get_node_value(self, node: LayoutNode, path: str) -> Any:
-        node.path = path
+        """Return a node's cleaned data as a playbook value. `path` is its location in the playbook."""
+        node.path = path  # `add_problems` later finds the node's field by this path
         if node.spec.kind == "rule":
             return self._get_rule_value(node, path)
         if node.spec.kind == "group":
@@ -166,38 +173,54 @@ class DynamicForm(forms.Form):
                 child.spec.name: self._get_node_value(child, f"{path}.{child.spec.name}") for child in node.children
             }
             return {name: value for name, value in members.items() if has_value(value)} or None
-        if node.spec.kind in ("rows", "named"):
+        if node.spec.kind == "named":
+            return self._get_named_rows_value(node, path)
+        if node.spec.kind == "rows":
             return self._get_rows_value(node, path)
         value = self.cleaned_data.get(node.name)
         return value.replace("\r\n", "\n") if isinstance(value, str) else value
 
+    def _get_named_rows_value(self, node: LayoutNode, path: str) -> object:
+        """Return the filled rows as input definitions by name, or None if there are none."""
+        filled_rows = [row for row in node.rows if row.is_filled]
+        inputs: dict[str, object] = {}
+        for row in filled_rows:
+            default_name = f"input_{len(inputs) + 1}"
+            name = str(self.cleaned_data.get(f"{row.name}-name") or default_name)
+            value = self._get_node_value(row, f"{path}.{name}") or {}
+            inputs[name] = row_to_input(value)
+        return inputs or None
+
     def _get_rows_value(self, node: LayoutNode, path: str) -> object:
-        rows: list[object] = []
-        named_rows: dict[str, object] = {}
-        for row in node.rows:
-            if not row.is_filled:
-                continue
-            if node.spec.kind == "named":
-                name = str(self.cleaned_data.get(f"{row.name}-name") or f"input_{len(named_rows) + 1}")
-                value = self._get_node_value(row, f"{path}.{name}") or {}
-                named_rows[name] = row_to_input(value)
-                continue
-            value = self._get_node_value(row, f"{path}[{len(rows)}]")
+        """Return the values of the filled rows, or None if there are none."""
+        filled_rows = [row for row in node.rows if row.is_filled]
+        shorthand_key = node.spec.short  # a row with only this member is written as that member's value
+        values: list[object] = []
+        for row in filled_rows:
+            value = self._get_node_value(row, f"{path}[{len(values)}]")
             if value:
-                use_shorthand = node.spec.short and value.keys() == {node.spec.short}
-                rows.append(value[node.spec.short] if use_shorthand else value)
-        return named_rows or rows or None
+                use_shorthand = list(value) == [shorthand_key]
+                values.append(value[shorthand_key] if use_shorthand else value)
+        return values or None
 
     def _get_rule_value(self, node: LayoutNode, path: str) -> dict[str, object] | None:
-        mode, voters = self.cleaned_data.get(f"{node.name}-who"), self.cleaned_data.get(f"{node.name}-voters") or []
+        """Convert the form's approval mode, roles and options back to an approval rule."""
+        mode = self.cleaned_data.get(f"{node.name}-who")
+        voters = self.cleaned_data.get(f"{node.name}-voters") or []
         option_nodes = [child for child in node.children if child.spec.name not in ("who", "voters")]
-        options = {child.spec.name: self._get_node_value(child, f"{path}.{child.spec.name}") for child in option_nodes}
-        options = {name: value for name, value in options.items() if value not in (None, "", [], {})}
+        options = {}
+        for child in option_nodes:
+            value = self._get_node_value(child, f"{path}.{child.spec.name}")
+            if value not in (None, "", [], {}):
+                options[child.spec.name] = value
+
         if mode == "any":
             return {"any_of": voters, **options}
-        options.pop("needed", None)
-        if mode in ("all", "nobody"):
-            return {"all_of": voters if mode == "all" else [], **options}
+        options.pop("needed", None)  # the number of approvals applies only to `any_of`
+        if mode == "all":
+            return {"all_of": voters, **options}
+        if mode == "nobody":
+            return {"all_of": [], **options}
         return options or None
 
 

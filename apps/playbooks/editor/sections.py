@@ -30,14 +30,12 @@ class EditorSection:
 
     @property
     def fields(self) -> tuple[str, ...]:
-        """Return the ordered field names: the explicit fields and the plain fields assigned to this section."""
-        declared = [name for name, plain_field in get_plain_fields().items() if plain_field.page == self.slug]
-        marker_index = (
-            self.explicit_fields.index(PLAIN_FIELDS_MARKER)
-            if PLAIN_FIELDS_MARKER in self.explicit_fields
-            else len(self.explicit_fields)
-        )
-        return (*self.explicit_fields[:marker_index], *declared, *self.explicit_fields[marker_index + 1 :])
+        """The explicit field names, with the plain fields of this page in place of the marker or else at the end."""
+        plain_names = [name for name, plain_field in get_plain_fields().items() if plain_field.page == self.slug]
+        if PLAIN_FIELDS_MARKER not in self.explicit_fields:
+            return (*self.explicit_fields, *plain_names)
+        marker_index = self.explicit_fields.index(PLAIN_FIELDS_MARKER)
+        return (*self.explicit_fields[:marker_index], *plain_names, *self.explicit_fields[marker_index + 1 :])
 
     @property
     def specs(self) -> list[FieldSpec]:
@@ -88,7 +86,8 @@ def hash_value(value: object) -> str:
 
 def apply_values(section: EditorSection, content: str, new_values: Mapping[str, object]) -> str:
     """Return `content` with the section's fields updated and everything else unchanged."""
-    document, old_values = read_document(content), read_values(section, content)
+    document = read_document(content)
+    old_values = read_values(section, content)
     updates = {
         name: preserve_notation(get_playbook_specs()[name], old_values[name], new_values[name])
         for name in section.fields
@@ -100,10 +99,13 @@ def get_available_choices(organisation_id: UUID, *, exclude_slug: str = "") -> A
     """Return the organisation's editor choices. `exclude_slug` stops a playbook from falling back to itself."""
     checks = []
     for use, provider_checks in get_installed_catalogue().checks_by_use:
-        provider_names = dict.fromkeys(provider_check.provider.name for provider_check in provider_checks)
-        checks.append((use, f"{', '.join(provider_names)}: {provider_checks[0].check.title}"))
+        unique_names = dict.fromkeys(provider_check.provider.name for provider_check in provider_checks)
+        providers = ", ".join(unique_names)
+        title = provider_checks[0].check.title
+        checks.append((use, f"{providers}: {title}"))
     playbooks = library.get_playbooks(organisation_id).exclude(slug=exclude_slug).values_list("slug", "name")
-    return AvailableChoices(list(get_role_names(organisation_id).items()), list(playbooks), checks)
+    roles = list(get_role_names(organisation_id).items())
+    return AvailableChoices(roles=roles, playbooks=list(playbooks), checks=checks)
 
 
 def _resolve_field_alias(document: Mapping[str, object], name: str) -> str:

@@ -17,6 +17,7 @@ from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text import reader
 
 MOVE_OFFSETS = {"up": -1, "down": 1}
+MAX_POSITION_DIGITS = 3
 
 
 def compute_steps_digest(content: str) -> str:
@@ -40,7 +41,7 @@ def move(playbook: Playbook, position: int, destination: str, *, by: Person, exp
     content = drafts.get_editor_content(playbook).text
     if destination in MOVE_OFFSETS:
         requested_position = position + MOVE_OFFSETS[destination]
-    elif destination.isdecimal() and len(destination) < 4:
+    elif destination.isdecimal() and len(destination) <= MAX_POSITION_DIGITS:
         requested_position = int(destination)
     else:
         requested_position = position
@@ -60,10 +61,14 @@ def duplicate(playbook: Playbook, position: int, *, by: Person, expected_digest:
 
     def change(text: str) -> str:
         names = [step["name"] for step in reader.parse_yaml(text).to_python()["steps"]]
-        name, number = f"{names[position - 1]} (copy)", 2
+        original_name = names[position - 1]
+        name = f"{original_name} (copy)"
+        number = 2
         while name in names:
-            name, number = f"{names[position - 1]} (copy {number})", number + 1
-        return update_step(step_order.duplicate(text, position), position + 1, {"name": name})
+            name = f"{original_name} (copy {number})"
+            number += 1
+        with_copy = step_order.duplicate(text, position)
+        return update_step(with_copy, position + 1, {"name": name})
 
     apply_change(playbook, by=by, expected_digest=expected_digest, position=position, change=change)
     return position + 1

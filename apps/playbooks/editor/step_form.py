@@ -27,6 +27,7 @@ PARAMETER_PREFIX = "with-"
 # Advanced fields, which few steps need.
 ADVANCED_FIELDS = ("approvals", "only_if", "if_it_fails", "turns_on", "turns_off", "usual_seconds", "losses")
 MANUAL_STEP_FIELDS = ("risk", "changes", "expect")
+MAX_SINGLE_LINE_LENGTH = 60
 
 
 class StepForm(DynamicForm, VersionedForm):
@@ -44,11 +45,12 @@ class StepForm(DynamicForm, VersionedForm):
     ) -> None:
         """Build the fields for `step`. `step_document` is the step as written in the YAML."""
         super().__init__(data, available)
-        self.step, self.step_document = step, step_document
+        self.step = step
+        self.step_document = step_document
         self.fields["name"] = _build_line_field("Step name", step.name, MAX_NAME_LENGTH)
         for name, field in _iter_type_fields(step, catalogue):
             self.fields[name] = field
-        if step.replaces:
+        if step.replaces:  # the step was converted from a manual one
             self.fields["replaces"] = _build_text_field("Original instructions", step.replaces, required=False)
         self.fields["gives_up_seconds"] = _build_seconds_field("Timeout (seconds)", step.gives_up_seconds)
         self.fields["on_failure"] = forms.ChoiceField(
@@ -57,7 +59,10 @@ class StepForm(DynamicForm, VersionedForm):
             initial=str(step.on_failure),
         )
         self.basic_fields = [self[name] for name in self.fields]
-        advanced_names = ADVANCED_FIELDS + (MANUAL_STEP_FIELDS if isinstance(step, HumanStep) else ())
+
+        advanced_names = list(ADVANCED_FIELDS)
+        if isinstance(step, HumanStep):
+            advanced_names += MANUAL_STEP_FIELDS
         self.add_fields([get_step_specs()[name] for name in advanced_names], step_document)
 
     def get_default_rule_label(self, spec: FieldSpec) -> str:
@@ -79,37 +84,49 @@ class StepForm(DynamicForm, VersionedForm):
         """Return the field updates for `update_step`. None removes a field that was cleared."""
         cleaned_data = self.cleaned_data
         changes: dict[str, object] = {"name": cleaned_data["name"]}
-        if cleaned_data["on_failure"] != self.step.on_failure:
+        if cleaned_data["on_failure"] != self.step.on_failure:  # avoids writing out an unchanged default
             changes["on_failure"] = cleaned_data["on_failure"]
         changes["gives_up_seconds"] = cleaned_data["gives_up_seconds"]
         if "replaces" in self.changed_data:
             changes["replaces"] = cleaned_data["replaces"] or None
+        changes |= self._get_type_changes()
+
+        for name, value in self.to_playbook_fields().items():  # the advanced fields
+            old_value = self.step_document.get(name)
+            new_value = preserve_notation(get_step_specs()[name], old_value, value)
+            changes[name] = _as_replacement(new_value, old_value)
+        return changes
+
+    def _get_type_changes(self) -> dict[str, object]:
+        """Return the updates that are specific to an action, a check or a manual step. None removes a field."""
+        cleaned_data = self.cleaned_data
         parameters = {
             name.removeprefix(PARAMETER_PREFIX): _empty_to_none(cleaned_data[name])
             for name in cleaned_data
             if name.startswith(PARAMETER_PREFIX)
         }
         if isinstance(self.step, ActionStep):
-            changes["with"] = parameters
-        elif isinstance(self.step, CheckStep):
+            return {"with": parameters}
+        if isinstance(self.step, CheckStep):
             check_fields = ("path", "url", "status", "contains", "within_seconds")
             check = {name: cleaned_data[name] or None for name in check_fields if name in cleaned_data}
-            changes["check"] = {**check, "with": parameters} if parameters else check
-        elif isinstance(self.step, HumanStep):
-            changes |= {"human": cleaned_data["human"], "evidence": cleaned_data["evidence"] or None}
-            changes["restores"] = cleaned_data["restores"] or None
-        for name, value in self.to_playbook_fields().items():
-            changes[name] = _as_replacement(
-                preserve_notation(get_step_specs()[name], self.step_document.get(name), value),
-                self.step_document.get(name),
-            )
-        return changes
+            if parameters:
+                check["with"] = parameters
+            return {"check": check}
+        if isinstance(self.step, HumanStep):
+            return {
+                "human": cleaned_data["human"],
+                "evidence": cleaned_data["evidence"] or None,
+                "restores": cleaned_data["restores"] or None,
+            }
+        return {}
 
 
 def _as_replacement(value: object, old: object) -> object:
     """Return an update that makes `update_step` replace the old value instead of merging into it."""
     if isinstance(value, dict) and isinstance(old, dict):
-        return {name: value.get(name) for name in {**old, **value}}
+        removals = dict.fromkeys(old, None)  # None removes each old key that `value` does not set again
+        return removals | value
     return value or None
 
 
@@ -117,14 +134,14 @@ def _iter_type_fields(step: Step, catalogue: Catalogue) -> Iterator[tuple[str, f
     """Yield `(name, form field)` for the fields that are specific to the step's type."""
     if isinstance(step, ActionStep):
         provider_actions = catalogue.get_actions(step.use)
-        yield from _iter_parameter_fields(
-            provider_actions[0].action.parameters if provider_actions else (), step.parameters
-        )
-    elif isinstance(step, CheckStep) and step.check.use:
+        parameters = provider_actions[0].action.parameters if provider_actions else ()
+        yield from _iter_parameter_fields(parameters, step.parameters)
+    elif isinstance(step, CheckStep) and step.check.use:  # a provider check
         checks = catalogue.get_checks(step.check.use)
-        yield from _iter_parameter_fields(checks[0].check.list_parameters() if checks else (), step.check.parameters)
+        check_parameters = checks[0].check.list_parameters() if checks else ()
+        yield from _iter_parameter_fields(check_parameters, step.check.parameters)
         yield "within_seconds", _build_seconds_field("Must pass within (seconds)", step.check.within_seconds)
-    elif isinstance(step, CheckStep):
+    elif isinstance(step, CheckStep):  # an HTTP check
         check = step.check
         yield "path", _build_line_field("Path (relative to the public URL)", check.path, 2000, required=not check.url)
         if check.url:
@@ -153,22 +170,29 @@ def _get_parameters(step: Step) -> Mapping[str, object]:
 def _iter_parameter_fields(
     accepted: Iterable[Parameter], values: Mapping[str, object]
 ) -> Iterator[tuple[str, forms.Field]]:
-    declared = {match_name(parameter.name, values): parameter for parameter in accepted}
-    for name in dict.fromkeys((*declared, *values)):
+    """Yield `(name, form field)` for the provider's parameters, then for any others that the step passes."""
+    parameters = {match_name(parameter.name, values): parameter for parameter in accepted}  # as the step spells them
+    for name in values:
+        if name not in parameters:
+            parameters[name] = Parameter(name=name, title=name, required=False)
+    for name, parameter in parameters.items():
         value = values.get(name)
         if _is_form_editable(value):
-            yield (
-                PARAMETER_PREFIX + name,
-                _build_parameter_field(declared.get(name, Parameter(name, name, required=False)), value),
-            )
+            yield PARAMETER_PREFIX + name, _build_parameter_field(parameter, value)
 
 
 def _build_parameter_field(parameter: Parameter, value: Any) -> forms.Field:
     """Return a parameter's form field. A value of another type, such as a placeholder, is edited as text."""
-    if parameter.kind in ("number", "yes_no", "choice") and (value is None or not parameter.get_error(value)):
-        return build_parameter_field(parameter, value)
-    if isinstance(value, (bool, int, float)):
-        return build_parameter_field(replace(parameter, kind="yes_no" if isinstance(value, bool) else "number"), value)
+    if parameter.kind in ("number", "yes_no", "choice"):
+        fits_declared_kind = value is None or not parameter.get_error(value)
+        if fits_declared_kind:
+            return build_parameter_field(parameter, value)
+
+    # Otherwise the type of the value selects the field.
+    if isinstance(value, bool):
+        return build_parameter_field(replace(parameter, kind="yes_no"), value)
+    if isinstance(value, (int, float)):
+        return build_parameter_field(replace(parameter, kind="number"), value)
     field_kwargs = {
         "label": parameter.title,
         "required": parameter.required,
@@ -177,7 +201,9 @@ def _build_parameter_field(parameter: Parameter, value: Any) -> forms.Field:
     }
     if parameter.kind == "list" or isinstance(value, list):
         return ListField(**field_kwargs)
-    return forms.CharField(**field_kwargs, widget=forms.Textarea(attrs={"rows": 3}) if len(value or "") > 60 else None)
+    if value and len(value) > MAX_SINGLE_LINE_LENGTH:
+        return forms.CharField(**field_kwargs, widget=forms.Textarea(attrs={"rows": 3}))
+    return forms.CharField(**field_kwargs)
 
 
 def _is_form_editable(value: object) -> bool:

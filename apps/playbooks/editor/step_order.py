@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from itertools import pairwise, takewhile
+from itertools import pairwise
 
 from apps.playbooks.editor.edit_text import find_field_ranges
 from apps.playbooks.yaml_text import reader
@@ -33,14 +33,16 @@ class SplitPlaybook:
 def move(content: str, position: int, new_position: int) -> str:
     """Move the step at `position` to `new_position`. Both are 1-based and must be in range."""
     split = _split_playbook(content)
-    split.steps.insert(new_position - 1, split.steps.pop(position - 1))
+    step_lines = split.steps.pop(position - 1)
+    split.steps.insert(new_position - 1, step_lines)
     return split.to_text()
 
 
 def remove(content: str, position: int) -> str:
     """Remove the step at `position`, with its comments."""
     split = _split_playbook(content)
-    del split.steps[position - 1], split.gaps[position - 1]
+    del split.steps[position - 1]
+    del split.gaps[position - 1]
     return split.to_text()
 
 
@@ -63,24 +65,37 @@ def duplicate(content: str, position: int) -> str:
 
 def replace(content: str, positions: range, lines: str) -> str:
     """Replace the consecutive steps at `positions` with the YAML lines of one or more steps."""
-    split, new_lines = _split_playbook(content), lines.split("\n")
+    split = _split_playbook(content)
+    new_lines = lines.split("\n")
     shift = _get_dash_indent(split.steps[0]) - _get_dash_indent(new_lines)
-    split.steps[positions.start - 1 : positions.stop - 1] = [[_shift_indent(line, shift) for line in new_lines]]
-    del split.gaps[positions.start : positions.stop - 1]
+    indented_lines = [_shift_indent(line, shift) for line in new_lines]
+
+    start = positions.start - 1  # positions are 1-based
+    stop = positions.stop - 1
+    split.steps[start:stop] = [indented_lines]
+    del split.gaps[start + 1 : stop]  # keep only the blank lines before the first replaced step
     return split.to_text()
 
 
 def get_lines(content: str, positions: range) -> str:
     """Return the YAML lines of consecutive steps, with their comments and the blank lines between them."""
-    split, indexes = _split_playbook(content), slice(positions.start - 1, positions.stop - 1)
-    return SplitPlaybook([], split.steps[indexes], [[], *split.gaps[indexes][1:]], []).to_text()
+    split = _split_playbook(content)
+    indexes = slice(positions.start - 1, positions.stop - 1)  # positions are 1-based
+    inner_gaps = split.gaps[indexes][1:]  # without the blank lines before the first step
+    excerpt = SplitPlaybook(before=[], steps=split.steps[indexes], gaps=[[], *inner_gaps], after=[])
+    return excerpt.to_text()
 
 
 def get_comments(content: str, positions: range) -> list[str]:
     """Return the comment lines above these steps, indented like the lines of `render_step`."""
     steps = _split_playbook(content).steps[positions.start - 1 : positions.stop - 1]
-    comments = (line for lines in steps for line in takewhile(lambda line: line.lstrip().startswith("#"), lines))
-    return [f"  {line.lstrip()}" for line in comments]
+    comments = []
+    for step_lines in steps:
+        for line in step_lines:
+            if not line.lstrip().startswith("#"):
+                break
+            comments.append(f"  {line.lstrip()}")
+    return comments
 
 
 def render_step(step: dict[str, object]) -> str:
@@ -98,27 +113,35 @@ def _split_playbook(content: str) -> SplitPlaybook:
 
 def _split_block_steps(content: str) -> SplitPlaybook | None:
     """Split a playbook whose steps are a block-style list. Return None for any other layout."""
-    ranges, lines = find_field_ranges(content), content.split("\n")
+    ranges = find_field_ranges(content)
+    lines = content.split("\n")
     nodes = reader.parse_yaml(content).value["steps"].value  # type: ignore[call-overload,index,union-attr]
     if ranges is None or not isinstance(nodes, list):
         return None
     steps_range = ranges["steps"]
-    starts = [_find_dash_line(lines, (node.line or 1) - 1, steps_range.start) for node in nodes]
-    if None in starts or len(set(starts)) != len(starts):
-        return None
-    first_lines = [_find_comment_start(lines, start or 0, steps_range.start) for start in starts]
-    bounds = [*first_lines, steps_range.end]
-    steps, gaps = [], []
-    gap: list[str] = []
-    for start, end in pairwise(bounds):
-        step_lines = lines[start:end]
-        content_end = len(step_lines)
-        while content_end and not step_lines[content_end - 1].strip():
+
+    dash_indexes: list[int] = []
+    for node in nodes:
+        node_index = (node.line or 1) - 1
+        dash_index = _find_dash_line(lines, node_index, steps_range.start)
+        if dash_index is None or dash_index in dash_indexes:  # the step has no "- " line of its own
+            return None
+        dash_indexes.append(dash_index)
+    starts = [_find_comment_start(lines, index, steps_range.start) for index in dash_indexes]
+
+    # The blank lines after a step become the gap before the next one.
+    steps = []
+    gaps = []
+    blank_lines: list[str] = []
+    for start, end in pairwise([*starts, steps_range.end]):
+        content_end = end
+        while content_end > start and not lines[content_end - 1].strip():
             content_end -= 1
-        steps.append(step_lines[:content_end])
-        gaps.append(gap)
-        gap = step_lines[content_end:]
-    return SplitPlaybook(lines[: first_lines[0]], steps, gaps, [*gap, *lines[steps_range.end :]])
+        steps.append(lines[start:content_end])
+        gaps.append(blank_lines)
+        blank_lines = lines[content_end:end]
+    trailing_lines = blank_lines + lines[steps_range.end :]
+    return SplitPlaybook(before=lines[: starts[0]], steps=steps, gaps=gaps, after=trailing_lines)
 
 
 def _find_dash_line(lines: list[str], index: int, lower_bound: int) -> int | None:
@@ -133,18 +156,23 @@ def _find_dash_line(lines: list[str], index: int, lower_bound: int) -> int | Non
 def _find_comment_start(lines: list[str], index: int, lower_bound: int) -> int:
     """Return the first line of the comments above a step. Deeper-indented comments belong to the previous step."""
     indent = _get_dash_indent(lines[index:])
-    while (
-        index - 1 > lower_bound and lines[index - 1].lstrip().startswith("#") and lines[index - 1].index("#") <= indent
-    ):
+    while index - 1 > lower_bound:
+        previous_line = lines[index - 1]
+        is_own_comment = previous_line.lstrip().startswith("#") and previous_line.index("#") <= indent
+        if not is_own_comment:
+            break
         index -= 1
     return index
 
 
 def _convert_to_block_style(content: str) -> str:
-    ranges, document = find_field_ranges(content), reader.parse_yaml(content).to_python()
+    """Rewrite the steps as a block-style list, or the whole document if its fields share lines."""
+    ranges = find_field_ranges(content)
+    document = reader.parse_yaml(content).to_python()
     if ranges is None:
         return emit(document)
-    steps_range, lines = ranges["steps"], content.split("\n")
+    steps_range = ranges["steps"]
+    lines = content.split("\n")
     steps = emit({"steps": document["steps"]}).removesuffix("\n").split("\n")
     return "\n".join([*lines[: steps_range.start], *steps, *lines[steps_range.end :]])
 
@@ -158,4 +186,6 @@ def _shift_indent(line: str, offset: int) -> str:
     """Indent the line by `offset` columns, or dedent it if `offset` is negative. Blank lines are unchanged."""
     if not line.strip():
         return line
-    return " " * offset + line if offset >= 0 else line[-offset:]
+    if offset < 0:
+        return line[abs(offset) :]
+    return " " * offset + line

@@ -59,46 +59,50 @@ def diff_playbooks(
 
 def diff_lines(old_text: str, new_text: str) -> Iterator[DiffLine]:
     """Yield changed lines with three lines of context. Each omitted stretch is one line of kind "…"."""
-    old, new = old_text.splitlines(), new_text.splitlines()
+    old = old_text.splitlines()
+    new = new_text.splitlines()
     matcher = SequenceMatcher(None, old, new, autojunk=False)
     for index, group in enumerate(matcher.get_grouped_opcodes(CONTEXT_LINES)):
         _, first_old_index, _, first_new_index, _ = group[0]
-        if index or first_old_index or first_new_index:  # lines were skipped before this group
-            yield DiffLine("…", None, None, "")
+        follows_omitted_lines = index > 0 or first_old_index > 0 or first_new_index > 0
+        if follows_omitted_lines:
+            yield DiffLine("…", old_number=None, new_number=None, text="")
         for tag, old_from, old_to, new_from, new_to in group:
             if tag == "equal":
-                for line_index in range(old_to - old_from):
-                    yield DiffLine(
-                        " ", old_from + line_index + 1, new_from + line_index + 1, old[old_from + line_index]
-                    )
+                for offset, text in enumerate(old[old_from:old_to], start=1):
+                    yield DiffLine(" ", old_number=old_from + offset, new_number=new_from + offset, text=text)
                 continue
-            yield from (DiffLine("-", line_index + 1, None, old[line_index]) for line_index in range(old_from, old_to))
-            yield from (DiffLine("+", None, line_index + 1, new[line_index]) for line_index in range(new_from, new_to))
+            for number, text in enumerate(old[old_from:old_to], start=old_from + 1):
+                yield DiffLine("-", old_number=number, new_number=None, text=text)
+            for number, text in enumerate(new[new_from:new_to], start=new_from + 1):
+                yield DiffLine("+", old_number=None, new_number=number, text=text)
 
 
 def _describe_changes(old: Definition, new: Definition) -> Iterator[str]:
+    """Yield a sentence for each change: approvals first, then steps, then the other fields."""
     yield from _describe_approval_changes(old, new)
     yield from difference_steps.describe_changes(old, new)
-    before, after = to_document(old), to_document(new)
-    plain_specs = playbook.get_plain_fields()
-    scalar_labels = {"name": "Name"} | {
-        name: plain_field.label for name, plain_field in plain_specs.items() if not plain_field.is_list
-    }
+
+    scalar_labels = {"name": "Name"}
+    list_labels = dict(LIST_FIELD_LABELS)
+    for name, plain_field in playbook.get_plain_fields().items():
+        if plain_field.is_list:
+            list_labels[name] = plain_field.label
+        else:
+            scalar_labels[name] = plain_field.label
+
+    before = to_document(old)
+    after = to_document(new)
     for field, label in scalar_labels.items():
         if before.get(field) != after.get(field):
             yield format_change(label, before.get(field), after.get(field))
-    list_labels = LIST_FIELD_LABELS | {
-        name: plain_field.label for name, plain_field in plain_specs.items() if plain_field.is_list
-    }
     for field, label in playbook.order_by_field(list_labels).items():
         yield from _describe_list_changes(label, before.get(field, []), after.get(field, []))
     yield from _describe_keyed_changes("input", before.get("inputs", {}), after.get("inputs", {}))
     for field, (noun, key) in KEYED_LIST_FIELDS.items():
-        yield from _describe_keyed_changes(
-            noun,
-            {entry[key]: entry for entry in before.get(field, [])},
-            {entry[key]: entry for entry in after.get(field, [])},
-        )
+        old_entries = {entry[key]: entry for entry in before.get(field, [])}
+        new_entries = {entry[key]: entry for entry in after.get(field, [])}
+        yield from _describe_keyed_changes(noun, old_entries, new_entries)
     for field, label in MAPPING_FIELD_LABELS.items():
         yield from _describe_field_changes(label, before.get(field, {}), after.get(field, {}))
     if before.get("fits") != after.get("fits"):
@@ -110,9 +114,11 @@ def _describe_changes(old: Definition, new: Definition) -> Iterator[str]:
 def _describe_approval_changes(old: Definition, new: Definition) -> Iterator[str]:
     yield from _describe_rule_changes("", old.approvals, new.approvals)
     for severity in sorted({*old.approvals_by_severity, *new.approvals_by_severity}):
-        before, after = old.approvals_for(severity), new.approvals_for(severity)
-        if (before, after) != (old.approvals, new.approvals):
-            yield from _describe_rule_changes(f"{severity}: ", before, after)
+        old_rule = old.approvals_for(severity)
+        new_rule = new.approvals_for(severity)
+        follows_default_rule = old_rule == old.approvals and new_rule == new.approvals  # which is described above
+        if not follows_default_rule:
+            yield from _describe_rule_changes(f"{severity}: ", old_rule, new_rule)
 
 
 def _describe_rule_changes(prefix: str, old: Approvals, new: Approvals) -> Iterator[str]:
@@ -130,18 +136,25 @@ def _describe_rule_changes(prefix: str, old: Approvals, new: Approvals) -> Itera
 
 def _summarise_approver_change(old: Approvals, new: Approvals) -> str:
     """Summarise how the set of required approvers changed."""
-    removed, added = set(old.all_of) - set(new.all_of), set(new.all_of) - set(old.all_of)
-    if old.any_of or new.any_of or bool(removed) == bool(added):
+    removed = set(old.all_of) - set(new.all_of)
+    added = set(new.all_of) - set(old.all_of)
+    only_removes = removed and not added
+    only_adds = added and not removed
+    uses_any_of = old.any_of or new.any_of
+    if uses_any_of or not (only_removes or only_adds):
         return "Required approvers changed"
-    count = len(removed or added)
-    return f"{count} required approver{'' if count == 1 else 's'} {'removed' if removed else 'added'}"
+    count = len(removed) + len(added)
+    noun = "approver" if count == 1 else "approvers"
+    verb = "removed" if removed else "added"
+    return f"{count} required {noun} {verb}"
 
 
 def format_approvers(rule: Approvals, role_names: Mapping[str, str] | None = None) -> str:
     """Format a rule's approvers: `founder and client-success-lead`, `2 of cto, founder, owner` or `no one`."""
     if rule.needs_no_approval:
         return "no one"
-    roles = [(role_names or {}).get(slug, slug) for slug in rule.roles]
+    role_names = role_names or {}
+    roles = [role_names.get(slug, slug) for slug in rule.roles]
     if rule.all_of:
         return " and ".join(roles)
     return " or ".join(roles) if rule.needed == 1 else f"{rule.needed} of {', '.join(roles)}"
@@ -150,7 +163,8 @@ def format_approvers(rule: Approvals, role_names: Mapping[str, str] | None = Non
 def _describe_list_changes(label: str, old: list[object], new: list[object]) -> Iterator[str]:
     yield from (f"{label}: removed {format_value(entry)}." for entry in old if entry not in new)
     yield from (f"{label}: added {format_value(entry)}." for entry in new if entry not in old)
-    if old != new and sorted(map(repr, old)) == sorted(map(repr, new)):
+    has_same_entries = sorted(map(repr, old)) == sorted(map(repr, new))  # by repr, because dicts cannot be sorted
+    if has_same_entries and old != new:
         yield f"{label}: reordered."
 
 
