@@ -58,8 +58,12 @@ class DeliveryReport:
             self.accepted.append(recipient)
         else:
             self.rejected[recipient] = reply
-        is_unclassified = reply.kind is ReplyKind.UNCLASSIFIED_REJECTION
-        self.unclassified_streak = [*self.unclassified_streak, recipient] if is_unclassified else []
+
+        # A series of unclassified rejections can indicate a blocked sender; see `finish`.
+        if reply.kind is ReplyKind.UNCLASSIFIED_REJECTION:
+            self.unclassified_streak.append(recipient)
+        else:
+            self.unclassified_streak = []
 
     def finish(self, recipients: list[str], stop_reason: str) -> None:
         """Defer the recipients who have no result, and those whose rejections indicate a blocked sender.
@@ -78,12 +82,16 @@ class DeliveryReport:
         """List the accepted recipients (`taken`), the unknown mailboxes (`gone`) and any others not to retry."""
         unknown = [recipient for recipient, reply in self.rejected.items() if reply.kind is ReplyKind.UNKNOWN_MAILBOX]
         others = [recipient for recipient in self.rejected if recipient not in unknown]
-        return {"taken": self.accepted, "gone": unknown, **({"rejected": others} if others else {})}
+        evidence = {"taken": self.accepted, "gone": unknown}
+        if others:
+            evidence["rejected"] = others
+        return evidence
 
 
 def send_emails(access: ConnectionConfig, parameters: Mapping[str, Any], attempt: AttemptContext) -> Outcome:
     """Send the emails in sequence. Raises NotSentError or AccessDeniedError if the session cannot be opened."""
-    recipients, report = deduplicate_recipients(parameters["to"]), DeliveryReport()
+    recipients = deduplicate_recipients(parameters["to"])
+    report = DeliveryReport()
     # Render first, so that an error cannot discard the results of emails that were already sent.
     bodies = {recipient: _render_email(access, parameters, attempt, recipient) for recipient in recipients}
     deadline = time.monotonic() + attempt.deadline_seconds
@@ -110,6 +118,12 @@ def build_outcome(server_name: str, report: DeliveryReport, total: int) -> Outco
     if report.accepted:
         message = f"{summary} {undelivered}Resend to these recipients only."
         return Outcome(OutcomeKind.AMBIGUOUS, message, retryable=True, evidence=evidence)
+    return _build_unsent_outcome(server_name, report, undelivered)
+
+
+def _build_unsent_outcome(server_name: str, report: DeliveryReport, undelivered: str) -> Outcome:
+    """Return the outcome when no email was accepted: a blocked sender, rejected recipients or a temporary failure."""
+    evidence = report.build_evidence()
     if reply := report.sender_rejection:
         is_limit = reply.enhanced_status in SENDING_LIMIT_STATUSES
         cause = ErrorCause(ErrorCategory.QUOTA if is_limit else ErrorCategory.PERMISSION, reply.code, reply.text)
@@ -164,8 +178,10 @@ def _submit_all(
 def _render_email(
     access: ConnectionConfig, parameters: Mapping[str, Any], attempt: AttemptContext, recipient: str
 ) -> bytes:
-    sender, reply_to = access.settings.get("sender", ""), access.settings.get("reply_to", "")
-    unsubscribe_url = map_unsubscribe_urls(parameters["to"], parameters.get("unsubscribe")).get(recipient, "")
+    sender = access.settings.get("sender", "")
+    reply_to = access.settings.get("reply_to", "")
+    unsubscribe_urls = map_unsubscribe_urls(parameters["to"], parameters.get("unsubscribe"))
+    unsubscribe_url = unsubscribe_urls.get(recipient, "")
     key = attempt.idempotency_key
     return message_builder.build_email(
         sender, reply_to, recipient, parameters, idempotency_key=key, unsubscribe_url=unsubscribe_url
@@ -174,15 +190,20 @@ def _render_email(
 
 def _submit_email(server: session.SmtpSession, sender: str, recipient: str, body: bytes) -> SmtpReply:
     """Submit one email and return the final reply. Raises ReplyLostError, or OSError if the email was not sent."""
-    reply = SmtpReply("MAIL", *server.mail(message_builder.get_envelope_address(sender)))
-    if reply.kind is ReplyKind.ACCEPTED:
-        reply = SmtpReply("RCPT", *server.rcpt(message_builder.get_envelope_address(recipient)))
+    code, text = server.mail(message_builder.get_envelope_address(sender))
+    reply = SmtpReply("MAIL", code, text)
     if reply.kind is not ReplyKind.ACCEPTED:
         return reply
+
+    code, text = server.rcpt(message_builder.get_envelope_address(recipient))
+    reply = SmtpReply("RCPT", code, text)
+    if reply.kind is not ReplyKind.ACCEPTED:
+        return reply
+
     try:
         code, text = server.data(body)
-    except smtplib.SMTPDataError as error:  # the server did not ask for the body, so no code means acceptance
-        if error.smtp_code < 400:
+    except smtplib.SMTPDataError as error:  # the server did not ask for the body
+        if error.smtp_code < 400:  # nothing was sent, so a success code must not count as acceptance
             raise
         return SmtpReply("DATA", error.smtp_code, error.smtp_error)
     except (smtplib.SMTPException, OSError) as error:
@@ -200,6 +221,10 @@ def _format_accepted_count(accepted: int, total: int) -> str:
 
 def _format_undelivered(undelivered: Mapping[str, SmtpReply | str]) -> str:
     """List the undelivered recipients with their reasons, followed by a space."""
-    entries = [f"{recipient} ({reason})" for recipient, reason in list(undelivered.items())[:MAX_LISTED_RECIPIENTS]]
-    overflow = [f"{len(undelivered) - MAX_LISTED_RECIPIENTS} more"] if len(undelivered) > MAX_LISTED_RECIPIENTS else []
-    return f"Not sent to {', '.join([*entries, *overflow])}. " if undelivered else ""
+    if not undelivered:
+        return ""
+    entries = [f"{recipient} ({reason})" for recipient, reason in undelivered.items()]
+    listing = ", ".join(entries[:MAX_LISTED_RECIPIENTS])
+    if len(entries) > MAX_LISTED_RECIPIENTS:
+        listing += f", {len(entries) - MAX_LISTED_RECIPIENTS} more"
+    return f"Not sent to {listing}. "

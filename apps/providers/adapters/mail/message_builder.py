@@ -36,13 +36,15 @@ def build_email(
 ) -> EmailMessage:
     """Build the email for one recipient. `unsubscribe_url` may be empty."""
     message = EmailMessage(policy=SMTP_POLICY)
-    message["From"], message["To"] = _build_header_address(sender), _build_header_address(recipient)
+    message["From"] = _build_header_address(sender)
+    message["To"] = _build_header_address(recipient)
     if reply_to:
         message["Reply-To"] = _build_header_address(reply_to)
-    message["Subject"], message["Date"] = content["subject"], formatdate()
-    digest = hashlib.sha256(f"{idempotency_key}\n{get_envelope_address(recipient)}".encode()).hexdigest()[:40]
-    message["Message-ID"] = f"<{digest}@{get_envelope_address(sender).rpartition('@')[2]}>"
+    message["Subject"] = content["subject"]
+    message["Date"] = formatdate()
+    message["Message-ID"] = _build_message_id(sender, recipient, idempotency_key)
     message["Auto-Submitted"] = "auto-generated"
+
     text = content["text"]
     if unsubscribe_url:
         text += build_unsubscribe_footer(unsubscribe_url)
@@ -54,12 +56,22 @@ def build_email(
     return message
 
 
+def _build_message_id(sender: str, recipient: str, idempotency_key: str) -> str:
+    """Return a Message-ID that is the same for every attempt to send this email to this recipient."""
+    seed = f"{idempotency_key}\n{get_envelope_address(recipient)}"
+    digest = hashlib.sha256(seed.encode()).hexdigest()[:40]
+    _, _, sender_domain = get_envelope_address(sender).rpartition("@")
+    return f"<{digest}@{sender_domain}>"
+
+
 def get_envelope_address(address: str) -> str:
     """Return the SMTP envelope address: no display name, and an IDNA-encoded domain."""
     mailbox = parse_email_address(address)
     assert mailbox is not None, "the caller validates email addresses"
     local_part, _, domain = str(mailbox.addr_spec).rpartition("@")
-    return f"{local_part}@{domain.encode('idna').decode() if not domain.isascii() else domain}"
+    if not domain.isascii():
+        domain = domain.encode("idna").decode()
+    return f"{local_part}@{domain}"
 
 
 def _build_header_address(text: str) -> Address:

@@ -144,9 +144,9 @@ class Mail(Provider):
         """Authenticate and test the sender with MAIL FROM, without sending an email."""
         sender = access.settings.get("sender", "")
         if not emails.get_sender_domain(sender):
-            return [
-                Finding("error", f"Invalid sender “{sanitise_text(sender)}”: enter a valid email address.", "sender")
-            ]
+            message = f"Invalid sender “{sanitise_text(sender)}”: enter a valid email address."
+            return [Finding("error", message, "sender")]
+
         try:
             with session.open_session(access, CHECK_TIMEOUT_SECONDS) as server:
                 is_encrypted = server.is_encrypted
@@ -156,21 +156,17 @@ class Mail(Provider):
         except (smtplib.SMTPException, OSError) as error:
             message = f"The server closed the connection ({sanitise_text(error)})."
             return [Finding("error", message, "sign-in", category=ErrorCategory.NO_RESPONSE)]
+
         findings = [Finding("ok", "Connected to the SMTP server.", "sign-in")]
         if not is_encrypted:
-            findings.append(
-                Finding(
-                    "warning", "The connection is not encrypted. Emails and the password are sent in plain text.", "tls"
-                )
-            )
+            message = "The connection is not encrypted. Emails and the password are sent in plain text."
+            findings.append(Finding("warning", message, "tls"))
         if code >= 400:
             message = f"The server rejected the sender {sanitise_text(sender)}: {code} “{format_reply(reply)}”."
             category = ErrorCategory.SERVER_ERROR if code < 500 else None  # 4xx is temporary
             return [*findings, Finding("error", message, "sender", category=category)]
-        return [
-            *findings,
-            Finding("ok", f"The server accepts {sanitise_text(sender)} as the sender.", "sender", may_write=True),
-        ]
+        message = f"The server accepts {sanitise_text(sender)} as the sender."
+        return [*findings, Finding("ok", message, "sender", may_write=True)]
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
@@ -182,8 +178,10 @@ class Mail(Provider):
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Send one email per recipient."""
-        sender, reply_to = access.settings.get("sender", ""), access.settings.get("reply_to", "")
-        if not emails.get_sender_domain(sender) or (reply_to and not emails.get_sender_domain(reply_to)):
+        addresses = [access.settings.get("sender", "")]
+        if reply_to := access.settings.get("reply_to", ""):
+            addresses.append(reply_to)
+        if not all(emails.get_sender_domain(address) for address in addresses):
             return rejected_outcome("The connection's sender or reply-to address is invalid. Nothing was sent.")
         return smtp_delivery.send_emails(access, call.parameters, attempt)
 

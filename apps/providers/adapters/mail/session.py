@@ -43,7 +43,10 @@ class SmtpSession(SmtpClient):
     def __init__(self, sock: socket.socket, host: str) -> None:
         local_ip = sock.getsockname()[0]
         super().__init__(local_hostname=f"[IPv6:{local_ip}]" if ":" in local_ip else f"[{local_ip}]")
-        self.sock, self.file, self._host = sock, None, host
+        # Set what smtplib's own connect() would have set.
+        self.sock = sock
+        self.file = None
+        self._host = host
 
     def greet(self) -> None:
         """Read the server's greeting and send EHLO."""
@@ -127,7 +130,8 @@ def _start_tls(smtp: SmtpSession, server_name: str) -> None:
 
 
 def _authenticate(smtp: SmtpSession, access: ConnectionConfig) -> None:
-    user, host = access.settings.get("user", "").strip(), urlsplit(access.base_url).hostname or ""
+    user = access.settings.get("user", "").strip()
+    host = urlsplit(access.base_url).hostname or ""
     if token_request := smtp_oauth.build_token_request(host, {**access.settings, **access.credentials}):
         smtp.authenticate_with_oauth(user, token_request)
     elif user:

@@ -40,7 +40,10 @@ class MuxApiClient(ApiClient):
         """Return Mux's error message, redacted and truncated, or ""."""
         error = dig(response.json_or_none(), "error")
         messages = dig(error, "messages")
-        error_text = "; ".join(map(str, messages)) if isinstance(messages, list) else dig(error, "type") or ""
+        if isinstance(messages, list):
+            error_text = "; ".join(map(str, messages))
+        else:
+            error_text = dig(error, "type") or ""
         return sanitise_text(redact(str(error_text), extract_secrets(access.credentials)))
 
 
@@ -86,10 +89,12 @@ def resolve_playlist_url(access: ConnectionConfig, uri: str) -> PlaylistLocation
     if "://" not in uri:
         return PlaylistLocation(base_url, uri if uri.startswith("/") else f"/{uri}")
     parts = urlsplit(uri)
-    path = parts.path + (f"?{parts.query}" if parts.query else "")
     if uri.startswith(f"{base_url}/"):
         return PlaylistLocation(base_url, uri.removeprefix(base_url))
-    if not access.base_url and parts.scheme == "https" and (parts.hostname or "").endswith(".mux.com"):
+    uses_default_host = not access.base_url
+    is_mux_url = parts.scheme == "https" and (parts.hostname or "").endswith(".mux.com")
+    if uses_default_host and is_mux_url:
+        path = f"{parts.path}?{parts.query}" if parts.query else parts.path
         return PlaylistLocation(f"https://{parts.hostname}", path)
     return None
 

@@ -30,15 +30,17 @@ def check_playback(access: ConnectionConfig, playback_id: str, signed: bool) -> 
     response = fetch_from_stream(access, get_manifest_path(playback_id), query)
     if response.status == 412:
         return _explain_not_playable(access, playback_id)
-    if response.status == 429 or 300 <= response.status < 400:
+    if response.status == 429 or 300 <= response.status < 400:  # a rate limit or redirect is inconclusive
         raise STREAM_API.build_read_error(access, response, "The Mux stream")
     if not response.ok:
         reason = REASONS_BY_STATUS.get(response.status, "the video is currently unavailable")
         return _build_failure(f"The Mux stream returned {response.status}: {reason}.")
     if not response.body.startswith(PLAYLIST_SIGNATURE):
         return _build_failure(f"The Mux stream returned {response.status}, but the response is not a playlist.")
+
     readings: Readings = [("done", f"Manifest loaded in {response.seconds * 1000:.0f} ms.")]
-    if (failure := _check_first_playlist(access, response, readings)) is not None:
+    failure = _check_first_playlist(access, response, readings)  # appends to `readings`
+    if failure is not None:
         return failure
     message = "The stream is playable."
     return CheckResult(True, message, (*readings, ("done", message)))

@@ -84,16 +84,13 @@ def _check_asset(access: ConnectionConfig, asset_id: str) -> CheckResult:
         message = "The asset is ready."
         return CheckResult.from_message(True, message)
     if status == "errored":
-        reason = (
-            "; ".join(sanitise_text(error_message) for error_message in dig(asset, "errors", "messages") or [])
-            or "no reason given"
-        )
+        errors = dig(asset, "errors", "messages") or []
+        reason = "; ".join(sanitise_text(error) for error in errors) or "no reason given"
         message = f"Asset processing failed: {reason.rstrip('.')}."
     elif status == "preparing":
         percent_done = dig(asset, "progress", "progress")
-        progress_text = (
-            f", {percent_done:g}% complete" if isinstance(percent_done, int | float) and percent_done >= 0 else ""
-        )
+        has_progress = isinstance(percent_done, int | float) and percent_done >= 0
+        progress_text = f", {percent_done:g}% complete" if has_progress else ""
         message = f"The asset is still processing{progress_text}."
     else:
         return unknown_result(f"Mux returned an unrecognised asset status: “{sanitise_text(status)}”.")

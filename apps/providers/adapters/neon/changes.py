@@ -15,15 +15,17 @@ from rollback_portal.sdk.shared.database_restores import read_restore_prerequisi
 def restore_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Restore the branch, preserving its previous state under a name that identifies this step on retry."""
     branches, branch = _fetch_branches_and_target(access)
-    if preserved_branch := progress.find_by_name_suffix(branches, f"-before-{progress.get_step_suffix(attempt)}"):
+    name_suffix = f"-before-{progress.get_step_suffix(attempt)}"
+    if preserved_branch := progress.find_by_name_suffix(branches, name_suffix):
         return outcomes.already_done(
             f"Neon already started this restore. The previous state is preserved as {preserved_branch['name']}."
         )
     if reasons := read_restore_prerequisite(lambda: list_restore_blockers(access, call, branch, branches)):
         return rejected_outcome(f"{' '.join(reasons)} Nothing was sent.")
-    preserved_name = progress.build_preserved_name(branch, attempt)
     if call.action == "restore_snapshot":
         return snapshots.restore_snapshot(access, call, attempt, branch, branches)
+
+    preserved_name = progress.build_preserved_name(branch, attempt)
     body = {**_build_source_fields(call, branch, branches), "preserve_under_name": preserved_name}
     response = API.mutate(access, attempt, "POST", f"{client.branch_path(access, branch)}/restore", body=body)
     message = f"Neon started restoring {branch['name']}. The previous state is preserved as {preserved_name}."
@@ -39,34 +41,39 @@ def restore_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
 
 def create_preview(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Create a branch with a compute endpoint at the requested restore point."""
-    name, point = call.parameters["name"], limits.parse_restore_point(call.parameters)
+    name = call.parameters["name"]
+    point = limits.parse_restore_point(call.parameters)
     branches, branch = _fetch_branches_and_target(access)
     if existing_branch := client.find_branch(branches, name):
         if mismatch := progress.describe_preview_mismatch(existing_branch, point):
             return rejected_outcome(f"{mismatch} Nothing was sent. Choose another name.")
         return outcomes.already_done(f"Preview branch {name} already exists.")
-    if reasons := read_restore_prerequisite(
-        lambda: limits.list_retention_errors(access, branch, point, datetime.now(UTC))
-    ):
+
+    reasons = read_restore_prerequisite(lambda: limits.list_retention_errors(access, branch, point, datetime.now(UTC)))
+    if reasons:
         return rejected_outcome(f"{' '.join(reasons)} Nothing was sent.")
     branch_fields = {"name": name, "parent_id": branch["id"], **point.as_request_field("parent")}
-    return _create_branch(
-        access, attempt, branch_fields, [{"type": "read_write"}], f"Neon is creating {name} from {point.label}."
-    )
+    endpoints = [{"type": "read_write"}]
+    return _create_branch(access, attempt, branch_fields, endpoints, f"Neon is creating {name} from {point.label}.")
 
 
 def delete_preview(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Delete a preview branch. Refuses the default branch, root branches and branches with children."""
     name = call.parameters["name"]
     branches, _ = _fetch_branches_and_target(access)
-    if not (preview := client.find_branch(branches, name)):
+    preview = client.find_branch(branches, name)
+    if not preview:
         return outcomes.already_done(f"Branch {name} does not exist.")
+
     children = [branch["name"] for branch in branches if dig(branch, "parent_id") == preview["id"]]
-    if preview["name"] != name or dig(preview, "default") or not dig(preview, "parent_id") or children:
+    is_default_or_root = dig(preview, "default") or not dig(preview, "parent_id")
+    is_preview = preview["name"] == name and not is_default_or_root  # a match by ID does not count
+    if children or not is_preview:
         reason = f"it has child branches ({', '.join(children)})" if children else "it is not a preview branch"
         return rejected_outcome(f"Cannot delete {name} because {reason}. Nothing was sent.")
+
     response = API.mutate(access, attempt, "DELETE", client.branch_path(access, preview))
-    if response.status == 204:
+    if response.status == 204:  # Neon's response for a branch that is already gone
         return outcomes.already_done(f"Branch {name} does not exist.")
     error_text = API.extract_error_text(access, response)
     return outcomes.classify_response(
@@ -82,10 +89,11 @@ def create_safety_copy(access: ConnectionConfig, call: ActionCall, attempt: Atte
     if call.parameters.get("kind") != "snapshot":
         if progress.find_by_name_suffix(branches, name_suffix):
             return outcomes.already_done(f"Safety copy {name} already exists.")
-        return _create_branch(
-            access, attempt, {"name": name, "parent_id": branch["id"]}, [], f"Neon is creating {name}."
-        )
-    if progress.find_by_name_suffix(read_restore_prerequisite(lambda: client.list_snapshots(access)), name_suffix):
+        branch_fields = {"name": name, "parent_id": branch["id"]}
+        return _create_branch(access, attempt, branch_fields, endpoints=[], success_message=f"Neon is creating {name}.")
+
+    existing_snapshots = read_restore_prerequisite(lambda: client.list_snapshots(access))
+    if progress.find_by_name_suffix(existing_snapshots, name_suffix):
         return outcomes.already_done(f"Snapshot {name} already exists.")
     path = f"{client.branch_path(access, branch)}/snapshot"
     response = API.mutate(access, attempt, "POST", path, {"name": name})
@@ -102,31 +110,32 @@ def list_restore_blockers(
     """Return the reasons why this restore is impossible. Raises ProviderError."""
     blockers = limits.list_restrictions(branch)
     if call.action == "restore":
-        return [
-            *blockers,
-            *limits.list_retention_errors(
-                access, branch, limits.parse_restore_point(call.parameters), datetime.now(UTC)
-            ),
-        ]
+        point = limits.parse_restore_point(call.parameters)
+        return [*blockers, *limits.list_retention_errors(access, branch, point, datetime.now(UTC))]
     if call.action == "restore_snapshot":
         return [*blockers, *snapshots.list_lookup_errors(client.list_snapshots(access), call.parameters["snapshot"])]
+    return [*blockers, *_list_source_blockers(access, call, branch, branches)]
+
+
+def _list_source_blockers(
+    access: ConnectionConfig, call: ActionCall, branch: Record, branches: list[Record]
+) -> list[str]:
+    """Return why `branch` cannot be restored from the preserved branch that the call names."""
     name = call.parameters["preserved"]
     source = client.find_branch(branches, name)
     if not source:
-        return [*blockers, f"Branch “{sanitise_text(name)}” not found in this Neon project."]
+        return [f"Branch “{sanitise_text(name)}” not found in this Neon project."]
     if source["id"] == branch["id"]:
-        return [*blockers, f"{branch['name']} cannot be restored from itself."]
+        return [f"{branch['name']} cannot be restored from itself."]
+
+    blockers: list[str] = []
     if limits.has_restore_point(call.parameters):
+        point = limits.parse_restore_point(call.parameters)
         # A preserved branch's history predates its creation, so omit `created_at` from the check.
-        source_by_name = {"name": source["name"]}
-        blockers += limits.list_retention_errors(
-            access, source_by_name, limits.parse_restore_point(call.parameters), datetime.now(UTC)
-        )
-    return (
-        blockers
-        if client.is_settled(source)
-        else [*blockers, f"Neon is still updating {source['name']}. Wait for the operation to finish."]
-    )
+        blockers += limits.list_retention_errors(access, {"name": source["name"]}, point, datetime.now(UTC))
+    if not client.is_settled(source):
+        blockers.append(f"Neon is still updating {source['name']}. Wait for the operation to finish.")
+    return blockers
 
 
 def _fetch_branches_and_target(access: ConnectionConfig) -> tuple[list[Record], Record]:
@@ -136,19 +145,14 @@ def _fetch_branches_and_target(access: ConnectionConfig) -> tuple[list[Record], 
 
 def _build_source_fields(call: ActionCall, branch: Record, branches: list[Record]) -> dict[str, str]:
     """Return the request fields for the restore source: the branch's own history, or a preserved branch."""
-    if call.action == "restore":
-        return {
-            "source_branch_id": branch["id"],
-            **limits.parse_restore_point(call.parameters).as_request_field("source"),
-        }
-    source = client.find_branch(branches, call.parameters["preserved"])
+    is_own_history = call.action == "restore"
+    source = branch if is_own_history else client.find_branch(branches, call.parameters["preserved"])
     assert source is not None  # checked by the caller
-    point_fields = (
-        limits.parse_restore_point(call.parameters).as_request_field("source")
-        if limits.has_restore_point(call.parameters)
-        else {}
-    )
-    return {"source_branch_id": source["id"], **point_fields}
+    fields = {"source_branch_id": source["id"]}
+    if is_own_history or limits.has_restore_point(call.parameters):
+        point = limits.parse_restore_point(call.parameters)
+        fields.update(point.as_request_field("source"))
+    return fields
 
 
 def _create_branch(
@@ -158,7 +162,9 @@ def _create_branch(
     endpoints: list[dict[str, str]],
     success_message: str,
 ) -> Outcome:
-    body: dict[str, object] = {"branch": branch_fields, **({"endpoints": endpoints} if endpoints else {})}
+    body: dict[str, object] = {"branch": branch_fields}
+    if endpoints:
+        body["endpoints"] = endpoints
     path = f"{client.project_path(access)}/branches"
     response = API.mutate(access, attempt, "POST", path, body=body)
     error_text = API.extract_error_text(access, response)

@@ -56,7 +56,8 @@ def list_branches(access: ConnectionConfig) -> list[Record]:
         if not isinstance(branches, list) or not all(dig(branch, "id") and dig(branch, "name") for branch in branches):
             raise ProviderError("Unexpected response from Neon: expected a list of branches.")
         next_cursor = str(dig(body, "pagination", "next") or "")
-        return Page(branches, next_cursor if branches and next_cursor != cursor else None)
+        is_last_page = not branches or next_cursor == cursor
+        return Page(branches, None if is_last_page else next_cursor)
 
     limit_error = f"Could not list all branches: the project has more than {MAX_PAGES * PAGE_SIZE}."
     return list(iter_items(fetch_page, start="", max_pages=MAX_PAGES, limit_error=limit_error))
@@ -72,24 +73,31 @@ def list_snapshots(access: ConnectionConfig) -> list[Record]:
 
 def list_operations(access: ConnectionConfig, since: datetime | None) -> list[Record]:
     """Return operations created at or after `since`, or the first page if it is None. Raises ProviderError."""
-    path, operations, cursor = f"{project_path(access)}/operations", list[Record](), ""
+    path = f"{project_path(access)}/operations"
+    operations: list[Record] = []
+    cursor = ""
     for _ in range(MAX_PAGES):
         body = get_json(access, path, "The operation list", {"limit": PAGE_SIZE, "cursor": cursor})
         page = dig(body, "operations")
         if not isinstance(page, list):
             raise ProviderError("Unexpected response from Neon: expected a list of operations.")
-        recent_operations = [
-            operation
-            for operation in page
-            if since is None or (parse_timestamp(dig(operation, "created_at")) or since) >= since
-        ]
+        if since is None:
+            return page
+
+        recent_operations = [operation for operation in page if not _predates(operation, since)]
         operations += recent_operations
         next_cursor = str(dig(body, "pagination", "cursor") or "")
         reached_cutoff = len(recent_operations) < len(page) and _is_newest_first(page)
-        if since is None or reached_cutoff or not page or next_cursor in ("", cursor):
+        is_last_page = not page or next_cursor in ("", cursor)
+        if reached_cutoff or is_last_page:
             break
         cursor = next_cursor
     return operations
+
+
+def _predates(operation: Record, cutoff: datetime) -> bool:
+    created_at = parse_timestamp(dig(operation, "created_at"))
+    return created_at is not None and created_at < cutoff
 
 
 def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> object:
@@ -106,15 +114,19 @@ def get_target_branch(access: ConnectionConfig, branches: list[Record]) -> Recor
     A snapshot restore replaces the branch with one that has a new id; that replacement is returned.
     """
     configured_branch = access.settings.get("branch_id", "").strip()
-    for branch in branches:
-        if (
-            configured_branch in (branch["id"], branch["name"])
-            if configured_branch
-            else dig(branch, "default") or dig(branch, "primary")
-        ):
-            return branch if configured_branch == branch["name"] else _resolve_replacement(branch, branches)
-    missing_text = f"no branch “{configured_branch}”" if configured_branch else "no default branch"
-    raise ProviderError(f"This Neon project has {missing_text}. Update the branch in the connection settings.")
+    if configured_branch:
+        branch = find_branch(branches, configured_branch)
+    else:
+        branch = next(
+            (candidate for candidate in branches if dig(candidate, "default") or dig(candidate, "primary")), None
+        )
+
+    if branch is None:
+        missing_text = f"no branch “{configured_branch}”" if configured_branch else "no default branch"
+        raise ProviderError(f"This Neon project has {missing_text}. Update the branch in the connection settings.")
+    if branch["name"] == configured_branch:  # selected by name, so a changed ID does not matter
+        return branch
+    return _resolve_replacement(branch, branches)
 
 
 def _resolve_replacement(branch: Record, branches: list[Record]) -> Record:
@@ -124,12 +136,14 @@ def _resolve_replacement(branch: Record, branches: list[Record]) -> Record:
     cases the original is still the default branch.
     """
     for candidate in branches:
+        if dig(candidate, "restored_as") != branch["id"]:
+            continue
         status = dig(candidate, "restore_status")
-        is_finalized = status == "finalized" or (status != "restored" and not dig(branch, "default"))
-        if dig(candidate, "restored_as") == branch["id"] and is_finalized:
-            return _resolve_replacement(
-                candidate, [other_branch for other_branch in branches if other_branch is not candidate]
-            )
+        may_be_preview = status == "restored" or dig(branch, "default")
+        if status == "finalized" or not may_be_preview:
+            # The replacement may have been replaced too. Leaving it out of the search prevents a cycle.
+            other_branches = [other for other in branches if other is not candidate]
+            return _resolve_replacement(candidate, other_branches)
     return branch
 
 

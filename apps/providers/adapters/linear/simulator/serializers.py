@@ -11,14 +11,22 @@ from .access import Workspace, build_field_error
 Arguments = dict[str, Any]
 JsonObject = dict[str, Any]
 DEFAULT_PAGE_SIZE = 50
+COMPARATORS: dict[str, Callable[[object, Any], bool]] = {
+    "eq": lambda actual, operand: actual == operand,
+    "neq": lambda actual, operand: actual != operand,
+    "in": lambda actual, operand: actual in operand,
+    "contains": lambda actual, operand: str(operand) in str(actual),
+    "containsIgnoreCase": lambda actual, operand: str(operand).lower() in str(actual).lower(),
+    "eqIgnoreCase": lambda actual, operand: str(operand).lower() == str(actual).lower(),
+}
 SHARED_ACCESS_DEFAULTS = {"viewerHasOnlySharedAccess": False, "disallowedIssueFields": []}
 
 
 def serialize_issue(world: World, workspace: Workspace, issue: JsonObject) -> JsonObject:
+    """Return an issue as a GraphQL object. Relations are resolvers that take the field's arguments."""
     identifier = f"{workspace['team']['key']}-{issue['number']}"
     timestamps = {"createdAt": format_iso_millis(issue["at"]), "updatedAt": format_iso_millis(issue["changed"])}
-    list_fields = {"labelIds": issue["labels"], "previousIdentifiers": [], "reactions": [], "reactionData": []}
-    numeric_fields = {"number": issue["number"], "priority": issue["priority"], "boardOrder": 0, "sortOrder": 0}
+    state = workspace["states"][issue["state"]]
     priority_labels = ("No priority", "Urgent", "High", "Medium", "Low")
     return {
         "id": issue["id"],
@@ -33,35 +41,38 @@ def serialize_issue(world: World, workspace: Workspace, issue: JsonObject) -> Js
         "inheritsSharedAccess": False,
         "sharedAccess": {"isShared": False, "sharedWithCount": 0, "sharedWithUsers": [], **SHARED_ACCESS_DEFAULTS},
         "archivedAt": format_iso_millis(issue["archived"]) if issue["archived"] else None,
-        "completedAt": timestamps["updatedAt"] if workspace["states"][issue["state"]]["type"] == "completed" else None,
-        "canceledAt": timestamps["updatedAt"] if workspace["states"][issue["state"]]["type"] == "canceled" else None,
+        "completedAt": timestamps["updatedAt"] if state["type"] == "completed" else None,
+        "canceledAt": timestamps["updatedAt"] if state["type"] == "canceled" else None,
         **timestamps,
-        **list_fields,
-        **numeric_fields,
-        "state": serialize_state(world, workspace, workspace["states"][issue["state"]]),
+        "labelIds": issue["labels"],
+        "previousIdentifiers": [],
+        "reactions": [],
+        "reactionData": [],
+        "number": issue["number"],
+        "priority": issue["priority"],
+        "boardOrder": 0,
+        "sortOrder": 0,
+        "state": serialize_state(world, workspace, state),
         "team": lambda _: serialize_team(world, workspace),
         "creator": lambda _: serialize_user(world, workspace, workspace["users"][0]),
         "assignee": lambda _: _serialize_assignee(world, workspace, issue),
-        "labels": lambda args: paginate(
-            [
-                serialize_label(world, workspace, label)
-                for label in workspace["labels"]
-                if label["id"] in issue["labels"]
-            ],
-            args,
-        ),
-        "comments": lambda args: paginate(
-            [serialize_comment(world, workspace, comment) for comment in _list_for_issue(workspace, "comments", issue)],
-            args,
-        ),
-        "attachments": lambda args: paginate(
-            [
-                serialize_attachment(world, workspace, attachment)
-                for attachment in _list_for_issue(workspace, "attachments", issue)
-            ],
-            args,
-        ),
+        "labels": lambda args: paginate(_serialize_labels(world, workspace, issue), args),
+        "comments": lambda args: paginate(_serialize_comments(world, workspace, issue), args),
+        "attachments": lambda args: paginate(_serialize_attachments(world, workspace, issue), args),
     }
+
+
+def _serialize_labels(world: World, workspace: Workspace, issue: JsonObject) -> list[JsonObject]:
+    return [serialize_label(world, workspace, label) for label in workspace["labels"] if label["id"] in issue["labels"]]
+
+
+def _serialize_comments(world: World, workspace: Workspace, issue: JsonObject) -> list[JsonObject]:
+    return [serialize_comment(world, workspace, comment) for comment in _list_for_issue(workspace, "comments", issue)]
+
+
+def _serialize_attachments(world: World, workspace: Workspace, issue: JsonObject) -> list[JsonObject]:
+    attachments = _list_for_issue(workspace, "attachments", issue)
+    return [serialize_attachment(world, workspace, attachment) for attachment in attachments]
 
 
 def serialize_comment(world: World, workspace: Workspace, comment: JsonObject) -> JsonObject:
@@ -75,17 +86,15 @@ def serialize_comment(world: World, workspace: Workspace, comment: JsonObject) -
 
 def serialize_attachment(world: World, workspace: Workspace, attachment: JsonObject) -> JsonObject:
     timestamps = {"createdAt": format_iso_millis(attachment["at"]), "updatedAt": format_iso_millis(attachment["at"])}
-    core_fields = {"id": attachment["id"], "title": attachment["title"], "url": attachment["url"]}
-    extra_fields = {
+    return {
+        "id": attachment["id"],
+        "title": attachment["title"],
+        "url": attachment["url"],
+        **timestamps,
         "subtitle": attachment["subtitle"],
         "metadata": attachment["metadata"],
         "groupBySource": False,
         "archivedAt": None,
-    }
-    return {
-        **core_fields,
-        **timestamps,
-        **extra_fields,
         "issue": lambda _: serialize_issue(world, workspace, workspace["issues"][attachment["issue"]]),
     }
 
@@ -140,19 +149,23 @@ def serialize_organization(world: World, workspace: Workspace) -> JsonObject:
     is_free_plan = world.settings("linear")["issue_limit"] is not None
     timestamps = {"createdAt": format_iso_millis(workspace["at"]), "updatedAt": format_iso_millis(workspace["at"])}
     subscription = {"id": workspace["id"], "type": "standard", "seats": 12, **timestamps}
-    core_fields = {"id": workspace["id"], "name": workspace["name"], "urlKey": workspace["slug"]}
-    plan_fields = {
+    return {
+        "id": workspace["id"],
+        "name": workspace["name"],
+        "urlKey": workspace["slug"],
+        **timestamps,
         "createdIssueCount": len(workspace["issues"]),
         "subscription": None if is_free_plan else subscription,
-    }
-    empty_fields: JsonObject = {
         "projectStatuses": [],
         "allowedAuthServices": [],
         "previousUrlKeys": [],
         "customersConfiguration": {},
+        "userCount": 2,
+        "roadmapEnabled": False,
+        "samlEnabled": False,
+        "scimEnabled": False,
+        "archivedAt": None,
     }
-    flags = {"userCount": 2, "roadmapEnabled": False, "samlEnabled": False, "scimEnabled": False}
-    return {**core_fields, **timestamps, **plan_fields, **empty_fields, **flags, "archivedAt": None}
 
 
 def serialize_issues(world: World, workspace: Workspace) -> list[JsonObject]:
@@ -163,7 +176,8 @@ def serialize_issues(world: World, workspace: Workspace) -> list[JsonObject]:
 def require_issue(world: World, workspace: Workspace, reference: str) -> JsonObject:
     """Return the stored issue by ID or identifier. Raises a not-found field error otherwise."""
     for candidate in workspace["issues"].values():
-        if reference.lower() in (candidate["id"], f"{workspace['team']['key']}-{candidate['number']}".lower()):
+        identifier = f"{workspace['team']['key']}-{candidate['number']}"
+        if reference.lower() in (candidate["id"], identifier.lower()):
             return candidate
     raise build_not_found_error("Issue")
 
@@ -189,27 +203,23 @@ def paginate(nodes: list[JsonObject], args: Arguments) -> JsonObject:
 
 def matches_filter(value: object, filter_spec: Mapping[str, Any]) -> bool:
     """Return True if `value` matches a Linear filter."""
-    comparators: dict[str, Callable[[object, Any], bool]] = {
-        "eq": lambda actual, operand: actual == operand,
-        "neq": lambda actual, operand: actual != operand,
-        "in": lambda actual, operand: actual in operand,
-        "contains": lambda actual, operand: str(operand) in str(actual),
-        "containsIgnoreCase": lambda actual, operand: str(operand).lower() in str(actual).lower(),
-        "eqIgnoreCase": lambda actual, operand: str(operand).lower() == str(actual).lower(),
-    }
     for name, condition in filter_spec.items():
         if name in ("and", "or"):
             results = [matches_filter(value, clause) for clause in condition]
-            if not (all(results) if name == "and" else any(results)):
-                return False
-        elif name in comparators:
-            if not comparators[name](value, condition):
-                return False
-        else:
-            field_value = value.get(name) if isinstance(value, Mapping) else None
-            if not matches_filter(field_value({}) if callable(field_value) else field_value, condition):
-                return False
+            is_match = all(results) if name == "and" else any(results)
+        elif name in COMPARATORS:
+            is_match = COMPARATORS[name](value, condition)
+        else:  # a field with a nested filter
+            is_match = matches_filter(_resolve_field(value, name), condition)
+        if not is_match:
+            return False
     return True
+
+
+def _resolve_field(node: object, name: str) -> object:
+    """Return a node's field, or None. A relation is a resolver, which is called with no GraphQL arguments."""
+    value = node.get(name) if isinstance(node, Mapping) else None
+    return value({}) if callable(value) else value
 
 
 def _filter_nodes(nodes: list[JsonObject], args: Arguments) -> list[JsonObject]:

@@ -15,18 +15,14 @@ DURATION_SECONDS = 61.25
 @ROUTES.add("GET", "/video/v1/assets")
 def list_assets(world: World, request: Request) -> Response:
     """List a page of assets, latest first. `next_cursor` is the next page number."""
-    assets = sorted(require_environment(world, request)["assets"].values(), key=lambda asset: -asset["at"])
+    environment = require_environment(world, request)
+    assets = sorted(environment["assets"].values(), key=lambda asset: asset["at"], reverse=True)
     limit = request.int_query_param("limit", 25)
     page = request.int_query_param("cursor", request.int_query_param("page", 1))
     offset = (page - 1) * limit
     next_cursor = str(page + 1) if len(assets) > offset + limit else None
-    return json_response(
-        200,
-        {
-            "data": [serialize_asset(world, asset) for asset in assets[offset : offset + limit]],
-            "next_cursor": next_cursor,
-        },
-    )
+    data = [serialize_asset(world, asset) for asset in assets[offset : offset + limit]]
+    return json_response(200, {"data": data, "next_cursor": next_cursor})
 
 
 @ROUTES.add("GET", "/video/v1/assets/{key}")
@@ -67,18 +63,19 @@ def get_asset_status(world: World, asset: dict[str, Any]) -> str:
 
 def serialize_asset(world: World, asset: dict[str, Any]) -> dict[str, object]:
     """Serialize an asset. Tracks and duration are included once it is ready."""
-    body = {name: value for name, value in asset.items() if name != "at"}
-    body["status"] = status = get_asset_status(world, asset)
-    percent_done = (world.now() - asset["at"]) / max(world.settings("mux")["ready_after"], 1) * 100
-    body["progress"] = {
-        "state": "completed" if status == "ready" else "errored",
-        "progress": 100 if status == "ready" else -1,
-    }
+    status = get_asset_status(world, asset)
+    body = {**asset, "status": status}
+    created_at = body.pop("at")  # internal to the simulator
     if status == "preparing":
+        preparation_seconds = max(world.settings("mux")["ready_after"], 1)
+        percent_done = (world.now() - created_at) / preparation_seconds * 100
         body["progress"] = {"state": "transcoding", "progress": round(percent_done, 1)}
-    if status == "ready":
+    elif status == "ready":
+        body["progress"] = {"state": "completed", "progress": 100}
         tracks = [{"id": f"{asset['id']}Video", "type": "video", "max_width": 1920, "max_height": 1080}]
         body |= {"duration": DURATION_SECONDS, "aspect_ratio": "16:9", "resolution_tier": "1080p", "tracks": tracks}
+    else:
+        body["progress"] = {"state": "errored", "progress": -1}
     return body
 
 

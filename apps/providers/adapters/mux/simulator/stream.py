@@ -46,30 +46,39 @@ def get_rendition(world: World, request: Request, playback_id: str) -> Response:
 
 
 def _require_playable_asset(world: World, request: Request, playback_id: str) -> tuple[dict[str, Any], str]:
+    """Return the ready asset with this playback ID and the ID's policy. Aborts with 400, 404 or 412 otherwise."""
     if not re.fullmatch(r"[A-Za-z0-9]+", playback_id):
         raise build_api_error(400, "Invalid Parameters")
     for environment in world.state("mux")["environments"].values():
-        if environment["live"]["playback_id"] == playback_id:
+        if environment["live"]["playback_id"] == playback_id:  # the simulated live stream is always idle
             raise build_api_error(412, "Not Playable")
         for asset in environment["assets"].values():
-            for playback in asset["playback_ids"]:
-                if playback["id"] == playback_id:
-                    if get_asset_status(world, asset) != "ready":
-                        raise build_api_error(412, "Not Playable")
-                    return asset, playback["policy"]
+            policies = {playback["id"]: playback["policy"] for playback in asset["playback_ids"]}
+            if playback_id not in policies:
+                continue
+            if get_asset_status(world, asset) != "ready":
+                raise build_api_error(412, "Not Playable")
+            return asset, policies[playback_id]
     raise build_api_error(404, "Not Found")
 
 
 def _require_valid_token(world: World, request: Request, playback_id: str) -> None:
     """Validate the JWT's key ID, subject, audience and expiry. Only the format of the signature is checked."""
-    parts = request.query_param("token").split(".")
     try:
-        header, claims = (json.loads(base64.urlsafe_b64decode(part + "=" * (-len(part) % 4))) for part in parts[:2])
+        encoded_header, encoded_claims, signature = request.query_param("token").split(".")
+        header = json.loads(_decode_base64url(encoded_header))
+        claims = json.loads(_decode_base64url(encoded_claims))
     except (ValueError, binascii.Error):
         raise build_api_error(403, "Forbidden") from None
+
     has_known_key = header.get("alg") == "RS256" and header.get("kid") in world.state("mux")["signing_keys"]
-    has_valid_claims = (
-        claims.get("sub") == playback_id and claims.get("aud") == "v" and claims.get("exp", 0) > world.now()
-    )
-    if not (has_known_key and has_valid_claims and len(parts) == 3 and SIGNATURE_RE.fullmatch(parts[2])):
+    is_for_this_video = claims.get("sub") == playback_id and claims.get("aud") == "v"  # "v" means video
+    has_valid_claims = is_for_this_video and claims.get("exp", 0) > world.now()
+    is_valid = has_known_key and has_valid_claims and SIGNATURE_RE.fullmatch(signature)
+    if not is_valid:
         raise build_api_error(403, "Forbidden")
+
+
+def _decode_base64url(text: str) -> bytes:
+    padding = "=" * (-len(text) % 4)
+    return base64.urlsafe_b64decode(text + padding)
