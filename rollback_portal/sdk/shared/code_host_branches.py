@@ -72,7 +72,8 @@ class BranchActions:
         self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None
     ) -> Observation:
         """Report whether the branch exists and contains the source commit. Later commits are not drift."""
-        branch, source = call.parameters["branch"], call.parameters["source"]
+        branch = call.parameters["branch"]
+        source = call.parameters["source"]
         source_sha = self.resolve_commit(access, source)
         head_sha = self.get_head_sha(access, branch)
         if not head_sha:
@@ -135,7 +136,8 @@ class BranchActions:
         base_sha = read_prerequisite(partial(self.get_head_sha, access, base))
         if not base_sha:
             return rejected_outcome(f"Base branch {base} not found. Nothing was changed.")
-        if read_prerequisite(partial(self.get_head_sha, access, branch)):
+        existing_head_sha = read_prerequisite(partial(self.get_head_sha, access, branch))
+        if existing_head_sha:
             message = f"Branch {branch} already exists, and its contents differ from {commit[:7]}. Nothing was changed."
             return rejected_outcome(f"{message} Choose another name.", needs_operator=True)
         commit_message = f"Roll back to {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}"

@@ -78,17 +78,20 @@ def validate_pull_request_numbers(action: str, parameters: Mapping[str, Any], re
     """Return the errors in the parameters that identify a pull request. `parameters` has no empty values."""
     errors = []
     for name in ("pull_request", "reverts"):
-        number = parameters.get(name, 1)
+        if name not in parameters:
+            continue
+        number = parameters[name]
         if number != int(number) or number < 1:
             errors.append(f"“{name}” must be a {request_noun} number.")
-    if action == "merge_pull_request" and len({"pull_request", "branch", "reverts"} & set(parameters)) != 1:
+    selectors = [name for name in ("pull_request", "branch", "reverts") if name in parameters]
+    if action == "merge_pull_request" and len(selectors) != 1:
         errors.append("Specify exactly one of “pull_request”, “branch” or “reverts”.")
     return errors
 
 
 def build_freeze_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     """Return the call that undoes a freeze or the lifting of one, or None if the step changed nothing."""
-    if baseline.state is not ObservedState.OTHER:
+    if baseline.state is not ObservedState.OTHER:  # the branch was already as desired, or could not be read
         return None
     previous_state = baseline.identity.get("freeze")
     if call.action == "freeze" and previous_state == "free":
@@ -104,7 +107,8 @@ def verify_workflow_run(
     """Verify an observed run. Any conclusion other than success is a permanent failure."""
     if observation.state is ObservedState.DESIRED:
         return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
-    if observation.state is ObservedState.OTHER and (conclusion := observation.readings.get("conclusion")):
+    conclusion = observation.readings.get("conclusion")  # set once the run has ended
+    if observation.state is ObservedState.OTHER and conclusion:
         message = f"{observation.summary} See the logs: {observation.readings.get('page')}"
         return Verification(VerificationStatus.VIOLATED, message, (("failed", f"conclusion: {conclusion}"),))
     return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
@@ -171,10 +175,11 @@ def _build_branch_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
 
 
 def _build_revert_command(terms: CodeHostTerms) -> CommandLine:
+    """Declare `git revert` as the manual command that the revert action replaces in a playbook."""
     return CommandLine(
         "git revert {commit}",
         f"Revert the {terms.request_noun}",
-        unless={"commit": "*..*"},
+        unless={"commit": "*..*"},  # not for a range of commits
         switches="--edit -e --no-edit --signoff -s",
         ignored_options="--mainline -m",
         covers=(
@@ -194,9 +199,10 @@ def _build_revert_command(terms: CodeHostTerms) -> CommandLine:
 
 
 def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
-    noun, title = terms.request_noun, terms.request_noun.capitalize()
+    noun = terms.request_noun
+    title = noun.capitalize()
     open_action = replace(
-        _build_create_branch_action(terms),
+        _build_create_branch_action(terms),  # for its risk, timing and roles
         name="open_pull_request",
         title=f"Open a {noun}",
         parameters=(
@@ -272,13 +278,13 @@ def _build_workflow_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         dispatch,
         name="dispatch_unmarked",
         title="Run a workflow without a marker input",
-        parameters=dispatch.parameters[:3],
+        parameters=tuple(parameter for parameter in dispatch.parameters if parameter.name != "marker_input"),
         idempotency_class=IdempotencyClass.UNREPEATABLE,
         max_attempts=1,
         commands=terms.unmarked_workflow_commands,
     )
     deployment_status = replace(
-        _build_create_branch_action(terms),
+        _build_create_branch_action(terms),  # for its risk, timing and roles
         name="deployment_status",
         title="Set deployment status",
         parameters=(

@@ -62,4 +62,6 @@ def fetch_tags(access: ConnectionConfig, repository: str, *, tag: str, digest: s
     image = dig(response.json(), "imageDetails", 0)
     if not isinstance(image, dict):
         raise ProviderError(f"{ECR.name} did not describe the image.")
-    return None if image.get("imageStatus") == "ARCHIVED" else list(image.get("imageTags", []))
+    if image.get("imageStatus") == "ARCHIVED":
+        return None
+    return list(image.get("imageTags", []))

@@ -53,8 +53,10 @@ def deduplicate_recipients(recipients: Sequence[str]) -> list[str]:
 
 def normalise_emails(recipients: object) -> list[str]:
     """Return the valid addresses in lower case, without display names."""
-    candidates = recipients if isinstance(recipients, list) else []
-    return [email for candidate in candidates if isinstance(candidate, str) and (email := normalise_email(candidate))]
+    if not isinstance(recipients, list):
+        return []
+    emails = [normalise_email(recipient) for recipient in recipients if isinstance(recipient, str)]
+    return [email for email in emails if email]
 
 
 def get_sender_domain(sender: str) -> str:
@@ -73,8 +75,9 @@ def parse_email_address(text: str) -> EmailAddress | None:
     if CONTROL_CHARACTER_RE.search(text):  # prevents header injection
         return None
     try:
-        (mailbox,) = parse_address_list([text])
-        EmailValidator(allowlist=())(mailbox.addr_spec)  # rejects localhost too
+        (mailbox,) = parse_address_list([text])  # raises ValueError unless there is exactly one
+        validate_address = EmailValidator(allowlist=())  # the default allowlist accepts localhost
+        validate_address(mailbox.addr_spec)
     except (AnymailInvalidAddress, ValidationError, ValueError):
         return None
     return mailbox
@@ -87,8 +90,10 @@ def map_unsubscribe_urls(recipients: Sequence[str], urls: Sequence[str] | None) 
 
 def build_unsubscribe_headers(url: str) -> dict[str, str]:
     """Return the List-Unsubscribe headers, with one-click unsubscribe (RFC 8058) if the URL is HTTPS."""
-    one_click_header = {"List-Unsubscribe-Post": "List-Unsubscribe=One-Click"} if url.startswith("https://") else {}
-    return {"List-Unsubscribe": f"<{url}>", **one_click_header}
+    headers = {"List-Unsubscribe": f"<{url}>"}
+    if url.startswith("https://"):
+        headers["List-Unsubscribe-Post"] = "List-Unsubscribe=One-Click"
+    return headers
 
 
 def build_unsubscribe_footer(url: str) -> str:
@@ -99,10 +104,11 @@ def build_unsubscribe_footer(url: str) -> str:
 def _validate_recipients(recipients: Sequence[str]) -> list[str]:
     if not recipients:
         return ["“to” must contain at least one recipient."]
-    invalid = [
-        sanitise_text(recipient) or "(empty)" for recipient in recipients if parse_email_address(recipient) is None
-    ]
-    errors = [f"“{recipient}” is not a valid email address." for recipient in invalid]
+    errors = []
+    for recipient in recipients:
+        if parse_email_address(recipient) is None:
+            label = sanitise_text(recipient) or "(empty)"
+            errors.append(f"“{label}” is not a valid email address.")
     if len(deduplicate_recipients(recipients)) > MAX_EMAIL_RECIPIENTS:
         errors.append(f"“to” exceeds the limit of {MAX_EMAIL_RECIPIENTS} recipients.")
     return errors

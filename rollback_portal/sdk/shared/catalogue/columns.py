@@ -39,8 +39,10 @@ class ColumnType:
         """Split a name such as `numeric(10,2)`."""
         modifier = _TYPE_MODIFIER_RE.search(text)
         if modifier is None:
-            return cls(text, math.inf, 0)
-        return cls(text.replace(modifier[0], ""), int(modifier[1]), int(modifier[2] or 0))
+            return cls(text, size=math.inf, scale=0)
+        size, scale = modifier.groups(default="0")
+        name = text.replace(modifier.group(), "")
+        return cls(name, int(size), int(scale))
 
 
 def classify_type_change(old_name: str, new_name: str) -> Severity:
@@ -52,12 +54,15 @@ def classify_type_change(old_name: str, new_name: str) -> Severity:
     if old.name in TEXT_TYPES and new.name in TEXT_TYPES:
         return Severity.COMPATIBLE if new.size >= old.size else Severity.MAY_BREAK
     if old.name == new.name == "numeric":
-        has_scale = new.scale >= old.scale or new.size == math.inf
-        is_wider = has_scale and new.size - new.scale >= old.size - old.scale
+        # `size` is the total number of digits, or infinite, and `scale` the number after the decimal point.
+        keeps_fraction_digits = new.scale >= old.scale or new.size == math.inf
+        keeps_integer_digits = new.size - new.scale >= old.size - old.scale
+        is_wider = keeps_fraction_digits and keeps_integer_digits
     elif old.name == new.name and old.name.startswith(("time", "bit varying")):
         is_wider = new.size >= old.size
     else:
         is_wider = new.name in WIDER_TYPES.get(old.name, ())
+    # A wider type can hold values that old code does not expect.
     return Severity.DATA_DEPENDENT if is_wider else Severity.MAY_BREAK
 
 
@@ -70,8 +75,9 @@ def has_automatic_value(column: CatalogueObject, domains: Domains) -> bool:
 
 def classify_new_column(column: CatalogueObject, domains: Domains) -> SchemaChange:
     """Return the change for a column that was added to an existing table."""
-    if expression := column.attributes.get("generated"):
-        if _rejects_null(column, domains) or expressions.can_raise(expression):
+    generation_expression = column.attributes.get("generated")
+    if generation_expression:
+        if _rejects_null(column, domains) or expressions.can_raise(generation_expression):
             return build_insert_failure(column, "generated_column_added", "is new, and computing it can reject a row")
     elif _rejects_null(column, domains) and not has_automatic_value(column, domains):
         return build_insert_failure(column, "required_column_added", "is new, required and has no default")
@@ -81,9 +87,12 @@ def classify_new_column(column: CatalogueObject, domains: Domains) -> SchemaChan
 def compare_columns(old: CatalogueObject, new: CatalogueObject, domains: Domains) -> Iterator[SchemaChange]:
     """Yield the changes to a column that both snapshots have."""
     yield from _compare_types(old, new)
-    if new.attributes.get("not_null") and not old.attributes.get("not_null"):
+
+    was_required = old.attributes.get("not_null")
+    is_required = new.attributes.get("not_null")
+    if is_required and not was_required:
         yield build_insert_failure(old, "not_null_added", "no longer accepts NULL")
-    elif old.attributes.get("not_null") and not new.attributes.get("not_null"):
+    elif was_required and not is_required:
         yield build_change(old, "not_null_removed", Severity.DATA_DEPENDENT, "can now be NULL")
     if _is_read_only(new) and not _is_read_only(old):
         yield build_change(old, "column_read_only", Severity.MAY_BREAK, "is now generated and cannot be written")
@@ -91,7 +100,7 @@ def compare_columns(old: CatalogueObject, new: CatalogueObject, domains: Domains
         yield build_insert_failure(old, "generation_changed", "is no longer computed in the same way")
     else:
         yield from _compare_defaults(old, new, domains)
-    yield from compare_remaining(old, new, ("type", "not_null", "default", "identity", "generated"))
+    yield from compare_remaining(old, new, handled=("type", "not_null", "default", "identity", "generated"))
 
 
 def compare_domains(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:
@@ -99,15 +108,20 @@ def compare_domains(old: CatalogueObject, new: CatalogueObject) -> Iterator[Sche
     yield from _compare_types(old, new)
     old_rules = _list_domain_rules(old)
     new_rules = _list_domain_rules(new)
-    if new_rules - old_rules:
+    added_rules = new_rules - old_rules
+    removed_rules = old_rules - new_rules
+    if added_rules:
         yield build_change(old, "domain_restricted", Severity.MAY_BREAK, "has a new constraint")
-    elif old_rules - new_rules:
+    elif removed_rules:
         yield build_change(old, "domain_relaxed", Severity.DATA_DEPENDENT, "now accepts more values")
-    if old.attributes.get("default") and not new.attributes.get("default"):
+
+    old_default = old.attributes.get("default")
+    new_default = new.attributes.get("default")
+    if old_default and not new_default:
         yield build_change(old, "default_removed", Severity.MAY_BREAK, "no longer has a default")
-    elif old.attributes.get("default") != new.attributes.get("default"):
+    elif old_default != new_default:
         yield build_change(old, "default_changed", Severity.DATA_DEPENDENT, "has a different default")
-    yield from compare_remaining(old, new, ("type", "not_null", "checks", "default"))
+    yield from compare_remaining(old, new, handled=("type", "not_null", "checks", "default"))
 
 
 def _compare_types(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:
@@ -134,7 +148,7 @@ def _compare_defaults(old: CatalogueObject, new: CatalogueObject, domains: Domai
 
 
 def _get_default(column: CatalogueObject) -> str:
-    """Return the column's default. Serial and identity columns are equivalent."""
+    """Return the column's default, or "sequence" for both serial and identity columns, which are equivalent."""
     default = str(column.attributes.get("default", ""))
     is_numbered = column.attributes.get("identity") or default.startswith("nextval(")
     return "sequence" if is_numbered else default
@@ -145,10 +159,12 @@ def _is_read_only(column: CatalogueObject) -> bool:
 
 
 def _rejects_null(column: CatalogueObject, domains: Domains) -> bool:
-    for item in (column, *_iter_domains(column, domains)):
-        if item.attributes.get("not_null"):
+    """Return True if the column or one of its domains is NOT NULL, or has a check that may fail for NULL."""
+    for column_or_domain in (column, *_iter_domains(column, domains)):
+        if column_or_domain.attributes.get("not_null"):
             return True
-        if not all(map(_accepts_null_value, item.attributes.get("checks", ()))):
+        checks = column_or_domain.attributes.get("checks", ())
+        if not all(_accepts_null_value(check) for check in checks):
             return True
     return False
 
@@ -159,12 +175,13 @@ def _accepts_null_value(check: str) -> bool:
 
 def _iter_domains(column: CatalogueObject, domains: Domains) -> Iterator[CatalogueObject]:
     """Yield the column's domain, if it has one, and the domains that it is based on."""
-    item = column
+    type_name = column.attributes.get("type")
     for _ in range(MAX_DOMAIN_DEPTH):
-        if item.attributes.get("type") not in domains:
+        if type_name is None or type_name not in domains:
             return
-        item = domains[item.attributes["type"]]
-        yield item
+        domain = domains[type_name]
+        yield domain
+        type_name = domain.attributes.get("type")
 
 
 def _list_domain_rules(domain: CatalogueObject) -> set[str]:

@@ -40,33 +40,41 @@ def compare_catalogues(target: CatalogueSnapshot, present: CatalogueSnapshot) ->
 
 
 def _compare_existing_objects(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
+    """Yield the changes to the target's objects, except tables and their parts, which are compared separately."""
     for key, old in target.objects.items():
         if old.kind in TABLE_KINDS:
             continue
         new = present.objects.get(key)
-        if new is None and not _is_removal_reported_elsewhere(old, present):
-            yield build_removal(old)
-        elif new is not None and new != old:
+        if new is None:
+            if not _is_removal_reported_elsewhere(old, present):
+                yield build_removal(old)
+        elif new != old:
             compare = COMPARATORS.get(old.kind, compare_remaining)
             yield from compare(old, new)
 
 
 def _is_removal_reported_elsewhere(item: CatalogueObject, present: CatalogueSnapshot) -> bool:
-    """Return True for a schema, whose objects are reported, and for the sequence of a column that is gone."""
-    if owner := item.attributes.get("owned_by"):
-        return f"column:{format_path(owner)}" not in present.objects
+    """Return True if other changes cover a dropped object: a sequence by its column, a schema by its objects."""
+    if column_path := item.attributes.get("owned_by"):
+        column_key = f"column:{format_path(column_path)}"
+        return column_key not in present.objects
     return item.kind == "schema"
 
 
 def _classify_new_objects(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
+    """Yield a change for each object added since the target, except those that are reported with a table."""
+    # For each function name, the numbers of arguments that its existing overloads accept.
     argument_counts: defaultdict[tuple[str, ...], set[int]] = defaultdict(set)
     for key, old in target.objects.items():
         if old.kind == "function" and key in present.objects:
             argument_counts[old.path].update(_list_argument_counts(old))
+
     for key, new in present.objects.items():
-        if new.kind in TABLE_KINDS or key in target.objects or new.attributes.get("owned_by"):
+        belongs_to_table = new.kind in TABLE_KINDS or new.attributes.get("owned_by")
+        if belongs_to_table or key in target.objects:
             continue
-        if new.kind == "function" and argument_counts[new.path].intersection(_list_argument_counts(new)):
+        existing_counts = argument_counts[new.path]
+        if new.kind == "function" and any(count in existing_counts for count in _list_argument_counts(new)):
             predicate = "is a new overload, and can make existing calls ambiguous"
             yield build_change(new, "overload_added", Severity.MAY_BREAK, predicate)
         else:
@@ -80,18 +88,20 @@ def _list_argument_counts(function: CatalogueObject) -> range:
 
 
 def _compare_enums(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:
+    # The dicts serve as ordered sets.
     old_labels = dict.fromkeys(old.attributes.get("labels", ()))
     new_labels = dict.fromkeys(new.attributes.get("labels", ()))
     removed_labels = [label for label in old_labels if label not in new_labels]
     added_labels = [label for label in new_labels if label not in old_labels]
+    retained_labels = [label for label in new_labels if label in old_labels]
     if removed_labels:
         predicate = f"no longer has {format_values(removed_labels)}"
         yield build_change(old, "enum_value_removed", Severity.MAY_BREAK, predicate)
-    elif [label for label in new_labels if label in old_labels] != list(old_labels):
+    elif retained_labels != list(old_labels):
         yield build_change(old, "enum_reordered", Severity.MAY_BREAK, "now sorts its values in a different order")
     if added_labels:
         yield build_change(old, "enum_value_added", Severity.DATA_DEPENDENT, f"now has {format_values(added_labels)}")
-    yield from compare_remaining(old, new, ("labels",))
+    yield from compare_remaining(old, new, handled=("labels",))
 
 
 def _compare_sequences(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:
@@ -101,7 +111,7 @@ def _compare_sequences(old: CatalogueObject, new: CatalogueObject) -> Iterator[S
         yield build_change(old, "sequence_narrowed", Severity.MAY_BREAK, "has a smaller range")
     elif any(old.attributes.get(name) != new.attributes.get(name) for name in ("minimum", "maximum")):
         yield build_change(old, "sequence_widened", Severity.DATA_DEPENDENT, "has a larger range")
-    yield from compare_remaining(old, new, ("minimum", "maximum", "owned_by"))
+    yield from compare_remaining(old, new, handled=("minimum", "maximum", "owned_by"))
 
 
 def _compare_functions(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:

@@ -56,11 +56,12 @@ class ConstraintComparison:
             if self._identify(constraint) not in old_rules:
                 yield self._classify_addition(constraint)
         for constraint in self.old_constraints:
-            if self.removed_columns & _get_used_columns(constraint):
-                continue  # the column's removal is reported
+            if any(column in self.removed_columns for column in _get_used_columns(constraint)):
+                continue  # the column's removal is reported instead
+            was_named_constraint = constraint.attributes.get("constraint")  # as opposed to a plain index
             if self._identify(constraint) not in new_rules:
                 yield _classify_removal(constraint)
-            elif constraint.attributes.get("constraint") and not self._has_named_constraint(constraint.key):
+            elif was_named_constraint and not self._has_named_constraint(constraint.key):
                 predicate = "was renamed or replaced, so `ON CONFLICT ON CONSTRAINT` cannot name it"
                 yield build_change(constraint, "constraint_renamed", Severity.MAY_BREAK, predicate)
 
@@ -70,16 +71,19 @@ class ConstraintComparison:
     def _identify(self, constraint: CatalogueObject) -> str:
         """Return a text that is equal for constraints that enforce the same rule."""
         attributes: dict[str, Any] = dict(constraint.attributes)
-        attributes.pop("constraint", None)
+        attributes.pop("constraint", None)  # a unique constraint and a unique index enforce the same rule
+        allowed_values = _get_allowed_values(constraint) if constraint.kind == "check" else None
         if constraint.kind == "foreign_key":
             attributes["references"] = self.context.get_referenced_path(constraint)
-        elif constraint.kind == "check" and (values := _get_allowed_values(constraint)):
-            attributes["expression"] = sorted(values)  # a dump and restore changes the casts in the printed list
+        elif allowed_values:
+            # Compare an IN list by its values, because a dump and restore changes the casts in the printed text.
+            attributes["expression"] = sorted(allowed_values)
         elif attributes.get("unique"):
-            attributes["columns"] = sorted(attributes.get("columns", ()))
+            attributes["columns"] = sorted(attributes.get("columns", ()))  # their order does not affect uniqueness
         return repr((constraint.kind, sorted(attributes.items())))
 
     def _classify_addition(self, constraint: CatalogueObject) -> SchemaChange:
+        """Return the change for a new constraint or index, rated by whether it can reject old code's writes."""
         if constraint.kind == "check":
             is_harmless = self._accepts_omitted_columns(constraint) or self._extends_value_list(constraint)
         elif constraint.kind == "foreign_key":
@@ -92,44 +96,62 @@ class ConstraintComparison:
         return find_blocked_deletes(constraint, self.context) or build_addition(constraint)
 
     def _accepts_omitted_columns(self, check: CatalogueObject) -> bool:
+        """Return True if a new check is known to pass when an insert omits the columns that were added since."""
         expression = check.attributes.get("expression", "")
         columns = _get_used_columns(check)
+        # `null_columns` are the added columns without a default, which such an insert leaves NULL.
         if expressions.has_null_alternative(expression, self.null_columns):
             return True
-        if columns and columns <= self.null_columns:
+        if columns and columns.issubset(self.null_columns):
             return expressions.is_null_for_null_input(expression)
-        if len(columns) == 1 and columns <= self.added_columns.keys():
-            default = self.added_columns[columns.pop()].attributes.get("default", "")
-            return default.isdecimal() and expressions.accepts_integer(expression, int(default))
-        return False
+
+        # The only other recognised case is a check on one added column that has an integer default.
+        if len(columns) != 1:
+            return False
+        (column_name,) = columns
+        if column_name not in self.added_columns:
+            return False
+        default = self.added_columns[column_name].attributes.get("default", "")
+        return default.isdecimal() and expressions.accepts_integer(expression, int(default))
 
     def _extends_value_list(self, check: CatalogueObject) -> bool:
+        """Return True if a `column IN (...)` check allows every value that an old check on that column allowed."""
         values = _get_allowed_values(check)
         for old in self.old_constraints:
             if old.kind == "check" and _get_used_columns(old) == _get_used_columns(check):
                 old_values = _get_allowed_values(old)
-                if old_values and old_values <= values:
+                if old_values and old_values.issubset(values):
                     return True
         return False
 
     def _skips_old_rows(self, foreign_key: CatalogueObject) -> bool:
+        """Return True if the foreign key does not apply to rows that old code inserts, because they hold NULL."""
         columns = _get_used_columns(foreign_key)
         if foreign_key.attributes.get("match_full"):
-            return columns <= self.null_columns
-        return bool(columns & self.null_columns)
+            return all(column in self.null_columns for column in columns)
+        return any(column in self.null_columns for column in columns)
 
     def _accepts_old_rows(self, index: CatalogueObject) -> bool:
+        """Return True if a new index is known not to reject the rows that old code writes."""
         attributes = index.attributes
         if any(expressions.can_raise(attributes.get(name, "")) for name in ("expression", "predicate")):
             return False
-        if not attributes.get("unique") and not attributes.get("exclusion"):
+        rejects_conflicts = attributes.get("unique") or attributes.get("exclusion")
+        if not rejects_conflicts:
             return True
-        key_columns = set(attributes.get("columns", ()))
-        if key_columns & self.null_columns and not attributes.get("nulls_not_distinct"):
+
+        # A key column that old code leaves NULL prevents conflicts, as long as NULLs count as distinct.
+        key_columns = attributes.get("columns", ())
+        has_null_key_column = any(name in self.null_columns for name in key_columns)
+        are_nulls_distinct = not attributes.get("nulls_not_distinct")
+        if has_null_key_column and are_nulls_distinct:
             return True
         if attributes.get("exclusion"):
             return False
-        if any(_has_unique_default(self.added_columns[name]) for name in key_columns & self.added_columns.keys()):
+
+        # A unique index is satisfied if a new key column generates unique values, or if an old index was as strict.
+        added_key_columns = [self.added_columns[name] for name in key_columns if name in self.added_columns]
+        if any(_has_unique_default(column) for column in added_key_columns):
             return True
         return any(_implies_uniqueness(old, index) for old in self.old_constraints)
 
@@ -148,12 +170,15 @@ def find_blocked_deletes(part: CatalogueObject, context: SchemaContext) -> Schem
 
 def _classify_removal(constraint: CatalogueObject) -> SchemaChange:
     attributes = constraint.attributes
-    if (attributes.get("unique") or attributes.get("exclusion")) and not attributes.get("invalid"):
+    rejected_duplicates = attributes.get("unique") or attributes.get("exclusion")
+    if rejected_duplicates and not attributes.get("invalid"):
         predicate = "was dropped or changed, so `ON CONFLICT` cannot use it and duplicates are accepted"
         return build_change(constraint, "uniqueness_removed", Severity.MAY_BREAK, predicate)
     if constraint.kind == "index":
         return build_change(constraint, "index_removed", Severity.COMPATIBLE, "was dropped or changed")
-    if any(attributes.get(name, "a") not in BLOCKING_ACTIONS for name in ("on_delete", "on_update")):
+    referential_actions = [attributes[name] for name in ("on_delete", "on_update") if name in attributes]
+    had_cascade = any(action not in BLOCKING_ACTIONS for action in referential_actions)
+    if had_cascade:
         predicate = "was dropped or changed, so deletes and updates may no longer cascade"
         return build_change(constraint, "cascade_removed", Severity.MAY_BREAK, predicate)
     predicate = "was dropped or changed, so newer rows may violate it"
@@ -162,13 +187,19 @@ def _classify_removal(constraint: CatalogueObject) -> SchemaChange:
 
 def _implies_uniqueness(old: CatalogueObject, new: CatalogueObject) -> bool:
     """Return True if all writes that satisfy the old index also satisfy the new unique one."""
-    if not old.attributes.get("unique") or old.attributes.get("deferrable") or old.attributes.get("invalid"):
+    if not old.attributes.get("unique"):
+        return False
+    if old.attributes.get("deferrable") or old.attributes.get("invalid"):  # not reliably enforced on each write
         return False
     if new.attributes.get("nulls_not_distinct") and not old.attributes.get("nulls_not_distinct"):
         return False
-    if any(old.attributes.get(name) not in (None, new.attributes.get(name)) for name in ("expression", "predicate")):
-        return False
-    return set(old.attributes.get("columns", ())) <= set(new.attributes.get("columns", ()))
+    # An expression or a predicate of the old index must be the same in the new one.
+    for name in ("expression", "predicate"):
+        old_value = old.attributes.get(name)
+        if old_value is not None and old_value != new.attributes.get(name):
+            return False
+    old_columns = set(old.attributes.get("columns", ()))
+    return old_columns.issubset(new.attributes.get("columns", ()))
 
 
 def _has_unique_default(column: CatalogueObject) -> bool:

@@ -33,10 +33,11 @@ _VALUE_LIST_RE = re.compile(r"(?:_|[a-z_][a-z0-9_]*+|VALUE) = ANY ARRAY\[_(?:, _
 
 
 def is_null_for_null_input(expression: str) -> bool:
-    """Return True if a check passes when all of its columns are NULL."""
-    skeleton = _QUOTED_RE.sub("_", expression)
-    has_strict_calls = set(_CALL_RE.findall(skeleton)) <= STRICT_FUNCTIONS
-    return has_strict_calls and set(_KEYWORD_RE.findall(skeleton)) <= STRICT_KEYWORDS
+    """Return True if a check uses only functions and keywords that propagate NULL, so it passes for NULL columns."""
+    unquoted_text = _QUOTED_RE.sub("_", expression)
+    has_strict_calls = all(name in STRICT_FUNCTIONS for name in _CALL_RE.findall(unquoted_text))
+    has_strict_keywords = all(keyword in STRICT_KEYWORDS for keyword in _KEYWORD_RE.findall(unquoted_text))
+    return has_strict_calls and has_strict_keywords
 
 
 def has_null_alternative(expression: str, null_columns: Collection[str]) -> bool:
@@ -48,21 +49,28 @@ def has_null_alternative(expression: str, null_columns: Collection[str]) -> bool
 def accepts_integer(expression: str, value: int) -> bool:
     """Return True if a check compares its column with an integer, and `value` passes."""
     match = _INTEGER_COMPARISON_RE.fullmatch(expression)
-    return match is not None and match[1] in COMPARISONS and COMPARISONS[match[1]](value, int(match[2]))
+    if match is None:
+        return False
+    symbol, operand = match.groups()
+    compare = COMPARISONS.get(symbol)
+    return compare is not None and compare(value, int(operand))
 
 
 def can_raise(expression: str) -> bool:
     """Return True if evaluating the expression may fail for some row, apart from a numeric overflow."""
-    skeleton = _QUOTED_RE.sub("_", expression)
-    if not set(_CALL_RE.findall(skeleton)) <= INFALLIBLE_FUNCTIONS:
+    unquoted_text = _QUOTED_RE.sub("_", expression)
+    called_functions = _CALL_RE.findall(unquoted_text)
+    if any(name not in INFALLIBLE_FUNCTIONS for name in called_functions):
         return True
-    return _FALLIBLE_OPERATION_RE.search(skeleton) is not None
+    return _FALLIBLE_OPERATION_RE.search(unquoted_text) is not None
 
 
 def parse_value_list(expression: str) -> frozenset[str] | None:
     """Return the allowed strings of a `column IN (...)` check, or None for any other expression."""
-    skeleton = _TEXT_CASTS_RE.sub("", _QUOTED_RE.sub("_", expression))
-    if not _VALUE_LIST_RE.fullmatch(skeleton):
+    # Match the expression's shape without its quoted text, casts and parentheses.
+    unquoted_text = _QUOTED_RE.sub("_", expression)
+    shape = _TEXT_CASTS_RE.sub("", unquoted_text)
+    if not _VALUE_LIST_RE.fullmatch(shape):
         return None
     return frozenset(_STRING_RE.findall(expression))
 

@@ -15,12 +15,16 @@ from rollback_portal.sdk.shared.migration_tables import StrictTool, find_strict_
 
 
 def compare_histories(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
-    """Yield at most one change for each history table. A table that the target did not have is not its tool's."""
+    """Yield at most one change for each of the target's migration history tables.
+
+    A table that was added later is ignored, because it belongs to a migration tool that the target does not use.
+    """
     present_histories = {history.key: history for history in present.histories}
     for old in target.histories:
         new = present_histories.get(old.key)
         if new is None:
             continue  # the table's removal is reported
+        # Several tools use the same table name. A `dirty` column tells them apart.
         dirty_column_key = f"column:{format_path((old.schema, old.table, 'dirty'))}"
         tool = find_strict_tool(old.table, has_dirty_column=dirty_column_key in target.objects)
         if change := _compare_history(old, new, tool):
@@ -28,6 +32,10 @@ def compare_histories(target: CatalogueSnapshot, present: CatalogueSnapshot) -> 
 
 
 def _compare_history(old: MigrationHistory, new: MigrationHistory, tool: StrictTool | None) -> SchemaChange | None:
+    """Return the change for migrations applied since `old`, if any. Entries are None if they could not be read.
+
+    `tool` is set only if the table's migration tool refuses to run with migrations that its code does not know.
+    """
     if old.entries is None or new.entries is None:
         return _build_unreadable_change(new, tool) if tool else None
     new_entries = sorted(set(new.entries) - set(old.entries))

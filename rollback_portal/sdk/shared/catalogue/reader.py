@@ -50,25 +50,31 @@ def parse_records(records: Sequence[str]) -> CatalogueSnapshot:
     objects = []
     histories = []
     for record in records:
-        item = _parse_record(record)
-        if any(item.attributes.get(name) == "" for name in PRINTED_ATTRIBUTES):
+        parsed_object = _parse_record(record)
+        # These attributes come back empty for an object that was dropped while the query ran.
+        if any(parsed_object.attributes.get(name) == "" for name in PRINTED_ATTRIBUTES):
             raise ProviderError("The schema changed while it was being read. Try again after the migration.")
-        if item.kind == HISTORY_KIND:
-            histories.append(_build_history(item))
+        if parsed_object.kind == HISTORY_KIND:
+            histories.append(_build_history(parsed_object))
         else:
-            objects.append(item)
+            objects.append(parsed_object)
     return CatalogueSnapshot.build(objects, histories)
 
 
 def _parse_record(record: str) -> CatalogueObject:
-    """Validate a record, because a snapshot is stored and later compared while a rollback is planned."""
+    """Parse one JSON row of the catalogue query. Raises ProviderError if it is malformed.
+
+    Validation is strict because the snapshot is stored, and is compared later while a rollback is planned.
+    """
     try:
         fields = json.loads(record)
     except (ValueError, RecursionError):
         raise ProviderError(UNEXPECTED_RECORD_MESSAGE) from None
     match fields:
-        case [str(kind), list(path), str(signature), dict(attributes)] if path and _is_text_list(path):
-            if all(_is_valid_attribute(name, value) for name, value in attributes.items()):
+        case [str(kind), list(path), str(signature), dict(attributes)]:
+            has_valid_path = bool(path) and _is_text_list(path)
+            has_valid_attributes = all(_is_valid_attribute(name, value) for name, value in attributes.items())
+            if has_valid_path and has_valid_attributes:
                 return CatalogueObject(kind, tuple(path), attributes, signature)
     raise ProviderError(UNEXPECTED_RECORD_MESSAGE)
 
@@ -88,5 +94,5 @@ def _build_history(item: CatalogueObject) -> MigrationHistory:
     table = item.path[-1]
     entries = item.attributes.get("entries")
     if entries is None or len(entries) > MAX_HISTORY_ENTRIES:
-        return MigrationHistory(schema, table, None)
+        return MigrationHistory(schema, table, entries=None)  # unreadable, or truncated by the query
     return MigrationHistory(schema, table, tuple(sorted(set(entries))))

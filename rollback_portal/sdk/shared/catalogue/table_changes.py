@@ -24,7 +24,7 @@ def compare_tables(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Ite
     """Yield the changes to all tables and views. The parts of a removed table are not reported separately."""
     old_tables = group_tables(target)
     new_tables = group_tables(present)
-    old_paths = _resolve_renamed_tables(old_tables, new_tables)
+    old_paths = _resolve_renamed_tables(old_tables, new_tables)  # the old path of each renamed table, by its new path
     domains = {item.attributes.get("sql_name", ""): item for item in present.objects.values() if item.kind == "domain"}
     context = SchemaContext(old_tables, old_paths, domains)
     for path, old in old_tables.items():
@@ -35,26 +35,37 @@ def compare_tables(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Ite
     for path, new in new_tables.items():
         if path in old_paths:
             predicate = f"was renamed to `{new.definition.name}`, and a view has its old name"
-            yield build_change(old_tables[old_paths[path]].definition, "table_renamed", Severity.COMPATIBLE, predicate)
+            renamed_table = old_tables[old_paths[path]]
+            yield build_change(renamed_table.definition, "table_renamed", Severity.COMPATIBLE, predicate)
         elif path not in old_tables:
             yield build_addition(new.definition)
-            yield from filter(None, (find_blocked_deletes(part, context) for part in new.parts.values()))
+            for part in new.parts.values():
+                if change := find_blocked_deletes(part, context):
+                    yield change
 
 
 def _resolve_renamed_tables(
     old_tables: dict[TablePath, Table], new_tables: dict[TablePath, Table]
 ) -> dict[TablePath, TablePath]:
-    """Replace in `new_tables` each compatibility view of a renamed table. Return the old paths by new path."""
+    """Find the tables that were renamed and left a view under their old name. Return their old paths by new path.
+
+    Modifies `new_tables`: each such view is replaced by the renamed table as it appears through the view.
+    """
     old_paths = {}
     for path, old in old_tables.items():
         view = new_tables.get(path)
-        if old.form not in WRITABLE_FORMS or view is None or view.form != "view":
+        if view is None or view.form != "view":
+            continue
+        if old.form not in WRITABLE_FORMS:
             continue
         projection = parse_projection(view)
-        if projection is None or projection.source in old_tables or projection.source not in new_tables:
+        if projection is None:
+            continue
+        selects_from_new_table = projection.source in new_tables and projection.source not in old_tables
+        if not selects_from_new_table:
             continue
         source = new_tables[projection.source]
-        # Through a view, policies apply to the view's owner instead of the caller.
+        # With row-level security the view is no substitute: policies apply to its owner instead of the caller.
         if source.form in WRITABLE_FORMS and not source.definition.attributes.get("row_security"):
             new_tables[path] = resolve_view(view, projection, source)
             old_paths[projection.source] = path
@@ -65,8 +76,9 @@ def _compare_table(old: Table, new: Table, context: SchemaContext) -> Iterator[S
     if old.form != new.form:
         yield build_change(old.definition, "table_replaced", Severity.MAY_BREAK, f"is now a {new.form}")
         return
+    # The generic comparison skips the attributes that are compared below.
     handled = ["row_security", "forced_row_security", "unpopulated"]
-    if _is_extended_projection(old, new):
+    if _is_extended_projection(old, new):  # only the view's column list differs, and columns are compared below
         handled += ["definition", "plain_query"]
     yield from compare_remaining(old.definition, new.definition, handled)
     if new.definition.attributes.get("unpopulated") and not old.definition.attributes.get("unpopulated"):
@@ -82,10 +94,14 @@ def _is_extended_projection(old: Table, new: Table) -> bool:
     """Return True if both views select plain columns of one table, and the columns that they share are the same."""
     old_projection = parse_projection(old)
     new_projection = parse_projection(new)
-    if old_projection is None or new_projection is None or old_projection.source != new_projection.source:
+    if old_projection is None or new_projection is None:
         return False
+    if old_projection.source != new_projection.source:
+        return False
+    old_columns = old_projection.source_columns
     new_columns = new_projection.source_columns
-    return all(new_columns.get(name, source) == source for name, source in old_projection.source_columns.items())
+    shared_names = [name for name in old_columns if name in new_columns]
+    return all(old_columns[name] == new_columns[name] for name in shared_names)
 
 
 def _compare_columns(old: Table, new: Table, context: SchemaContext) -> Iterator[SchemaChange]:
@@ -99,8 +115,10 @@ def _compare_columns(old: Table, new: Table, context: SchemaContext) -> Iterator
     for name, column in new_columns.items():
         if name in old_columns:
             continue
-        is_view = new.form in ("view", "materialized view")
-        yield build_addition(column) if is_view else columns.classify_new_column(column, context.domains)
+        if new.form in ("view", "materialized view"):
+            yield build_addition(column)
+        else:
+            yield columns.classify_new_column(column, context.domains)
 
 
 def _compare_behaviour(old: Table, new: Table, kind: str) -> Iterator[SchemaChange]:

@@ -46,36 +46,48 @@ def group_tables(snapshot: CatalogueSnapshot) -> dict[TablePath, Table]:
     """Return the snapshot's tables and views."""
     tables = {}
     parts_by_table: defaultdict[TablePath, dict[str, CatalogueObject]] = defaultdict(dict)
-    for key, item in snapshot.objects.items():
-        if item.kind == "table":
-            tables[item.path] = Table(item, parts_by_table[item.path])
-        elif item.kind in TABLE_PART_KINDS:
-            parts_by_table[item.path[:2]][key] = item
+    for key, catalogue_object in snapshot.objects.items():
+        path = catalogue_object.path
+        if catalogue_object.kind == "table":
+            # The table shares this dict, so it also gets the parts that come later.
+            tables[path] = Table(catalogue_object, parts_by_table[path])
+        elif catalogue_object.kind in TABLE_PART_KINDS:
+            table_path = path[:2]  # the schema and the table
+            parts_by_table[table_path][key] = catalogue_object
     return tables
 
 
 def parse_projection(view: Table) -> Projection | None:
-    """Return what the view selects, or None if it does more than that. Postgres prints one column per line."""
+    """Return the table and the columns of a plain `SELECT columns FROM table` view, or None for any other view."""
     query = view.definition.attributes.get("plain_query", "")
-    lines = [line.strip() for line in query.strip().removeprefix("SELECT ").split("\n")]
-    source = _FROM_RE.fullmatch(lines.pop())
-    if source is None:
+    # Postgres prints one column per line, followed by the FROM clause.
+    *column_lines, from_line = query.strip().removeprefix("SELECT ").split("\n")
+    from_match = _FROM_RE.fullmatch(from_line.strip())
+    if from_match is None:
         return None
+    schema, table = from_match.groups()
+
     source_columns = {}
-    for line in lines:
-        item = _SELECT_ITEM_RE.fullmatch(line)
-        if item is None:
+    for line in column_lines:
+        column_match = _SELECT_ITEM_RE.fullmatch(line.strip())
+        if column_match is None:
             return None
-        source_columns[unquote(item[2] or item[1])] = unquote(item[1])
-    return Projection((unquote(source[1]), unquote(source[2])), source_columns)
+        source_column, alias = column_match.groups()
+        view_column = unquote(alias or source_column)
+        source_columns[view_column] = unquote(source_column)
+    return Projection((unquote(schema), unquote(table)), source_columns)
 
 
 def resolve_view(view: Table, projection: Projection, source: Table) -> Table:
-    """Return the source table as statements that name the view see it."""
+    """Return the source table as it appears through the view: with the view's name, column names and grants."""
     path = view.definition.path
-    # A column that the view hides still constrains inserts. It gets a name that old code cannot have used.
-    column_names = {name: f"{source.definition.path[-1]}.{name}" for name in source.get_parts("column")}
-    column_names |= {source_name: name for name, source_name in projection.source_columns.items()}
+    source_name = source.definition.path[-1]
+    # Map each source column to its name in the view. A column that the view hides still constrains inserts, so it
+    # gets a name that old code cannot have used.
+    column_names = {column: f"{source_name}.{column}" for column in source.get_parts("column")}
+    for view_column, source_column in projection.source_columns.items():
+        column_names[source_column] = view_column
+
     attributes = {**source.definition.attributes, "grants": view.definition.attributes.get("grants", [])}
     parts = [_move_part(part, path, column_names) for part in source.parts.values()]
     parts += [part for part in view.parts.values() if part.kind != "column"]
@@ -83,8 +95,12 @@ def resolve_view(view: Table, projection: Projection, source: Table) -> Table:
 
 
 def _move_part(part: CatalogueObject, table: TablePath, column_names: Mapping[str, str]) -> CatalogueObject:
-    name = column_names[part.path[-1]] if part.kind == "column" else part.path[-1]
+    """Return a copy of a column, index or other part under another table's path, with its columns renamed."""
+    name = part.path[-1]
+    if part.kind == "column":
+        name = column_names[name]
     attributes = dict(part.attributes)
-    for attribute in attributes.keys() & {"columns", "used_columns"}:
-        attributes[attribute] = [column_names.get(column, column) for column in attributes[attribute]]
+    for key in ("columns", "used_columns"):
+        if key in attributes:
+            attributes[key] = [column_names.get(column, column) for column in attributes[key]]
     return replace(part, path=(*table, name), attributes=attributes)
