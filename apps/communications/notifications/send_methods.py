@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from apps.approvals.states import ApprovalState
@@ -62,7 +63,7 @@ class SendMethod:
 
 
 def get_send_method(notification: Notification) -> SendMethod:
-    """Return the send method for a notice. Raises if the connection's credentials cannot be decrypted."""
+    """Return the send method for a notification. Raises if the connection's credentials cannot be decrypted."""
     if notification.connection is None:
         return _get_builtin_method(notification)
     chat_provider = get_chat_provider(notification.connection)
@@ -74,55 +75,61 @@ def get_send_method(notification: Notification) -> SendMethod:
         return _build_rejecting_method(f"{notification.connection.name} does not support notifications.")
     if notification.delivery_channel in TELEPHONY_CHANNELS:
         return _get_phone_method(provider, notification)
+    return _get_action_method(provider, notification)
+
+
+def _get_action_method(provider: Provider, notification: Notification) -> SendMethod:
+    """Return the method that sends the notification as a provider action, such as an email, a page or an issue."""
+    connection = notification.required_connection
     build_call = get_call_builder(provider) or get_issue_call_builder(provider)
     if build_call is None:
-        return _build_rejecting_method(f"{notification.connection.name} does not support notifications.")
+        return _build_rejecting_method(f"{connection.name} does not support notifications.")
+
     is_paging = provider.roles == (PAGING_ROLE,)
-    content = _build_content(
-        notification, _get_external_incident_reference if is_paging else _get_first_message_reference
-    )
-    if is_paging and content.phase and not content.thread:
-        return SendMethod(
-            lambda attempt: Outcome(
-                OutcomeKind.NOT_SENT, NO_EXTERNAL_INCIDENT_MESSAGE.format(name=notification.required_connection.name)
-            )
-        )
-    call, config = build_call(content), credentials.load_config(notification.connection)
+    get_thread = _get_external_incident_reference if is_paging else _get_first_message_reference
+    content = _build_content(notification, get_thread)
+    needs_linked_incident = is_paging and bool(content.phase)  # only follow-ups to a page have a phase
+    if needs_linked_incident and not content.thread:
+        message = NO_EXTERNAL_INCIDENT_MESSAGE.format(name=connection.name)
+        return SendMethod(lambda attempt: Outcome(OutcomeKind.NOT_SENT, message))
+
+    call = build_call(content)
+    config = credentials.load_config(connection)
     if problems := provider.validate_action(call):
         return _build_rejecting_method(problems[0])
-    # Duplicate emails share a Message-ID, and a duplicate is better than a delay.
-    is_idempotent = (
-        is_email_provider(provider.slug) or provider.action(call.action).idempotency_class is IdempotencyClass.KEYED
-    )
-    return SendMethod(
-        lambda attempt: provider.apply(config, call, attempt),
-        None if is_idempotent else lambda attempt: provider.observe(config, call, attempt),
-    )
+
+    send = partial(provider.apply, config, call)
+    if is_email_provider(provider.slug):  # duplicate emails share a Message-ID, and a duplicate is better than a delay
+        return SendMethod(send)
+    if provider.action(call.action).idempotency_class is IdempotencyClass.KEYED:
+        return SendMethod(send)
+    return SendMethod(send, find_existing=partial(provider.observe, config, call))
 
 
 def _get_phone_method(provider: Provider, notification: Notification) -> SendMethod:
     """Return the method for an SMS or call, unless it is no longer needed. Prefers a duplicate to a miss."""
-    approval_request, person = notification.approval_request, notification.person
-    if approval_request is not None and (
-        approval_request.state != ApprovalState.OPEN or approval_request.votes.filter(person=person).exists()
-    ):
-        return _build_rejecting_method(REQUEST_CLOSED_MESSAGE)
-    if notification.attempts > MAX_PHONE_ATTEMPTS and not notification.unsent:
+    approval_request = notification.approval_request
+    if approval_request is not None:
+        is_closed = approval_request.state != ApprovalState.OPEN
+        if is_closed or approval_request.votes.filter(person=notification.person).exists():
+            return _build_rejecting_method(REQUEST_CLOSED_MESSAGE)
+    may_have_been_sent = not notification.unsent
+    if notification.attempts > MAX_PHONE_ATTEMPTS and may_have_been_sent:
         return _build_rejecting_method(
             f"{notification.required_connection.name} did not confirm delivery after two attempts "
             "and will not be retried."
         )
+
     config = credentials.load_config(notification.required_connection)
-    callback_url = webhooks.get_webhook_url(notification.required_connection)
+    webhook_url = webhooks.get_webhook_url(notification.required_connection)
+    callback_url = webhook_url if webhook_url.startswith("https://") else ""
     content = MessageContent(notification.text, notification.subject, recipients=tuple(notification.recipients))
-    call = build_phone_call(
-        notification.delivery_channel, content, callback_url if callback_url.startswith("https://") else ""
-    )
+    call = build_phone_call(notification.delivery_channel, content, callback_url)
     return SendMethod(lambda attempt: provider.apply(config, call, attempt))
 
 
 def _get_builtin_method(notification: Notification) -> SendMethod:
-    """Return the method for a notice without a connection: portal email or Web Push.
+    """Return the method for a notification without a connection: portal email or Web Push.
 
     Mailboxes and devices deduplicate retries by message id.
     """
@@ -143,6 +150,7 @@ def _build_rejecting_method(reason: str) -> SendMethod:
 def _build_content(notification: Notification, get_thread: Callable[[Notification, Incident], str]) -> MessageContent:
     """Build the message content. `get_thread` returns the external reference that an update is attached to."""
     if notification.reason.startswith(CORRECTION_PREFIX) and notification.incident:
+        # An internal message with an unresolved phase becomes a note on the pager's incident.
         thread = get_thread(notification, notification.incident)
         return MessageContent(
             notification.text, phase=IncidentState.INVESTIGATING, thread=thread, audience=Visibility.INTERNAL
@@ -161,7 +169,7 @@ def _build_content(notification: Notification, get_thread: Callable[[Notificatio
         subject=notification.subject,
         title=incident.title,
         phase=update.phase,
-        thread=get_thread(notification, notification.incident or incident),  # may be a duplicate's entry
+        thread=get_thread(notification, notification.incident or incident),  # the target may be a merged duplicate
         recipients=tuple(notification.recipients),
         unsubscribe_urls=tuple(notification.unsubscribe_urls),
         audience=notification.route.audience if notification.route else update.audience,
@@ -177,14 +185,14 @@ def _build_content(notification: Notification, get_thread: Callable[[Notificatio
 
 
 def _get_first_message_reference(notification: Notification, incident: Incident) -> str:
-    """Return the reference of the status page entry that the notice targets, else of the incident's first message."""
+    """Return the external reference to follow up: a given status page entry, else the incident's first message."""
     if notification.channel and notification.route_id is None:
-        return notification.channel
-    update_notices = Notification.objects.filter(
+        return notification.channel  # without a route, `channel` holds the reference of a status page entry
+    update_notifications = Notification.objects.filter(
         connection=notification.connection, incident=incident, update__isnull=False
     )
-    update_notices = update_notices.exclude(external_reference="").order_by("created_at")
-    return update_notices.values_list("external_reference", flat=True).first() or ""
+    with_reference = update_notifications.exclude(external_reference="").order_by("created_at")
+    return with_reference.values_list("external_reference", flat=True).first() or ""
 
 
 def _get_external_incident_reference(notification: Notification, incident: Incident) -> str:
@@ -196,44 +204,61 @@ def _get_external_incident_reference(notification: Notification, incident: Incid
 def _get_chat_method(chat_provider: SupportsChat, config: ConnectionConfig, notification: Notification) -> SendMethod:
     """Return the method for a chat: an ephemeral message to one user, or a post about the incident."""
     if notification.recipients:
+        viewer = notification.recipients[0]
         ephemeral = replace(build_reply(notification.text), channel=notification.channel)
-        return SendMethod(
-            lambda attempt: chat_provider.post_ephemeral(config, notification.recipients[0], ephemeral, attempt)
-        )
+        return SendMethod(send=partial(chat_provider.post_ephemeral, config, viewer, ephemeral))
+    return SendMethod(
+        send=partial(_post_chat_message, chat_provider, config, notification),
+        find_existing=partial(_find_chat_message, chat_provider, config, notification),
+    )
 
-    def send(attempt: AttemptContext) -> Outcome:
-        message = _build_chat_message(notification)
-        if incident_channels.route_notification(notification, message.mentions, attempt):
+
+def _post_chat_message(
+    provider: SupportsChat, config: ConnectionConfig, notification: Notification, attempt: AttemptContext
+) -> Outcome:
+    """Post in the incident's own channel if possible, else in its thread, else as a top-level message."""
+    message = _build_chat_message(notification)
+    moved_to_channel = incident_channels.route_notification(notification, message.mentions, attempt)
+    if moved_to_channel:
+        message = _build_chat_message(notification)  # rebuilt for its new destination
+    outcome = provider.post_message(config, message, attempt)
+
+    if outcome.kind is OutcomeKind.REJECTED:
+        moved_to_thread = incident_channels.fall_back_to_thread(notification, attempt)
+        if moved_to_thread:
             message = _build_chat_message(notification)
-        outcome = chat_provider.post_message(config, message, attempt)
-        if outcome.kind is OutcomeKind.REJECTED and incident_channels.fall_back_to_thread(notification, attempt):
-            message = _build_chat_message(notification)
-            outcome = chat_provider.post_message(config, message, attempt)
-        if outcome.kind is OutcomeKind.REJECTED and message.thread:  # the thread root was deleted
-            outcome = chat_provider.post_message(config, replace(message, thread=""), attempt)
-        if outcome.kind is not OutcomeKind.SUCCEEDED:
-            return outcome
-        live_messages.record_posted_content(notification, message)
-        return replace(outcome, external_url=_fetch_thread_url(chat_provider, config, notification, outcome.evidence))
+            outcome = provider.post_message(config, message, attempt)
+    if outcome.kind is OutcomeKind.REJECTED and message.thread:  # the thread root was deleted
+        outcome = provider.post_message(config, replace(message, thread=""), attempt)
+    if outcome.kind is not OutcomeKind.SUCCEEDED:
+        return outcome
 
-    def find_existing(attempt: AttemptContext) -> Observation:
-        observation = chat_provider.find_message(config, _build_chat_message(notification), attempt)
-        if observation.state is not ObservedState.DESIRED:
-            return observation
-        thread_url = _fetch_thread_url(chat_provider, config, notification, observation.readings)
-        return replace(observation, readings={**observation.readings, "page": thread_url})
+    live_messages.record_posted_content(notification, message)
+    thread_url = _fetch_thread_url(provider, config, notification, outcome.evidence)
+    return replace(outcome, external_url=thread_url)
 
-    return SendMethod(send, find_existing)
+
+def _find_chat_message(
+    provider: SupportsChat, config: ConnectionConfig, notification: Notification, attempt: AttemptContext
+) -> Observation:
+    """Look for a message that an earlier attempt posted. If it exists, add its permalink as the `page` reading."""
+    observation = provider.find_message(config, _build_chat_message(notification), attempt)
+    if observation.state is not ObservedState.DESIRED:
+        return observation
+    thread_url = _fetch_thread_url(provider, config, notification, observation.readings)
+    return replace(observation, readings={**observation.readings, "page": thread_url})
 
 
 def _fetch_thread_url(
     provider: SupportsChat, config: ConnectionConfig, notification: Notification, evidence: Mapping[str, Any]
 ) -> str:
     """Return the permalink of a posted thread root, or "". A missing link must not fail the delivery."""
-    if not (isinstance(provider, SupportsChannels) and incident_channels.is_thread_root(notification)):
+    if not isinstance(provider, SupportsChannels) or not incident_channels.is_thread_root(notification):
         return ""
+    channel = evidence.get("channel") or notification.channel
+    message_id = evidence.get("ts", "")
     try:
-        return provider.fetch_permalink(config, evidence.get("channel") or notification.channel, evidence.get("ts", ""))
+        return provider.fetch_permalink(config, channel, message_id)
     except ProviderError as error:
         logger.warning("Could not fetch the permalink of notification %s: %s", notification.pk, error)
         return ""
@@ -242,12 +267,16 @@ def _fetch_thread_url(
 def _build_chat_message(notification: Notification) -> Message:
     """Build the chat message. Messages about an incident are replies in its thread, except in its own channel."""
     live_kind = LiveMessage.objects.filter(notification=notification).values_list("kind", flat=True).first()
-    plain_message = Message(notification.text, mentions=tuple(notification.mentions))
-    message = live_messages.build_card(notification, live_kind)[0] if live_kind else plain_message
-    is_thread_root = live_kind == LiveMessageKind.INCIDENT and notification.update_id is None
+    if live_kind:
+        message = live_messages.build_card(notification, live_kind).message
+    else:
+        message = Message(notification.text, mentions=tuple(notification.mentions))
+
+    is_status_update = notification.update_id is not None
+    is_thread_root = live_kind == LiveMessageKind.INCIDENT and not is_status_update
     is_top_level = is_thread_root or not notification.incident_id or incident_channels.is_in_channel(notification)
     thread = "" if is_top_level else _get_thread_reference(notification)
-    return replace(message, channel=notification.channel, thread=thread, broadcast=notification.update_id is None)
+    return replace(message, channel=notification.channel, thread=thread, broadcast=not is_status_update)
 
 
 def _get_thread_reference(notification: Notification) -> str:

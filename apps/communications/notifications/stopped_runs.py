@@ -10,7 +10,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
-from itertools import takewhile
 from uuid import UUID
 
 from django.db import transaction
@@ -40,6 +39,7 @@ from apps.communications.outbox.formats import get_chat_provider, is_email_provi
 from apps.communications.outbox.outbox import NotificationFields, enqueue
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
+from apps.incidents.models import Incident
 from apps.rollbacks import events
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import events as group_events
@@ -52,7 +52,8 @@ from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event, Visibility
 
-FIRST_REMINDER_DELAY, REMINDER_INTERVAL = timedelta(minutes=5), timedelta(minutes=15)
+FIRST_REMINDER_DELAY = timedelta(minutes=5)
+REMINDER_INTERVAL = timedelta(minutes=15)
 RELATED_FIELDS = ("approval_request", "incident__commander", "incident__environment__live", "organisation", "plan")
 NOTIFICATION_EVENT_KINDS = (events.OPERATORS_NOTIFIED.name, events.NO_OPERATOR_NOTIFIED.name)
 NO_CHANNEL_MESSAGE = "No chat, email or paging connection is configured."
@@ -84,10 +85,16 @@ class Stoppage:
     def build_renderer(self) -> Renderer | None:
         """Return the function that writes the message for a reader, or None if the run is no longer stopped."""
         stuck_runs = [run for run in self.runs if run.state == RollbackState.NEEDS_OPERATOR]
-        messages = {run: message for run in stuck_runs if (message := build_stopped_message(run))}
-        if self.status:
+        messages = {}
+        for run in stuck_runs:
+            if message := build_stopped_message(run):
+                messages[run] = message
+        if self.status:  # a coordinated rollback, whose text depends on what the reader may see
             return partial(build_stopped_group_message, self.status, messages)
-        return (lambda visibility: messages[self.runs[0]]) if messages else None
+        if not messages:
+            return None
+        single_run_message = messages[self.runs[0]]
+        return lambda visibility: single_run_message
 
 
 def get_stopped_runs() -> QuerySet[Rollback]:
@@ -120,18 +127,27 @@ def _notify_about_group(group: RollbackGroup, now: datetime | None) -> int:
 
 def get_round_number(wait_time: timedelta) -> int:
     """Return the zero-based notification round for a run that has waited this long."""
-    return int(wait_time >= FIRST_REMINDER_DELAY) + wait_time // REMINDER_INTERVAL
+    round_number = wait_time // REMINDER_INTERVAL
+    if wait_time >= FIRST_REMINDER_DELAY:
+        round_number += 1  # the early first reminder is an extra round
+    return round_number
 
 
 def _load_group_stoppage(group: RollbackGroup) -> Stoppage:
-    """Date the stop from the first member's, so that members that stop later do not restart the notifications."""
+    """Return the group's stuck and failed members, with the event that began its current stop."""
     status = group_progress.load_status(group)
     stuck = [member for member in status.members if member.state == RollbackState.NEEDS_OPERATOR]
     failed = [member for member in status.unverified if member.state in FINAL_STATES]
+
+    # Use the earliest stop since the last state change, so that members that stop later do not restart the reminders.
     kinds = [group_events.NEEDS_OPERATOR.name, group_events.STATE_CHANGED.name]
     history = Event.objects.for_incident(group.incident_id).filter(subject_id=str(group.pk), kind__in=kinds)
-    latest_stops = list(takewhile(lambda event: event.kind == kinds[0], history.order_by("-pk")))
-    return Stoppage([*stuck, *failed], latest_stops[-1] if latest_stops else None, status)
+    stop_event = None
+    for event in history.order_by("-pk"):
+        if event.kind != group_events.NEEDS_OPERATOR.name:
+            break
+        stop_event = event
+    return Stoppage([*stuck, *failed], stop_event, status)
 
 
 def _notify_if_due(stoppage: Stoppage, now: datetime) -> int:
@@ -142,17 +158,23 @@ def _notify_if_due(stoppage: Stoppage, now: datetime) -> int:
     round_number = get_round_number(now - stop_event.occurred_at)
     round_key = f"stopped:{stop_event.pk}:{round_number}"
     last_event = _get_latest_event(stoppage.members, NOTIFICATION_EVENT_KINDS)
-    if last_event and events.OperatorNotificationDetails.parse(last_event.details).round_key == round_key:
+    last_round_key = events.OperatorNotificationDetails.parse(last_event.details).round_key if last_event else None
+    if last_event and last_round_key == round_key:
         return _report_if_undelivered(stoppage, last_event, round_key)
-    if round_number and all(_has_pending_decision(run, stop_event.occurred_at) for run in stoppage.runs):
-        return 0
-    recipients, render = _list_recipients(stoppage.runs), stoppage.build_renderer()
+
+    is_first = round_number == 0
+    if not is_first and all(_has_pending_decision(run, stop_event.occurred_at) for run in stoppage.runs):
+        return 0  # an operator has already requested the next step
+    recipients = _list_recipients(stoppage.runs)
+    render = stoppage.build_renderer()
     if render is None:
         return 0
+
     with transaction.atomic():
-        if not _lock_if_unchanged(stoppage, last_event):
+        is_unchanged = _lock_if_unchanged(stoppage, last_event)
+        if not is_unchanged:
             return 0
-        channel_names = _queue_notifications(stoppage, recipients, render, round_key, is_first=not round_number)
+        channel_names = _queue_notifications(stoppage, recipients, render, round_key, is_first=is_first)
         _record_notification(stoppage, round_key, recipients, channel_names)
     return 1
 
@@ -184,14 +206,17 @@ def _has_pending_decision(run: Rollback, since: datetime) -> bool:
 
 def _list_recipients(runs: Sequence[Rollback]) -> list[Person]:
     """Return the incident commander, the on-call engineers and everyone who may operate a run, deduplicated."""
-    run, roles = runs[0], {role for run in runs for role in list_operator_roles(run)}
+    organisation_id = runs[0].organisation_id  # the runs share their organisation and incident
+    operator_roles = {role for run in runs for role in list_operator_roles(run)}
     operators = Person.objects.filter(
-        organisation_id=run.organisation_id, active=True, role_assignments__role__slug__in=roles
+        organisation_id=organisation_id, active=True, role_assignments__role__slug__in=operator_roles
     )
-    on_call = [duty.person for duty in schedule.list_on_call(run.organisation_id)]
-    leads = [run.incident.commander] if run.incident.commander else []
-    recipients = dict.fromkeys([*leads, *on_call, *operators.order_by("name").select_related("user", "organisation")])
-    return list(recipients)
+
+    recipients = [duty.person for duty in schedule.list_on_call(organisation_id)]
+    if commander := runs[0].incident.commander:
+        recipients.insert(0, commander)
+    recipients.extend(operators.order_by("name").select_related("user", "organisation"))
+    return list(dict.fromkeys(recipients))
 
 
 def _queue_notifications(
@@ -204,26 +229,29 @@ def _queue_notifications(
     run = stoppage.runs[0]
     incident = run.incident
     message = render(FULL_VISIBILITY)
-    personal = {
-        person: render(get_internal_visibility(person)) if stoppage.status else message for person in recipients
-    }
+    messages_by_person = dict.fromkeys(recipients, message)
+    if stoppage.status:  # a coordinated rollback names only the environments that each reader may see
+        messages_by_person = {person: render(get_internal_visibility(person)) for person in recipients}
+
     channel_names = []
-    for chat in list_run_connections("chat", incident, *(member.environment_id for member in stoppage.members)):
+    environment_ids = [member.environment_id for member in stoppage.members]
+    for chat in list_run_connections("chat", incident, *environment_ids):
         text = render(group_progress.get_channel_visibility(chat, incident)).text
         post_and_mention(
             chat,
             recipients,
             text,
             reason=round_key,
-            direct_text=lambda person: personal[person].text,
+            direct_text=lambda person: messages_by_person[person].text,
             incident=incident,
         )
         channel_names.append(chat.name)
+
     channels = RecipientChannels(recipients, incident, run.organisation_id)
     urgent_ids = {person.pk for person in recipients} if is_urgent(incident) else set()
     notify_people(
         channels,
-        lambda person: personal[person].body,
+        lambda person: messages_by_person[person].body,
         reason=round_key,
         subject=message.subject,
         link_url=message.link_path,
@@ -232,18 +260,33 @@ def _queue_notifications(
         incident=incident,
     )
     channel_names += _list_personal_channel_names(channels, urgent_ids)
-    for route in list_eligible_routes(incident, Visibility.INTERNAL):
-        is_chat_or_email = get_chat_provider(route.connection) or is_email_provider(route.connection.provider)
-        if is_chat_or_email and route.timing == RouteTiming.AT_ONCE and route.connection.name not in channel_names:
-            fields: NotificationFields = {"incident": incident, "route": route, "recipients": route.recipients}
-            enqueue(route.connection, message.text, reason=f"{round_key}:{route.pk}", subject=message.subject, **fields)
-            channel_names.append(route.name)
-    if pager := next(iter(list_run_connections(PAGING_ROLE, incident, run.environment_id)), None):
+    channel_names += _queue_for_routes(incident, message, round_key, used_channel_names=channel_names)
+
+    pagers = list_run_connections(PAGING_ROLE, incident, run.environment_id)
+    if pagers:
+        pager = pagers[0]
         channel_names.append(pager.name)
         if is_first:
             text = render(group_progress.get_channel_visibility(pager, incident)).text
             enqueue(pager, text, reason=round_key, subject=message.subject, incident=incident)
     return channel_names
+
+
+def _queue_for_routes(
+    incident: Incident, message: StoppedMessage, round_key: str, used_channel_names: Sequence[str]
+) -> list[str]:
+    """Queue the message for the team's immediate chat and email rules on unused channels. Return the rules' names."""
+    route_names: list[str] = []
+    for route in list_eligible_routes(incident, Visibility.INTERNAL):
+        is_chat_or_email = get_chat_provider(route.connection) or is_email_provider(route.connection.provider)
+        if not is_chat_or_email or route.timing != RouteTiming.AT_ONCE:
+            continue
+        if route.connection.name in [*used_channel_names, *route_names]:
+            continue
+        fields: NotificationFields = {"incident": incident, "route": route, "recipients": route.recipients}
+        enqueue(route.connection, message.text, reason=f"{round_key}:{route.pk}", subject=message.subject, **fields)
+        route_names.append(route.name)
+    return route_names
 
 
 def _list_personal_channel_names(channels: RecipientChannels, urgent_ids: set[UUID]) -> list[str]:
@@ -261,15 +304,14 @@ def _list_personal_channel_names(channels: RecipientChannels, urgent_ids: set[UU
 def _record_notification(
     stoppage: Stoppage, round_key: str, recipients: Sequence[Person], channel_names: Sequence[str]
 ) -> None:
-    run = stoppage.runs[0]
-    if not channel_names or not recipients:
-        _record_notification_failure(
-            stoppage,
-            round_key,
-            recipients,
-            NO_CHANNEL_MESSAGE if not channel_names else "No user has permission to operate this run.",
-        )
+    """Record who was notified and on which channels, or why no one was."""
+    if not channel_names:
+        _record_notification_failure(stoppage, round_key, recipients, NO_CHANNEL_MESSAGE)
         return
+    if not recipients:
+        _record_notification_failure(stoppage, round_key, recipients, "No user has permission to operate this run.")
+        return
+    run = stoppage.runs[0]
     record_event(
         events.OPERATORS_NOTIFIED,
         run,
@@ -284,7 +326,7 @@ def _record_notification(
 
 def _record_notification_failure(stoppage: Stoppage, round_key: str, recipients: Sequence[Person], reason: str) -> None:
     run = stoppage.runs[0]
-    names = join_names([person.name for person in recipients[:MAX_NAMES_LISTED]], "or") if recipients else ""
+    names = join_names([person.name for person in recipients[:MAX_NAMES_LISTED]], "or")
     call_advice = f" Call {names} unless you can decide yourself." if names else ""
     record_event(
         events.NO_OPERATOR_NOTIFIED,
@@ -298,22 +340,24 @@ def _record_notification_failure(stoppage: Stoppage, round_key: str, recipients:
 
 
 def _report_if_undelivered(stoppage: Stoppage, last_event: Event, round_key: str) -> int:
-    """Record one event if every notice of the last round has failed so far."""
+    """Record one event if every notification of the last round has failed so far. Return the number of events."""
     if last_event.kind == events.NO_OPERATOR_NOTIFIED.name:
         return 0
     notifications = list(
         Notification.objects.filter(organisation_id=last_event.organisation_id, reason__startswith=round_key)
     )
-    failing = [
-        notification
-        for notification in notifications
-        if notification.state == "given_up" or (notification.last_error and notification.state != "delivered")
-    ]
-    if not notifications or len(failing) < len(notifications):
+    if not notifications or not all(_has_failed(notification) for notification in notifications):
         return 0
     with transaction.atomic():
-        if not _lock_if_unchanged(stoppage, last_event):
+        is_unchanged = _lock_if_unchanged(stoppage, last_event)
+        if not is_unchanged:
             return 0
-        reason = f"Delivery failed: {failing[0].last_error}"
+        reason = f"Delivery failed: {notifications[0].last_error}"
         _record_notification_failure(stoppage, round_key, _list_recipients(stoppage.runs), reason)
     return 1
+
+
+def _has_failed(notification: Notification) -> bool:
+    if notification.state == "delivered":
+        return False
+    return notification.state == "given_up" or bool(notification.last_error)

@@ -55,7 +55,8 @@ class TemplateRenderer:
     """Renders the message templates of one playbook. It reads the organisation's settings once, and writes nothing."""
 
     def __init__(self, organisation: Organisation, definition: Definition) -> None:
-        self.organisation, self.definition = organisation, definition
+        self.organisation = organisation
+        self.definition = definition
         self.values = build_sample_values(organisation, definition)
         self.role_names = get_role_names(organisation.pk)
         self.routes = list(
@@ -82,7 +83,8 @@ class TemplateRenderer:
 
     def _build_update(self, audience: str, text: str, channel: str) -> Update:
         """Return an unsaved update of an unsaved incident."""
-        now, cadence = timezone.now(), self.definition.update_cadence_minutes
+        now = timezone.now()
+        cadence = self.definition.update_cadence_minutes
         title = str(self.values["incident.title"])
         incident = Incident(id=SAMPLE_INCIDENT_ID, organisation=self.organisation, title=title)
         return Update(
@@ -98,38 +100,43 @@ class TemplateRenderer:
         )
 
     def _render_chat(self, update: Update) -> Iterator[Rendering]:
+        """Yield the message that the chat rules would send, and the one for the template's own channel."""
         if self._list_routes(update, "chat") or not update.channel:
             yield self._render_for_rules(update, "chat")
-        if update.channel:
-            yield Rendering(
-                Channel.CHAT,
-                f"Slack {format_channel_name(update.channel)}",
-                Delivery.ENABLED if self.has_chat else Delivery.NOT_CONFIGURED,
-                "Posted if the incident's environment has a chat connection."
-                if self.has_chat
-                else "No environment has a chat connection.",
-                text=sanitise_body(update.text),
-            )
+        if not update.channel:
+            return
+        if self.has_chat:
+            delivery = Delivery.ENABLED
+            note = "Posted if the incident's environment has a chat connection."
+        else:
+            delivery = Delivery.NOT_CONFIGURED
+            note = "No environment has a chat connection."
+        title = f"Slack {format_channel_name(update.channel)}"
+        yield Rendering(Channel.CHAT, title, delivery, note, text=sanitise_body(update.text))
 
     def _render_email(self, update: Update) -> Iterator[Rendering]:
+        """Yield the email that the notification rules would send and, for an external update, the subscribers' one."""
         if self._list_routes(update, "mail") or update.audience == Visibility.INTERNAL:
             yield self._render_for_rules(update, "mail")
         if update.audience == Visibility.INTERNAL:
             return
+
         if update.audience == Visibility.PUBLIC:
-            page_path, readers = reverse("communications:public", args=[self.organisation.slug]), "the status page"
+            page_path = reverse("communications:public", args=[self.organisation.slug])
+            subscribed_to = "the status page"
         else:
-            page_path, readers = update.incident.status_url, "the incident, but not of the public status page"
+            page_path = update.incident.status_url
+            subscribed_to = "the incident, but not of the public status page"
         subject, text = build_update_email(update, settings.BASE_URL + page_path)
+
+        if self.status_page.mail_id:
+            delivery = Delivery.ENABLED
+            note = f"Sent to subscribers of {subscribed_to}, with an unsubscribe link."
+        else:
+            delivery = Delivery.NOT_CONFIGURED
+            note = "The status page has no email connection for subscribers."
         yield Rendering(
-            Channel.EMAIL,
-            "Email to subscribers",
-            Delivery.ENABLED if self.status_page.mail_id else Delivery.NOT_CONFIGURED,
-            f"Sent to subscribers of {readers}, with an unsubscribe link."
-            if self.status_page.mail_id
-            else "The status page has no email connection for subscribers.",
-            sanitise_subject(subject),
-            sanitise_body(text),
+            Channel.EMAIL, "Email to subscribers", delivery, note, sanitise_subject(subject), sanitise_body(text)
         )
 
     def _render_status_pages(self, update: Update) -> Iterator[Rendering]:
@@ -142,16 +149,18 @@ class TemplateRenderer:
             yield self._render_for_rules(update, "status")
 
     def _render_status_page(self, update: Update) -> Rendering:
-        title, delivery, note = "Public status page", Delivery.ENABLED, "Visible to everyone."
+        title = "Public status page"
+        delivery = Delivery.ENABLED
+        note = "Visible to everyone."
         if update.audience == Visibility.STAKEHOLDER:
-            title, note = "Incident status page", "Stakeholder updates do not appear on the public status page."
+            title = "Incident status page"
+            note = "Stakeholder updates do not appear on the public status page."
         elif not self.status_page.open:
-            delivery, note = (
-                Delivery.NOT_CONFIGURED,
-                "The status page is not public. Stakeholders still see the update.",
-            )
+            delivery = Delivery.NOT_CONFIGURED
+            note = "The status page is not public. Stakeholders still see the update."
         entries = list_entries(update.incident, [update], [OpenPeriod(update.created_at)])
-        return Rendering(Channel.STATUS_PAGE, title, delivery, note, entries[0].label, entries[0].text, entries)
+        latest_entry = entries[0]
+        return Rendering(Channel.STATUS_PAGE, title, delivery, note, latest_entry.label, latest_entry.text, entries)
 
     def _list_routes(self, update: Update, role: str) -> list[Route]:
         return [
@@ -165,6 +174,7 @@ class TemplateRenderer:
         """Render the message of the notification rules for a connection role, for the widest audience among them."""
         channel, title, destination = RULE_CHANNELS[role]
         routes = self._list_routes(update, role)
+        # `Visibility` is ordered from the narrowest audience to the widest.
         audience = max((route.audience for route in routes), key=Visibility.values.index, default=update.audience)
         subject, text = build_route_message(update, audience)
         if not routes:
@@ -188,7 +198,8 @@ class TemplateRenderer:
             yield f"[[{name}]] has no value. The sender must replace it before posting."
         if update.audience == Visibility.INTERNAL:
             slugs = dict.fromkeys(ROLE_MENTION_RE.findall(update.text))
-            if roles := [self.role_names[slug] for slug in slugs if slug in self.role_names]:
+            roles = [self.role_names[slug] for slug in slugs if slug in self.role_names]
+            if roles:
                 yield f"In chat, this message mentions {join_names(roles, 'and')}."
         elif message.channel:
             yield f"Not posted in {message.channel}: only internal messages go to a named channel."

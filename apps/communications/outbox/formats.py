@@ -50,26 +50,28 @@ def _build_chat_call(content: MessageContent) -> ActionCall:
 
 def _build_email_call(content: MessageContent) -> ActionCall:
     params = {"to": list(content.recipients), "subject": content.subject or content.title, "text": content.text}
-    return ActionCall(
-        "send", {**params, "unsubscribe": list(content.unsubscribe_urls)} if content.unsubscribe_urls else params
-    )
+    if content.unsubscribe_urls:
+        params["unsubscribe"] = list(content.unsubscribe_urls)
+    return ActionCall("send", params)
 
 
 def _build_status_page_call(content: MessageContent) -> ActionCall:
-    status = STATUS_BY_PHASE.get(IncidentState(content.phase), "") if content.phase else ""
+    """Create a status page entry or, if `content.thread` refers to one, update or resolve it."""
+    status = "investigating"
+    if content.phase:
+        status = STATUS_BY_PHASE.get(IncidentState(content.phase), status)
     if not content.thread:
-        return ActionCall("create", {"name": content.title, "body": content.text, "status": status or "investigating"})
+        return ActionCall("create", {"name": content.title, "body": content.text, "status": status})
     if status == "resolved":
         return ActionCall("resolve", {"incident": content.thread, "body": content.text})
-    return ActionCall("update", {"incident": content.thread, "body": content.text, "status": status or "investigating"})
+    return ActionCall("update", {"incident": content.thread, "body": content.text, "status": status})
 
 
 def _build_paging_call(content: MessageContent) -> ActionCall:
     """Trigger a page or, for an update, add it to the external incident. The final internal update resolves it."""
-    if not content.phase:
-        return ActionCall(
-            "trigger", {"summary": (content.subject or content.title or content.text)[:MAX_PAGE_SUMMARY_LENGTH]}
-        )
+    if not content.phase:  # only updates have a phase
+        summary = content.subject or content.title or content.text
+        return ActionCall("trigger", {"summary": summary[:MAX_PAGE_SUMMARY_LENGTH]})
     if content.audience != Visibility.INTERNAL:
         params = {"incident": content.thread, "message": content.text, "subject": content.subject or content.title}
         return ActionCall("status_update", params)
@@ -86,14 +88,15 @@ def build_phone_call(channel: str, content: MessageContent, callback_url: str) -
     else:
         url = content.text.rsplit(maxsplit=1)[-1]  # the text ends with the link
         text = f"{content.subject[:MAX_PAGE_SUMMARY_LENGTH]}\n{url}"
-    params = {"to": [number], "text": text, **({"status_callback_url": callback_url} if callback_url else {})}
+    params = {"to": [number], "text": text}
+    if callback_url:
+        params["status_callback_url"] = callback_url
     return ActionCall(str(channel), params, part=number)
 
 
 def _build_http_call(content: MessageContent) -> ActionCall:
-    return ActionCall(
-        "request", {"method": "POST", "path": "/", "json": {**(content.details or {}), "text": content.text}}
-    )
+    details = content.details or {}
+    return ActionCall("request", {"method": "POST", "path": "/", "json": {**details, "text": content.text}})
 
 
 def _build_issue_call(content: MessageContent) -> ActionCall:
@@ -106,7 +109,8 @@ CALL_BUILDER_BY_ROLE: dict[str, Callable[[MessageContent], ActionCall]] = {
     "status": _build_status_page_call,
     "paging": _build_paging_call,
 }
-HTTP_PROVIDER, TRACKER_ROLE = "http", "tracker"
+HTTP_PROVIDER = "http"
+TRACKER_ROLE = "tracker"
 
 
 def get_chat_provider(connection: Connection) -> SupportsChat | None:
@@ -127,8 +131,10 @@ def get_call_builder(provider: Provider) -> Callable[[MessageContent], ActionCal
 
 def get_message_role(slug: str) -> str:
     """Return the connection role that decides how this provider is notified, or "" if none does."""
+    if slug == HTTP_PROVIDER:
+        return ""
     try:
-        roles = () if slug == HTTP_PROVIDER else registry.get_provider(slug).roles
+        roles = registry.get_provider(slug).roles
     except registry.UnknownProviderError:
         return ""
     return next((role for role in roles if role in CALL_BUILDER_BY_ROLE), "")

@@ -26,6 +26,7 @@ from rollback_portal.sdk.capabilities.chat import MENTION_CHANNEL, MENTION_HERE
 
 THREAD_ROOT_PREFIX = "incident:"  # `reason` prefix of a thread root
 CORRECTION_PREFIX = "corrected:"  # `reason` prefix of a pager note
+MAX_CHANNEL_LENGTH = 120
 
 
 # Bidi controls and invisible characters: our pages make them visible, but email and chat clients would apply them.
@@ -83,28 +84,33 @@ def enqueue(
     In a chat, this also queues the incident's thread root if needed. The subject is collapsed to one line to prevent
     header injection.
     """
-    incident = fields.get("incident")
-    is_in_thread = "channel" not in fields and live_kind != LiveMessageKind.INCIDENT
-    if Notification.objects.filter(
+    duplicates = Notification.objects.filter(
         organisation_id=connection.organisation_id, reason=reason, connection=connection
-    ).exists():
+    )
+    if duplicates.exists():
         return 0
+
+    incident = fields.get("incident")
+    is_chat = get_chat_provider(connection) is not None
+    # A message with its own channel is not in the thread, and the incident card is the thread's root.
+    is_thread_reply = is_chat and "channel" not in fields and live_kind != LiveMessageKind.INCIDENT
+    default_channel = str(connection.settings.get("channel") or "")
     with transaction.atomic():
-        if incident and is_in_thread and get_chat_provider(connection):
+        if incident and is_thread_reply:
             enqueue_thread_root(connection, incident)
         notification, created = Notification.objects.get_or_create(
             organisation_id=connection.organisation_id,
             reason=reason,
             connection=connection,
             defaults={
-                "channel": str(connection.settings.get("channel") or "")[:120],
+                "channel": default_channel[:MAX_CHANNEL_LENGTH],
                 **fields,
                 "text": sanitise_body(text),
                 "subject": sanitise_subject(subject),
                 "next_attempt_at": database_now(),
             },
         )
-        if created and live_kind and get_chat_provider(connection):
+        if created and live_kind and is_chat:
             LiveMessage.objects.create(
                 organisation_id=connection.organisation_id,
                 notification=notification,
@@ -141,8 +147,8 @@ def set_mention_policy(
     """
     may(by, ADMINISTER).raise_if_denied()
     severity_lists = {
-        field_name: sorted({parse_severity(organisation.pk, severity) for severity in severities})
-        for field_name, severities in (("channel_severities", channel_severities), ("here_severities", here_severities))
+        "channel_severities": sorted({parse_severity(organisation.pk, severity) for severity in channel_severities}),
+        "here_severities": sorted({parse_severity(organisation.pk, severity) for severity in here_severities}),
     }
     policy, _ = MentionPolicy.objects.update_or_create(organisation=organisation, defaults=severity_lists)
     record_event(
@@ -157,9 +163,8 @@ def set_mention_policy(
 
 def get_mention_policy(organisation_id: UUID) -> MentionPolicy:
     """Return the organisation's channel mention policy, or an unsaved default that mentions no one."""
-    return MentionPolicy.objects.filter(organisation_id=organisation_id).first() or MentionPolicy(
-        organisation_id=organisation_id
-    )
+    policy = MentionPolicy.objects.filter(organisation_id=organisation_id).first()
+    return policy or MentionPolicy(organisation_id=organisation_id)
 
 
 def get_channel_mentions(severity: str, organisation_id: UUID) -> tuple[str, ...]:

@@ -15,6 +15,11 @@ from apps.timeline.audit_log import System, record_event
 from rollback_portal.sdk.network import egress_policy
 
 MAX_DEVICES = 10
+MAX_NAME_LENGTH = 120
+MAX_REASON_LENGTH = 200
+MAX_ENDPOINT_LENGTH = 1000
+PUBLIC_KEY_BYTES = 65  # RFC 8291: an uncompressed P-256 point
+AUTH_SECRET_BYTES = 16
 ALLOWED_PORTS = frozenset({443})  # for public push services
 INVALID_SUBSCRIPTION_MESSAGE = (
     "The browser returned an invalid push subscription. Nothing was changed. Reload the page and try again."
@@ -45,7 +50,8 @@ def register(person: Person, *, endpoint: str, public_key: str, secret: str, nam
         ended_at=database_now(), end_reason="Another user registered this browser."
     )
     if existing := same_endpoint.first():
-        existing.public_key, existing.secret = public_key, secret
+        existing.public_key = public_key
+        existing.secret = secret
         existing.save(update_fields=["public_key", "secret"])
         return existing
     if len(list_active(person)) >= MAX_DEVICES:
@@ -55,7 +61,7 @@ def register(person: Person, *, endpoint: str, public_key: str, secret: str, nam
     device = Device.objects.create(
         organisation_id=person.organisation_id,
         person=person,
-        name=name[:120],
+        name=name[:MAX_NAME_LENGTH],
         endpoint=endpoint,
         public_key=public_key,
         secret=secret,
@@ -69,7 +75,8 @@ def deactivate(device: Device, *, by: Person | System, reason: str = "") -> None
     """Stop sending notifications to the device. Idempotent."""
     device = Device.objects.select_for_update(of=["self"]).select_related("person").get(pk=device.pk)
     if device.ended_at is None:
-        device.ended_at, device.end_reason = database_now(), reason[:200]
+        device.ended_at = database_now()
+        device.end_reason = reason[:MAX_REASON_LENGTH]
         device.save(update_fields=["ended_at", "end_reason"])
         reason_suffix = f": {reason}" if reason else "."
         record_event(
@@ -78,14 +85,16 @@ def deactivate(device: Device, *, by: Person | System, reason: str = "") -> None
 
 
 def _validate_push_subscription(endpoint: str, public_key: str, secret: str) -> None:
-    # RFC 8291: a 65-byte uncompressed P-256 public key and a 16-byte auth secret.
     """Raise InvalidInputError unless the keys are usable and the egress policy allows the endpoint."""
     try:
-        keys_valid = len(web_push.b64url_decode(public_key)) == 65 and len(web_push.b64url_decode(secret)) == 16
-        web_push.encrypt(b"", public_key, secret)
-    except ValueError:  # includes a point not on the curve
+        key_bytes = web_push.b64url_decode(public_key)
+        secret_bytes = web_push.b64url_decode(secret)
+        web_push.encrypt(b"", public_key, secret)  # fails for a point that is not on the curve
+        keys_valid = len(key_bytes) == PUBLIC_KEY_BYTES and len(secret_bytes) == AUTH_SECRET_BYTES
+    except ValueError:
         keys_valid = False
-    if not keys_valid or not endpoint or len(endpoint) > 1000:
+    endpoint_valid = bool(endpoint) and len(endpoint) <= MAX_ENDPOINT_LENGTH
+    if not keys_valid or not endpoint_valid:
         raise InvalidInputError(INVALID_SUBSCRIPTION_MESSAGE, field="endpoint")
     try:
         egress_policy.validate_url(endpoint, public_ports=ALLOWED_PORTS)

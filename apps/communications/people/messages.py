@@ -12,13 +12,20 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.communications.models import Device, Notification, PersonalChannel
-from apps.communications.outbox.outbox import STRIP_INVISIBLE_CHARS, NotificationFields, RelatedObjects, enqueue
+from apps.communications.outbox.outbox import (
+    NotificationFields,
+    RelatedObjects,
+    enqueue,
+    sanitise_body,
+    sanitise_subject,
+)
 from apps.core.clock import database_now
 from apps.core.exceptions import NotFoundError
 from apps.core.ids import new_id
 from apps.providers.models import Connection
 
 RECEIPT_SIGNER = Signer(salt="communications.receipt", sep=".")
+MAX_LINK_LENGTH = 300
 
 
 def enqueue_for_person(
@@ -35,26 +42,32 @@ def enqueue_for_person(
     number: str = "",
     **related: Unpack[RelatedObjects],
 ) -> int:
-    """Queue a personal notice, once per `reason` and channel. Return 1 if it is new, otherwise 0.
+    """Queue a personal notification, once per `reason` and channel. Return 1 if it is new, otherwise 0.
 
     Its link redirects through the portal, which records that it was opened. Without a `connection` it is sent by the
     portal's email backend or to `device`; SMS and calls go to `number`.
     """
-    notice_id = new_id()
+    notification_id = new_id()
     notification_fields: NotificationFields = {
-        "id": notice_id,
+        "id": notification_id,
         "person": person,
         "delivery_channel": channel,
         "urgent": urgent,
-        "link_url": link_url[:300],
+        "link_url": link_url[:MAX_LINK_LENGTH],
         **related,
     }
-    if channel is not PersonalChannel.PHONE:
-        text = f"{text}\n\n{settings.BASE_URL}{reverse('communications:message', args=[notice_id])}"
+    is_push = channel is PersonalChannel.PHONE
+    if not is_push:  # a push notification carries its link separately
+        tracking_url = settings.BASE_URL + reverse("communications:message", args=[notification_id])
+        text = f"{text}\n\n{tracking_url}"
+
     if connection is not None:
         notification_fields["recipients"] = [number or person.email]
-        dedupe_key = f"{reason}:{person.pk}" + (f":{channel}" if number else "")
+        dedupe_key = f"{reason}:{person.pk}"
+        if number:  # an SMS and a call share one connection
+            dedupe_key += f":{channel}"
         return enqueue(connection, text, reason=dedupe_key, subject=subject, **notification_fields)
+
     with transaction.atomic():
         _, created = Notification.objects.get_or_create(
             organisation_id=person.organisation_id,
@@ -65,8 +78,8 @@ def enqueue_for_person(
             connection=None,
             defaults={
                 **notification_fields,
-                "text": text.translate(STRIP_INVISIBLE_CHARS),
-                "subject": " ".join(subject.translate(STRIP_INVISIBLE_CHARS).split())[:200],
+                "text": sanitise_body(text),
+                "subject": sanitise_subject(subject),
                 "next_attempt_at": database_now(),
             },
         )

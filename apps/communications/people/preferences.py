@@ -21,11 +21,12 @@ def update_preferences(
     person: Person, *, channels: Collection[str], quiet_from: time | None, quiet_until: time | None
 ) -> Person:
     """Set the person's enabled channels and quiet hours. Raises InvalidInputError."""
-    if unknown := set(channels) - set(PersonalChannel.values):
-        raise InvalidInputError(
-            f"Unknown notification channel “{sorted(unknown)[0][:20]}”. Nothing was changed.", field="ways"
-        )
-    if (quiet_from is None) != (quiet_until is None):
+    unknown_channels = sorted(set(channels) - set(PersonalChannel.values))
+    if unknown_channels:
+        excerpt = unknown_channels[0][:20]
+        raise InvalidInputError(f"Unknown notification channel “{excerpt}”. Nothing was changed.", field="ways")
+    has_only_one_time = (quiet_from is None) != (quiet_until is None)
+    if has_only_one_time:
         raise InvalidInputError(
             "Enter both a start and an end time for quiet hours, or leave both blank. Nothing was changed.",
             field="quiet_until",
@@ -36,7 +37,8 @@ def update_preferences(
         )
     person = Person.objects.select_for_update(no_key=True, of=["self"]).select_related("user").get(pk=person.pk)
     person.disabled_channels = sorted(set(PersonalChannel.values) - set(channels))
-    person.quiet_from, person.quiet_until = quiet_from, quiet_until
+    person.quiet_from = quiet_from
+    person.quiet_until = quiet_until
     person.save(update_fields=["disabled_channels", "quiet_from", "quiet_until"])
     return person
 

@@ -19,6 +19,8 @@ from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 
 TTL_SECONDS = 3600  # retention for an offline device; any later is too late
 MAX_BODY_LENGTH = 600  # characters, up to four bytes each
+MAX_RESPONSE_BYTES = 16 * 1024
+MAX_ERROR_LENGTH = 200
 DEVICE_GONE_MESSAGE = "The push subscription for {device} is no longer valid. Re-enable notifications on that device."
 RETRYABLE_STATUSES = frozenset({408, 425, 429})
 
@@ -44,7 +46,9 @@ def send_push(notification: Notification, device: Device, attempt: AttemptContex
     request = http_client.Request(
         host, "POST", device.endpoint, headers, body, secrets=(device.endpoint,), display_path="/…"
     )
-    limits = http_client.Limits(attempt.deadline_seconds, 16 * 1024, truncate=True, public_ports=devices.ALLOWED_PORTS)
+    limits = http_client.Limits(
+        attempt.deadline_seconds, MAX_RESPONSE_BYTES, truncate=True, public_ports=devices.ALLOWED_PORTS
+    )
     try:
         response = http_client.send(request, limits, permit=attempt.permit)
     except http_client.NotSentError as error:
@@ -61,8 +65,10 @@ def _handle_response(response: http_client.Response, device: Device) -> Outcome:
     if response.status in (404, 410):
         devices.deactivate(device, by=SYSTEM, reason="the browser's push subscription is no longer valid.")
         return Outcome(OutcomeKind.REJECTED, DEVICE_GONE_MESSAGE.format(device=device.name), response.status)
-    error_text = response.body.decode("utf-8", "replace")[:200].strip()
-    message = f"{response.name} returned {response.status}{f': {error_text}' if error_text else ''}."
+
+    error_text = response.body.decode("utf-8", "replace")[:MAX_ERROR_LENGTH].strip()
+    error_suffix = f": {error_text}" if error_text else ""
+    message = f"{response.name} returned {response.status}{error_suffix}."
     if response.status in RETRYABLE_STATUSES or response.status >= 500:
         retry_after = response.headers.get("retry-after", "")
         retry_seconds = float(retry_after) if retry_after.isascii() and retry_after.isdigit() else None
@@ -87,4 +93,7 @@ def _build_payload(notification: Notification, is_silent: bool) -> bytes:
 
 def _get_vapid_contact() -> str:
     """Return the operator contact that push services require."""
-    return settings.BASE_URL if settings.SECURE else f"mailto:{parseaddr(settings.DEFAULT_FROM_EMAIL)[1]}"
+    if settings.SECURE:
+        return settings.BASE_URL
+    _name, address = parseaddr(settings.DEFAULT_FROM_EMAIL)
+    return f"mailto:{address}"

@@ -15,6 +15,8 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 RECORD_SIZE = 4096  # push services need not accept more bytes
+SALT_BYTES = 16
+LAST_RECORD_DELIMITER = b"\x02"
 MAX_PLAINTEXT_BYTES = RECORD_SIZE - 86 - 17  # minus header (salt, size, key), delimiter and tag
 TOKEN_TTL_SECONDS = 12 * 3600  # services reject more than a day
 TOKEN_REUSE_SECONDS = TOKEN_TTL_SECONDS - 3600  # leaves a margin for clock skew
@@ -34,14 +36,22 @@ def encrypt(
     """Encrypt a payload for the browser's key and auth secret. `sender_key` and `salt` default to fresh values."""
     if len(plaintext) > MAX_PLAINTEXT_BYTES:
         raise ValueError(f"Push payload must not exceed {MAX_PLAINTEXT_BYTES} bytes.")
-    sender_key, salt = sender_key or ec.generate_private_key(CURVE), salt or os.urandom(16)
-    receiver_public, sender_public = b64url_decode(public_key), get_public_bytes(sender_key)
-    shared_secret = sender_key.exchange(ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(CURVE, receiver_public))
-    ikm = _hkdf(shared_secret, b64url_decode(secret), b"WebPush: info\0" + receiver_public + sender_public, 32)
-    content_key = _hkdf(ikm, salt, b"Content-Encoding: aes128gcm\0", 16)
-    nonce = _hkdf(ikm, salt, b"Content-Encoding: nonce\0", 12)
+    sender_key = sender_key or ec.generate_private_key(CURVE)
+    salt = salt or os.urandom(SALT_BYTES)
+    receiver_public = b64url_decode(public_key)
+    sender_public = get_public_bytes(sender_key)
+
+    # The labels and lengths of the key derivation are fixed by RFC 8291.
+    receiver_key = ec.EllipticCurvePublicKey.from_encoded_point(CURVE, receiver_public)
+    shared_secret = sender_key.exchange(ec.ECDH(), receiver_key)
+    key_info = b"WebPush: info\0" + receiver_public + sender_public
+    key_material = _hkdf(shared_secret, b64url_decode(secret), key_info, length=32)
+    content_key = _hkdf(key_material, salt, b"Content-Encoding: aes128gcm\0", length=16)
+    nonce = _hkdf(key_material, salt, b"Content-Encoding: nonce\0", length=12)
+
     header = salt + RECORD_SIZE.to_bytes(4, "big") + bytes([len(sender_public)]) + sender_public
-    return header + AESGCM(content_key).encrypt(nonce, plaintext + b"\x02", None)
+    ciphertext = AESGCM(content_key).encrypt(nonce, plaintext + LAST_RECORD_DELIMITER, None)
+    return header + ciphertext
 
 
 def build_vapid_header(endpoint: str, secret: str, *, contact: str, now: float) -> str:
@@ -49,11 +59,16 @@ def build_vapid_header(endpoint: str, secret: str, *, contact: str, now: float) 
 
     Each process reuses its header for a push service, because Apple allows at most one new token per hour.
     """
-    url_parts, signing_key = urlsplit(endpoint), derive_signing_key(secret)
-    origin, public_key = f"{url_parts.scheme}://{url_parts.netloc}", b64url_encode(get_public_bytes(signing_key))
+    url_parts = urlsplit(endpoint)
+    origin = f"{url_parts.scheme}://{url_parts.netloc}"
+    signing_key = derive_signing_key(secret)
+    public_key = b64url_encode(get_public_bytes(signing_key))
+
     cache_key = (origin, public_key, contact)
     token, issued_at = _token_cache.get(cache_key, ("", 0.0))
-    if not token or not 0 <= now - issued_at < TOKEN_REUSE_SECONDS:
+    token_age = now - issued_at  # negative if the clock was set back
+    is_reusable = bool(token) and 0 <= token_age < TOKEN_REUSE_SECONDS
+    if not is_reusable:
         claims = {"aud": origin, "exp": int(now) + TOKEN_TTL_SECONDS, "sub": contact}
         token = jwt.encode(claims, signing_key, algorithm="ES256")
         _token_cache[cache_key] = (token, now)
@@ -66,8 +81,9 @@ def derive_signing_key(secret: str) -> ec.EllipticCurvePrivateKey:
 
     Changing `secret` changes the key, and all devices must then be registered again.
     """
-    seed = int.from_bytes(_hkdf(secret.encode(), b"", b"rollback-portal web push", 48), "big")
-    return ec.derive_private_key(seed % (CURVE_ORDER - 1) + 1, CURVE)
+    seed = _hkdf(secret.encode(), salt=b"", info=b"rollback-portal web push", length=48)
+    private_value = int.from_bytes(seed, "big") % (CURVE_ORDER - 1) + 1  # must be from 1 to CURVE_ORDER - 1
+    return ec.derive_private_key(private_value, CURVE)
 
 
 def get_public_bytes(key: ec.EllipticCurvePrivateKey) -> bytes:

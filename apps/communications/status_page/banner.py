@@ -34,10 +34,11 @@ class BannerIncident(ResponseSchema):
 
     @classmethod
     def from_entry(cls, entry: PublicIncident, page_url: str) -> Self:
+        # `entries` is newest first. Without a public update, it holds only generated entries.
         latest_update = entry.entries[0] if entry.updates else None
         components = [
-            BannerComponent(name=name, impact=row.effective_impact, recovered_at=row.recovered_at)
-            for row, name in entry.names_by_environment.items()
+            BannerComponent(name=name, impact=affected.effective_impact, recovered_at=affected.recovered_at)
+            for affected, name in entry.names_by_environment.items()
         ]
         return cls(
             id=entry.incident.pk,

@@ -46,32 +46,43 @@ def list_component_statuses(
     now: datetime,
 ) -> list[ComponentStatus]:
     """Return the status of each component. `open_incidents` are the published ones."""
-    unannounced = get_unannounced_incidents([component.environment_id for component in components])
-    unannounced_ids = {
-        row.environment_id
-        for incident in unannounced.prefetch_related("affected_environments")
-        for row in scope.list_affected(incident)
-        if row.recovered_at is None
-    }
+    unannounced_ids = _find_unannounced_environment_ids(components)
     incident_states: dict[UUID, set[str]] = defaultdict(set)
     for status in chain.from_iterable(get_statuses_by_incident(open_incidents).values()):
         incident_states[status.affected.environment_id].add(status.state)
     health_by_environment = get_health_by_environment([component.environment for component in components], now)
-    maintenance_ids = {part.component_id for maintenance in active_maintenance for part in maintenance.components.all()}
+    maintenance_ids = {link.component_id for maintenance in active_maintenance for link in maintenance.components.all()}
+
     statuses = []
     for component in components:
-        states = incident_states[component.environment_id] - {OPERATIONAL}  # a recovery needs confirmation too
+        # Only a measurement can show that a component works, not an incident that marks it as recovered.
+        states = incident_states[component.environment_id] - {OPERATIONAL}
         if component.pk in maintenance_ids:
             states.add("maintenance")
         health = health_by_environment[component.environment_id]
-        nothing_unannounced = component.environment_id not in unannounced_ids
-        # An unpublished incident is not disclosed, but it prevents the component from showing as operational.
-        if not states:
-            states.add("working" if health.state == "in_order" and nothing_unannounced else "unknown")
-        state = next(state for state in WORST_FIRST if state in states)
+
         confirmed_at = None
-        if state == "unknown" and health.state == "unmeasured" and nothing_unannounced:
-            measurement = health.primary_measurement
-            confirmed_at = measurement.at if measurement and measurement.is_within_threshold else None
+        if states:
+            state = next(candidate for candidate in WORST_FIRST if candidate in states)
+        elif component.environment_id in unannounced_ids:
+            state = "unknown"  # an unpublished incident is not disclosed, but it rules out "working"
+        elif health.state == "in_order":
+            state = "working"
+        else:
+            state = "unknown"
+            measurement = health.primary_measurement if health.state == "unmeasured" else None
+            if measurement and measurement.is_within_threshold:
+                confirmed_at = measurement.at
         statuses.append(ComponentStatus(component.environment_id, component.name, state, confirmed_at))
     return statuses
+
+
+def _find_unannounced_environment_ids(components: Sequence[Component]) -> set[UUID]:
+    """Return the IDs of the environments that are still affected by an incident that is not published."""
+    incidents = get_unannounced_incidents([component.environment_id for component in components])
+    environment_ids = set()
+    for incident in incidents.prefetch_related("affected_environments"):
+        for affected in scope.list_affected(incident):
+            if affected.recovered_at is None:
+                environment_ids.add(affected.environment_id)
+    return environment_ids

@@ -49,6 +49,7 @@ def list_entries(page: PublicPage) -> list[FeedEntry]:
 def _iter_incident_entries(page: PublicPage) -> Iterator[FeedEntry]:
     for public_incident in (*page.ongoing, *page.past):
         for index, entry in enumerate(public_incident.entries):
+            is_latest = index == 0
             yield FeedEntry(
                 key=entry.key,
                 anchor=f"update-{entry.key}",
@@ -56,17 +57,19 @@ def _iter_incident_entries(page: PublicPage) -> Iterator[FeedEntry]:
                 text=entry.text,
                 published_at=entry.created_at,
                 changed_at=entry.corrected_at or entry.created_at,
-                is_current=index == 0 and public_incident.incident.resolved_at is None,
+                is_current=is_latest and public_incident.incident.resolved_at is None,
             )
 
 
 def _iter_maintenance_entries(page: PublicPage) -> Iterator[FeedEntry]:
     for maintenance in (*page.maintenance.in_progress, *page.maintenance.upcoming, *page.maintenance.past):
+        title, text = format_announcement(maintenance)
         yield FeedEntry(
-            maintenance.pk,
-            f"maintenance-{maintenance.pk}",
-            *format_announcement(maintenance),
-            maintenance.created_at,
-            maintenance.changed_at,
+            key=maintenance.pk,
+            anchor=f"maintenance-{maintenance.pk}",
+            title=title,
+            text=text,
+            published_at=maintenance.created_at,
+            changed_at=maintenance.changed_at,
             is_current=maintenance.stage(page.now) in ("ahead", "under_way"),
         )

@@ -56,46 +56,77 @@ def get_open_periods(incidents: Collection[Incident]) -> dict[UUID, list[OpenPer
 
 
 def _split_into_periods(incident: Incident, transitions: Sequence[tuple[str, datetime]]) -> list[OpenPeriod]:
+    """Build the periods in which the incident was open from its (event kind, time) transitions, oldest first."""
     periods = [OpenPeriod(incident.started_at)]
     for kind, occurred_at in transitions:
         if kind == events.REOPENED.name:
             periods.append(OpenPeriod(occurred_at))
         elif kind == events.RESOLVED.name:
             periods[-1] = replace(periods[-1], until=occurred_at)
-        else:
+        else:  # resolved while unhealthy, or while an alert was firing
             periods[-1] = replace(periods[-1], ended_while_failing=True)
-    if incident.resolved_at:  # a corrected end time may precede a reopening
-        periods = [periods[0], *(period for period in periods[1:] if period.since <= incident.resolved_at)]
+
+    # The incident's own end time is authoritative. If it was corrected to before a reopening, drop that period.
+    if incident.resolved_at:
+        first_period, *reopenings = periods
+        periods = [first_period]
+        periods += [period for period in reopenings if period.since <= incident.resolved_at]
     periods[-1] = replace(periods[-1], until=incident.resolved_at)
     return periods
 
 
 def list_entries(incident: Incident, updates: Sequence[Update], periods: Sequence[OpenPeriod]) -> list[PublicEntry]:
-    """Return the incident's entries, newest first. `updates` are its public updates, oldest first."""
+    """Return the public updates, plus generated entries for unannounced reopenings and resolutions, newest first.
+
+    `updates` and `periods` must be oldest first.
+    """
     entries: list[PublicEntry] = []
     if not updates:
         phase = IncidentState.INVESTIGATING
         text = status_labels.PHASES[phase] if incident.resolved_at else status_labels.UPDATES_TO_FOLLOW
         entries.append(PublicEntry(incident.pk, phase, phase.label, text, incident.started_at))
-    remaining = list(updates)
+
+    updates_by_period = _group_updates_by_period(updates, periods)
     for index, period in enumerate(periods):
-        if index and (entries or incident.externally_visible):
+        is_reopening = index > 0
+        is_already_public = bool(entries) or incident.externally_visible
+        if is_reopening and is_already_public:
             entries.append(_build_reopening(uuid5(incident.pk, f"reopened-{index}"), period))
-        is_last = index == len(periods) - 1
-        posted = [update for update in remaining if is_last or update.created_at < periods[index + 1].since]
-        remaining = remaining[len(posted) :]
-        entries += [_build_update_entry(update, incident, period) for update in posted]
-        if period.until and entries and not _announces_resolution(posted, period.until):
+
+        period_updates = updates_by_period[index]
+        entries += [_build_update_entry(update, incident, period) for update in period_updates]
+
+        if period.until is None or not entries:  # still open, or nothing public to resolve
+            continue
+        if not _announces_resolution(period_updates, period.until):
             # An end time can be backdated, but the resolution must remain the period's newest entry.
-            resolved_at = max([period.until, *(update.created_at for update in posted)])
+            update_times = [update.created_at for update in period_updates]
+            resolved_at = max([period.until, *update_times])
             entries.append(_build_resolution(uuid5(incident.pk, f"resolved-{index}"), period, resolved_at))
-    return sorted(entries, key=lambda entry: entry.created_at)[::-1]
+
+    entries.sort(key=lambda entry: entry.created_at)
+    entries.reverse()  # unlike a reverse sort, this puts the later of two simultaneous entries first
+    return entries
+
+
+def _group_updates_by_period(updates: Sequence[Update], periods: Sequence[OpenPeriod]) -> list[list[Update]]:
+    """Return each period's updates: those posted before the next period starts. Both inputs are oldest first."""
+    groups = []
+    remaining = list(updates)
+    for next_period in periods[1:]:
+        period_updates = [update for update in remaining if update.created_at < next_period.since]
+        groups.append(period_updates)
+        remaining = remaining[len(period_updates) :]
+    return [*groups, remaining]
 
 
 def _announces_resolution(updates: Sequence[Update], resolved_at: datetime) -> bool:
     """Return True if the last update before the resolution, or any update after it, says that it is resolved."""
     earlier = [update for update in updates if update.created_at < resolved_at]
-    return any(update.phase == IncidentState.RESOLVED for update in [*earlier[-1:], *updates[len(earlier) :]])
+    if earlier and earlier[-1].phase == IncidentState.RESOLVED:
+        return True
+    later = updates[len(earlier) :]
+    return any(update.phase == IncidentState.RESOLVED for update in later)
 
 
 def _build_update_entry(update: Update, incident: Incident, period: OpenPeriod) -> PublicEntry:
