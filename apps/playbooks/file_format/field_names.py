@@ -104,25 +104,33 @@ def to_stored_names(value: object, scope: str = ROOT_SCOPE) -> Any:
 
 
 def _rename_keys(value: object, scope: str, names: Mapping[str, Mapping[str, str]]) -> object:
-    if scope and isinstance(value, list):
+    """Rename fields recursively. `scope` is the kind of mapping, such as "step"; `names` has renames by scope."""
+    if not scope:  # nothing under this field was renamed
+        return value
+    renames = names.get(scope, {})
+    if isinstance(value, list):
         return [_rename_keys(child, scope, names) for child in value]
-    if scope and isinstance(value, dict):
-        return {
-            names.get(scope, {}).get(name, name): _rename_keys(child, get_child_scope(scope, name), names)
-            for name, child in value.items()
-        }
-    if scope == "condition" and isinstance(value, str):
+    if isinstance(value, dict):
+        renamed = {}
+        for name, child in value.items():
+            new_name = renames.get(name, name)
+            renamed[new_name] = _rename_keys(child, get_child_scope(scope, name), names)
+        return renamed
+    if scope == "condition" and isinstance(value, str):  # a condition names a fact, as in "not release.flags"
         fact = value.removeprefix("not ")
-        return value.replace(fact, names[scope].get(fact, fact))
+        return value.replace(fact, renames.get(fact, fact))
     return value
 
 
 def to_stored_path(path: str) -> str:
     """Return a path such as `steps[2].timeout_seconds` with the stored field names."""
-    scope, segments = ROOT_SCOPE, []
+    scope = ROOT_SCOPE
+    segments = []
     for segment in path.split("."):
-        name, bracket, index = segment.partition("[")
-        segments.append(STORED_NAMES.get(scope, {}).get(name, name) + bracket + index)
+        name, _, _ = segment.partition("[")
+        subscript = segment.removeprefix(name)  # such as "[2]"
+        stored_names = STORED_NAMES.get(scope, {})
+        segments.append(stored_names.get(name, name) + subscript)
         scope = get_child_scope(scope, name)
     return ".".join(segments)
 
@@ -138,9 +146,11 @@ def standardise_node(node: Node, problems: list[Problem], scope: str = ROOT_SCOP
 
     Paths and positions still refer to the source.
     """
-    if scope and isinstance(node.value, list):
+    if not scope:  # nothing under this field was renamed
+        return node
+    if isinstance(node.value, list):
         return replace(node, value=[standardise_node(child, problems, scope) for child in node.value])
-    if not scope or not isinstance(node.value, dict):
+    if not isinstance(node.value, dict):
         return node
     children = {}
     for name, child in node.value.items():
@@ -168,22 +178,31 @@ def standardise_text(content: str, only_field: str = "") -> str:
     if not isinstance(root, MappingNode):
         return content
     if only_field:
-        root.value = [pair for pair in root.value if pair[0].value in (only_field, get_standard_name(only_field))]
-    for node, standard_text in reversed(list(_iter_deprecated_scalars(root, ROOT_SCOPE))):
-        start, end = node.start_mark.index, node.end_mark.index
-        content = content[:start] + content[start:end].replace(node.value, standard_text) + content[end:]
+        spellings = (only_field, get_standard_name(only_field))
+        root.value = [(key, value) for key, value in root.value if key.value in spellings]
+
+    # Replace from the end, so that the earlier offsets stay valid.
+    replacements = list(_iter_deprecated_scalars(root, ROOT_SCOPE))
+    for node, standard_text in reversed(replacements):
+        start = node.start_mark.index
+        end = node.end_mark.index
+        renamed = content[start:end].replace(node.value, standard_text)  # keeps any quotes
+        content = content[:start] + renamed + content[end:]
     return content
 
 
 def _iter_deprecated_scalars(node: YamlNode, scope: str) -> Iterator[tuple[YamlNode, str]]:
     """Yield each deprecated key or condition under a node with its standard text, in source order."""
+    if not scope:  # nothing under this field was renamed
+        return
     if scope == "condition" and isinstance(node, ScalarNode):
-        if (standard_text := to_standard_names(node.value, scope)) != node.value:
+        standard_text = to_standard_names(node.value, scope)
+        if standard_text != node.value:
             yield node, standard_text
-    elif scope and isinstance(node, SequenceNode):
+    elif isinstance(node, SequenceNode):
         for child in node.value:
             yield from _iter_deprecated_scalars(child, scope)
-    elif scope and isinstance(node, MappingNode):
+    elif isinstance(node, MappingNode):
         for key, child in node.value:
             if key.value in STANDARD_NAMES.get(scope, {}):
                 yield key, get_standard_name(key.value, scope)

@@ -44,9 +44,10 @@ class ParseContext:
         elif isinstance(node.value, list):
             self._check_templates(node.value)
         elif isinstance(node.value, str):
-            reasons = (placeholders.get_name_error(name, self.inputs) for name in placeholders.iter_names(node.value))
-            for reason in dict.fromkeys(filter(None, reasons)):
-                self.report(node, reason)
+            errors = [placeholders.get_name_error(name, self.inputs) for name in placeholders.iter_names(node.value)]
+            unique_errors = dict.fromkeys(error for error in errors if error)
+            for message in unique_errors:
+                self.report(node, message)
 
     def _check_templates(self, nodes: Iterable[Node]) -> None:
         for node in nodes:
@@ -57,7 +58,9 @@ class FieldReader:
     """Reads the fields of one mapping. Read each field, then call `finish` to report unknown ones."""
 
     def __init__(self, node: Node, context: ParseContext, subject: str) -> None:
-        self.node, self.context, self.subject = node, context, subject
+        self.node = node
+        self.context = context
+        self.subject = subject  # names the mapping in messages, such as "Step 2"
         self.nodes: dict[str, Node] = node.value if isinstance(node.value, dict) else {}
         self.is_mapping = isinstance(node.value, dict)
         self.requested: list[str] = []
@@ -93,15 +96,13 @@ class FieldReader:
         node = self.get(name)
         if node is None:
             return None
-        unit = name.rpartition("_")[2]
+        _, _, unit = name.rpartition("_")  # such as "minutes" in "due_minutes"
         value = _parse_integer(node.value, unit)
         if value is None or not minimum <= value <= maximum:
-            unit_hint = (
-                f" Values are in {unit}; durations such as 15m or 1h30 are also accepted."
-                if unit in DURATION_UNITS
-                else ""
-            )
-            self.context.report(node, f"“{name}” must be an integer between {minimum} and {maximum}.{unit_hint}")
+            message = f"“{name}” must be an integer between {minimum} and {maximum}."
+            if unit in DURATION_UNITS:
+                message += f" Values are in {unit}; durations such as 15m or 1h30 are also accepted."
+            self.context.report(node, message)
             return None
         return value
 
@@ -110,8 +111,10 @@ class FieldReader:
         node = self.get(name)
         if node is None:
             return None
-        if isinstance(node.value, str) and (match := QUOTED_NUMBER_RE.fullmatch(node.value.strip())):
-            return float(match[0]) if match[1] else int(match[0])
+        if isinstance(node.value, str):
+            text = node.value.strip()
+            if QUOTED_NUMBER_RE.fullmatch(text):
+                return float(text) if "." in text else int(text)
         if isinstance(node.value, bool) or not isinstance(node.value, (int, float)):
             self.context.report(node, f"“{name}” must be a number, such as 1.5, without a unit or a comma.")
             return None
@@ -130,10 +133,12 @@ class FieldReader:
     def read_boolean(self, name: str) -> bool:
         """Return the field's boolean value, or False if absent."""
         node = self.get(name)
-        if node is not None and not isinstance(node.value, bool):
+        if node is None:
+            return False
+        if not isinstance(node.value, bool):
             self.context.report(node, f"“{name}” must be true or false.")
             return False
-        return bool(node and node.value)
+        return node.value
 
     def read_choice(self, name: str, choices: type[Choice], default: Choice) -> Choice:
         """Return a member of the enum `choices`, or `default` if absent or invalid."""
@@ -184,9 +189,10 @@ class FieldReader:
         known_names = [*self.requested, *also_allowed]
         for name, node in self.nodes.items():
             if name not in known_names:
-                close_matches = get_close_matches(name[:60], known_names, 1)
+                truncated_name = name[:60]
+                close_matches = get_close_matches(truncated_name, known_names, n=1)
                 hint = f" Did you mean “{close_matches[0]}”?" if close_matches else ""
-                message = f"{self.subject} has an unknown field “{name[:60]}”.{hint}"
+                message = f"{self.subject} has an unknown field “{truncated_name}”.{hint}"
                 self.context.problems.append(Problem(message, node.path, node.key_line, None))
 
 
@@ -211,7 +217,8 @@ def parse_text(node: Node, context: ParseContext, name: str, *, max_length: int,
     text = node.raw_text or str(node.value)
     if not text.strip():
         context.report(node, f"“{name}” must not be empty.")
-    if max_length <= MAX_NAME_LENGTH and "\n" in text:
+    is_single_line_field = max_length <= MAX_NAME_LENGTH
+    if is_single_line_field and "\n" in text:
         context.report(node, f"“{name}” must be a single line.")
     if len(text) > max_length:
         context.report(node, f"“{name}” has {len(text)} characters; the maximum is {max_length}.")
@@ -222,7 +229,8 @@ def parse_text(node: Node, context: ParseContext, name: str, *, max_length: int,
 
 def parse_slug(node: Node, context: ParseContext, name: str) -> str:
     """Return a node's slug. Reports a problem and returns "" if it is invalid."""
-    text = str(node.value) if isinstance(node.value, (str, int)) and not isinstance(node.value, bool) else ""
+    is_text_or_integer = isinstance(node.value, (str, int)) and not isinstance(node.value, bool)
+    text = str(node.value) if is_text_or_integer else ""
     if len(text) > 60 or not SLUG_RE.fullmatch(text):
         context.report(
             node, f"“{name}” must be at most 60 characters and contain only lowercase letters, digits, “-” and “_”."

@@ -55,9 +55,11 @@ def resolve_inputs(definition: Definition, submitted: Mapping[str, object]) -> d
 def to_placeholder_values(definition: Definition, inputs: Mapping[str, object]) -> dict[str, object]:
     """Return the inputs as placeholder values, converting numeric inputs to numbers for use in actions."""
     numeric_names = {declaration.name for declaration in definition.inputs if declaration.kind is InputKind.NUMBER}
-    return {
-        name: _parse_number(str(value)) if name in numeric_names and value else value for name, value in inputs.items()
-    }
+    values = dict(inputs)
+    for name, value in inputs.items():
+        if name in numeric_names and value:
+            values[name] = _parse_number(str(value))
+    return values
 
 
 def get_default_error(declaration: Input) -> str:
@@ -75,16 +77,19 @@ def _parse_number(text: str) -> int | float:
 
 
 def _resolve_value(declaration: Input, raw_value: object) -> str | list[str]:
-    """Return the value to use. Raises `ParseError` if it is invalid."""
+    """Return the submitted value, or else the default, validated for the input's kind. Raises `ParseError`."""
     kind = declaration.kind
-    keeps_default = kind is InputKind.CHOICE or BLANK_DEFAULT_RE.fullmatch(str(declaration.default))
+    # A choice, or a default such as `<REVISION>`, cannot be cleared: submitting a blank restores the default.
+    cannot_be_cleared = kind is InputKind.CHOICE or BLANK_DEFAULT_RE.fullmatch(str(declaration.default))
     is_blank = isinstance(raw_value, str) and not raw_value.strip()
-    if raw_value is None or (keeps_default and is_blank):
+    reverts_to_default = is_blank and cannot_be_cleared
+    if raw_value is None or reverts_to_default:
         raw_value = declaration.default
     if raw_value in (None, "", [], ()):
         if declaration.required:
             raise ParseError(f"{declaration.title} is required.")
         return [] if kind is InputKind.LIST else ""
+
     if kind is InputKind.LIST:
         return _validate_list(raw_value)
     text = _coerce_to_text(kind, raw_value)
@@ -104,10 +109,13 @@ def _resolve_value(declaration: Input, raw_value: object) -> str | list[str]:
 
 def _coerce_to_text(kind: InputKind, raw_value: object) -> object:
     """Convert a JSON number or boolean from an API client to the string that a form would submit."""
-    if kind is InputKind.YES_NO and isinstance(raw_value, bool):
-        return "yes" if raw_value else "no"
-    if kind is InputKind.NUMBER and isinstance(raw_value, int | float) and not isinstance(raw_value, bool):
-        return f"{Decimal(repr(raw_value)):f}" if isfinite(raw_value) else ""
+    if isinstance(raw_value, bool):
+        if kind is InputKind.YES_NO:
+            return "yes" if raw_value else "no"
+    elif kind is InputKind.NUMBER and isinstance(raw_value, int | float):
+        if not isfinite(raw_value):
+            return ""
+        return format(Decimal(repr(raw_value)), "f")  # never in exponent notation
     return raw_value
 
 
@@ -129,9 +137,12 @@ def _normalise_number(text: str) -> str:
 
 
 def _normalise_time(text: str) -> str:
+    """Return the time as a UTC timestamp. A time without a zone is read in the active time zone."""
     try:
         timestamp = parse_timestamp(text)
-        timestamp = timestamp.replace(tzinfo=timestamp.tzinfo or timezone.get_current_timezone()).astimezone(UTC)
+        if timestamp.tzinfo is None:
+            timestamp = timestamp.replace(tzinfo=timezone.get_current_timezone())
+        timestamp = timestamp.astimezone(UTC)
     except OverflowError:
         raise ParseError("Enter a valid timestamp, for example 2026-01-31T14:05:00Z.") from None
     return timestamp.isoformat().replace("+00:00", "Z")

@@ -45,15 +45,19 @@ def parse_step_rule(fields: FieldReader) -> Approvals | None:
 
 def _parse_rule(fields: FieldReader, defaults: Approvals) -> Approvals:
     """Parse one rule, taking unset values from `defaults`."""
-    all_of, any_of = fields.read_slugs("all_of"), fields.read_slugs("any_of")
-    needed = fields.read_integer("needed", 1, 20)
-    if (all_of_node := fields.nodes.get("all_of")) is not None and all_of_node.value is None:
-        fields.context.report(all_of_node, "“all_of” has no value. To require no approval, use all_of: [].")
-    if "all_of" in fields.nodes and "any_of" in fields.nodes:
+    all_of = fields.read_slugs("all_of")
+    any_of = fields.read_slugs("any_of")
+    needed = fields.read_integer("needed", minimum=1, maximum=20)
+
+    has_all_of = "all_of" in fields.nodes
+    has_any_of = "any_of" in fields.nodes
+    if has_all_of and fields.nodes["all_of"].value is None:
+        fields.context.report(fields.nodes["all_of"], "“all_of” has no value. To require no approval, use all_of: [].")
+    if has_all_of and has_any_of:
         fields.context.report(fields.node, "Specify either “all_of” or “any_of”, not both.")
-    if needed is not None and "any_of" not in fields.nodes:
+    if needed is not None and not has_any_of:
         fields.context.report(fields.node, "“needed” can only be used with “any_of”.")
-    if "any_of" in fields.nodes and not any_of:
+    if has_any_of and not any_of:
         fields.context.report(
             fields.node, "“any_of” must list at least one role. To require no approval, use all_of: []."
         )
@@ -61,6 +65,7 @@ def _parse_rule(fields: FieldReader, defaults: Approvals) -> Approvals:
         fields.context.report(
             fields.node, f"“needed” is {needed}, which exceeds the number of roles in “any_of” ({len(any_of)})."
         )
+
     rule = replace(
         defaults,
         due_minutes=fields.read_integer("due_minutes", 1, MAX_WAIT_MINUTES) or defaults.due_minutes,
@@ -68,19 +73,15 @@ def _parse_rule(fields: FieldReader, defaults: Approvals) -> Approvals:
         told_after=fields.read_slugs("notify_afterwards") or defaults.told_after,
         ladder=_parse_escalation_policy(fields) or defaults.ladder,
     )
-    if "all_of" in fields.nodes or "any_of" in fields.nodes:
+    if has_all_of or has_any_of:
         rule = replace(rule, all_of=all_of, any_of=any_of, needed=needed or 1)
     return rule
 
 
 def _parse_escalation_policy(fields: FieldReader) -> tuple[EscalationLevel, ...]:
     """Return the escalation levels, earliest first."""
-    return tuple(
-        sorted(
-            (_parse_escalation_level(node, fields.context) for node in fields.read_list("escalation_policy")),
-            key=lambda level: level.minutes,
-        )
-    )
+    levels = [_parse_escalation_level(node, fields.context) for node in fields.read_list("escalation_policy")]
+    return tuple(sorted(levels, key=lambda level: level.minutes))
 
 
 def _parse_escalation_level(node: Node, context: ParseContext) -> EscalationLevel:
@@ -95,13 +96,16 @@ def _parse_escalation_level(node: Node, context: ParseContext) -> EscalationLeve
 
 
 def _parse_severity_overrides(fields: FieldReader, rule: Approvals) -> dict[str, Approvals]:
+    """Return the rules under `by_severity` that differ from the default `rule`, by severity code."""
     node = fields.get("by_severity")
     if node is None:
         return {}
     severity_fields = FieldReader(node, fields.context, "“by_severity”")
     nodes_by_code = {normalise_severity(name) or name: child for name, child in severity_fields.nodes.items()}
     # If two keys normalise to the same severity, keep the original keys so that neither is dropped silently.
-    severity_fields.nodes = nodes_by_code if len(nodes_by_code) == len(severity_fields.nodes) else severity_fields.nodes
+    if len(nodes_by_code) == len(severity_fields.nodes):
+        severity_fields.nodes = nodes_by_code
+
     overrides: dict[str, Approvals] = {}
     for severity in SEVERITIES:
         child = severity_fields.get(severity)

@@ -98,12 +98,11 @@ def parse_targets(fields: FieldReader) -> Targets | None:
     if node is None:
         return None
     target_fields = FieldReader(node, fields.context, "“targets”")
-    targets = Targets(
-        **{
-            name: target_fields.read_integer(get_standard_name(name, "targets"), 1, MAX_TARGET_MINUTES)
-            for name in Targets.__dataclass_fields__
-        }
-    )
+    minutes = {}
+    for attribute in Targets.__dataclass_fields__:
+        yaml_name = get_standard_name(attribute, "targets")
+        minutes[attribute] = target_fields.read_integer(yaml_name, minimum=1, maximum=MAX_TARGET_MINUTES)
+    targets = Targets(**minutes)
     target_fields.finish()
     return targets if targets != Targets() else None
 
@@ -131,7 +130,7 @@ def _parse_trigger(node: Node, context: ParseContext) -> Trigger:
     fields.finish()
     if trigger.use and not USE_RE.fullmatch(trigger.use):
         context.report(fields.nodes["use"], "“use” must be <connection role>.<check>, for example errors.error_rate.")
-    if not trigger.text and not trigger.signal and fields.is_mapping:
+    if not trigger.text and not trigger.signal:
         context.report(node, "A trigger requires “text” or “signal”.")
     return trigger
 
@@ -166,7 +165,8 @@ def _parse_decision(node: Node, context: ParseContext) -> DecisionRule:
 
 
 def _validate_percent_range(fields: FieldReader, prefix: str, lower: float | None, upper: float | None) -> None:
-    lower_name, upper_name = f"{prefix}_above_percent", f"{prefix}_up_to_percent"
+    lower_name = f"{prefix}_above_percent"
+    upper_name = f"{prefix}_up_to_percent"
     for name, percent in ((lower_name, lower), (upper_name, upper)):
         if percent is not None and not 0 <= percent <= 100:
             fields.context.report(fields.nodes[name], f"“{name}” must be a percentage between 0 and 100.")

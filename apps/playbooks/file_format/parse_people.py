@@ -14,6 +14,7 @@ INPUT_NAME_RE = re.compile(r"[a-z][a-z0-9_]{0,39}")
 
 
 MAX_ITEM_LENGTH = 500
+MAX_BASE_ID_LENGTH = 56  # leaves room for a numeric suffix
 
 
 CHECKLIST_PHASES = ("before", "during", "after")
@@ -49,7 +50,9 @@ def _parse_input(name: str, node: Node, context: ParseContext) -> Input:
         default=_parse_default(fields, kind, choices),
         choices=tuple(dict.fromkeys(choices)),
     )
-    if (kind is InputKind.CHOICE) != bool(choices):
+    needs_choices = kind is InputKind.CHOICE
+    has_choices = bool(choices)
+    if has_choices != needs_choices:
         context.report(node, "“choices” is required when “kind” is choice, and is not allowed otherwise.")
     fields.finish()
     return declaration
@@ -138,9 +141,11 @@ def parse_checklist_item(node: Node, context: ParseContext, used_ids: set[str]) 
 
 def _reserve_unique_id(base_id: str, used_ids: set[str]) -> str:
     """Return `base_id`, with a numeric suffix if it is taken, and add the result to `used_ids`."""
-    unique_id, number = base_id, 2
+    unique_id = base_id
+    number = 2
     while unique_id in used_ids:
-        unique_id, number = f"{base_id[:56]}-{number}", number + 1
+        unique_id = f"{base_id[:MAX_BASE_ID_LENGTH]}-{number}"
+        number += 1
     used_ids.add(unique_id)
     return unique_id
 
@@ -160,16 +165,8 @@ def _parse_stage(node: Node, context: ParseContext, used_ids: set[str]) -> Stage
     stage = Stage(
         title=fields.read_text("title", required=True),
         from_minutes=from_minutes,
-        until_minutes=until_minutes or from_minutes + 1,
-        checks=tuple(
-            filter(
-                None,
-                (
-                    _parse_stage_check(check_node, position, context)
-                    for position, check_node in enumerate(fields.read_list("checks"), 1)
-                ),
-            )
-        ),
+        until_minutes=until_minutes or (from_minutes + 1),  # a stand-in if it is missing or invalid
+        checks=_parse_stage_checks(fields),
         items=tuple(parse_checklist_item(item_node, context, used_ids) for item_node in fields.read_list("items")),
     )
     fields.finish()
@@ -182,9 +179,14 @@ def _parse_stage(node: Node, context: ParseContext, used_ids: set[str]) -> Stage
     return stage
 
 
-def _parse_stage_check(node: Node, position: int, context: ParseContext) -> CheckStep | None:
-    parsed_step = parse_step(node, position, context)
-    if isinstance(parsed_step, CheckStep):
-        return parsed_step
-    context.report(node, "Stages are read-only. Each entry in “checks” must have a “name” and a “check”.")
-    return None
+def _parse_stage_checks(fields: FieldReader) -> tuple[CheckStep, ...]:
+    checks = []
+    for position, node in enumerate(fields.read_list("checks"), start=1):
+        step = parse_step(node, position, fields.context)
+        if isinstance(step, CheckStep):
+            checks.append(step)
+        else:
+            fields.context.report(
+                node, "Stages are read-only. Each entry in “checks” must have a “name” and a “check”."
+            )
+    return tuple(checks)

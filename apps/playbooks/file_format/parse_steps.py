@@ -67,24 +67,38 @@ def parse_step(node: Node, position: int, context: ParseContext) -> Step:
     """Parse a step of any kind. `position` is 1-based and is used in error messages."""
     fields = FieldReader(node, context, f"Step {position}")
     kinds = [kind for kind in STEP_KINDS if kind in fields.nodes]
-    is_gate = not kinds and fields.nodes.get("approvals") is not None
-    if fields.is_mapping and len(kinds) != 1 and not is_gate:
+    is_gate = not kinds and "approvals" in fields.nodes
+    has_valid_kind = is_gate or len(kinds) == 1
+    if fields.is_mapping and not has_valid_kind:
         message = f"Step {position} must have exactly one of “use”, “check” or “manual”, or only “approvals”."
         context.report(node, message)
+
     common = _parse_common_fields(fields)
-    parsers = {"use": _parse_action_step, "check": _parse_check_step, "manual": _parse_manual_step}
-    parse_kind = parsers[kinds[0]] if kinds else _parse_manual_step
-    step = GateStep(**vars(common)) if is_gate else parse_kind(fields, common)
-    fields.finish(also_allowed=(*STEP_KINDS, "with") if len(kinds) != 1 and not is_gate else ())
+    step: Step
+    if is_gate:
+        step = GateStep(**vars(common))
+    elif "use" in kinds:
+        step = _parse_action_step(fields, common)
+    elif "check" in kinds:
+        step = _parse_check_step(fields, common)
+    else:
+        step = _parse_manual_step(fields, common)
+
+    # After an error about the kind, do not also report the other kinds' fields as unknown.
+    fields.finish(also_allowed=() if has_valid_kind else (*STEP_KINDS, "with"))
     return step
 
 
 def _parse_common_fields(fields: FieldReader) -> Step:
-    use = fields.nodes.get("use")
-    is_message = use is not None and str(use.value).partition(".")[0] in MESSAGE_ROLES
+    """Parse the fields that all kinds of step have."""
+    default_on_failure = OnFailure.HALT
+    if "use" in fields.nodes:
+        role, _, _action = str(fields.nodes["use"].value).partition(".")
+        if role in MESSAGE_ROLES:  # by default, a failed message does not stop the run
+            default_on_failure = OnFailure.CONTINUE
     return Step(
         name=fields.read_text("name", required=True),
-        on_failure=fields.read_choice("on_failure", OnFailure, OnFailure.CONTINUE if is_message else OnFailure.HALT),
+        on_failure=fields.read_choice("on_failure", OnFailure, default_on_failure),
         usual_seconds=fields.read_integer("expected_seconds", 0, MAX_STEP_SECONDS),
         gives_up_seconds=fields.read_integer("timeout_seconds", 1, MAX_STEP_SECONDS),
         losses=parse_losses(fields),
@@ -106,9 +120,8 @@ def _parse_conditions(fields: FieldReader) -> tuple[Condition, ...]:
     nodes = fields.read_list("only_if") if isinstance(node.value, list) else [node]
     conditions = []
     for condition_node in nodes:
-        condition_or_error = parse_condition(
-            parse_text(condition_node, fields.context, "only_if", max_length=200), fields.context.inputs
-        )
+        text = parse_text(condition_node, fields.context, "only_if", max_length=200)
+        condition_or_error = parse_condition(text, fields.context.inputs)
         if isinstance(condition_or_error, Condition):
             conditions.append(condition_or_error)
         else:
@@ -161,7 +174,8 @@ def _parse_check(node: Node, context: ParseContext) -> Check:
     base_check = _parse_provider_check(fields) if "use" in fields.nodes else _parse_http_check(fields)
     check = replace(base_check, within_seconds=within_seconds, holds_minutes=holds_minutes)
     fields.finish()
-    if fields.is_mapping and sum(target_field in fields.nodes for target_field in CHECK_TARGET_FIELDS) != 1:
+    target_fields = [name for name in CHECK_TARGET_FIELDS if name in fields.nodes]
+    if fields.is_mapping and len(target_fields) != 1:
         context.report(node, "A check must have exactly one of “path”, “url” or “use” (a provider check).")
     return check
 
@@ -185,12 +199,11 @@ def _parse_http_check(fields: FieldReader) -> Check:
 
 def _parse_path(fields: FieldReader) -> str:
     path = fields.read_text("path", max_length=2_000, template=True)
-    if path and (
-        not path.startswith("/")
-        or path.startswith("//")
-        or "\\" in path
-        or any(character.isspace() for character in path)
-    ):
+    if not path:
+        return ""
+    starts_with_single_slash = path.startswith("/") and not path.startswith("//")
+    has_invalid_character = "\\" in path or any(character.isspace() for character in path)
+    if has_invalid_character or not starts_with_single_slash:
         fields.context.report(
             fields.nodes["path"], "“path” must start with a single / and must not contain spaces or backslashes."
         )
@@ -211,8 +224,11 @@ def is_http_url(url: str) -> bool:
         parts = urlsplit(url)
     except ValueError:
         return False
-    has_valid_characters = not any(character.isspace() or character == "\\" for character in url)
-    return has_valid_characters and parts.scheme in ("http", "https") and bool(parts.netloc) and "@" not in parts.netloc
+    has_invalid_character = "\\" in url or any(character.isspace() for character in url)
+    has_credentials = "@" in parts.netloc
+    if has_invalid_character or has_credentials:
+        return False
+    return parts.scheme in ("http", "https") and bool(parts.netloc)
 
 
 def _parse_method(fields: FieldReader) -> str:
@@ -250,10 +266,9 @@ def _parse_expected_json(fields: FieldReader) -> dict[str, object] | None:
 
 
 def _parse_manual_step(fields: FieldReader, common: Step) -> Step:
-    has_instructions = "manual" in fields.nodes
-    instructions = (
-        fields.read_text("manual", required=True, max_length=MAX_TEXT_LENGTH, template=True) if has_instructions else ""
-    )
+    instructions = ""
+    if "manual" in fields.nodes:  # if it is absent, `parse_step` has already reported that
+        instructions = fields.read_text("manual", required=True, max_length=MAX_TEXT_LENGTH, template=True)
     return HumanStep(
         **vars(common),
         instructions=instructions,

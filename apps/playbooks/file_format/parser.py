@@ -46,7 +46,8 @@ def parse_json_text(text: str | bytes) -> Definition:
     except InvalidPlaybookError:
         raise
     except (ValueError, RecursionError) as error:  # JSON and Unicode decode errors are ValueErrors
-        line, column = getattr(error, "lineno", None), getattr(error, "colno", None)
+        line = getattr(error, "lineno", None)
+        column = getattr(error, "colno", None)
         raise InvalidPlaybookError([Problem("Invalid JSON.", "", line, column)]) from error
     return parse_json(document)
 
@@ -66,7 +67,7 @@ def _parse_definition(root: Node) -> Definition:
     _validate_version(fields)
     inputs = parse_people.parse_inputs(fields)
     context.inputs = frozenset(declaration.name for declaration in inputs)
-    used_ids: set[str] = set()
+    used_ids: set[str] = set()  # item IDs must be unique across checklists and verification stages
     approvals, by_severity = parse_approvals.parse_playbook_rules(fields)
     definition = playbook.Definition(
         slug=fields.read_slug("slug", required=True),
@@ -98,12 +99,14 @@ def _parse_definition(root: Node) -> Definition:
 def _parse_plain_fields(fields: FieldReader) -> dict[str, Any]:
     """Parse all fields declared as plain. `summary` and `language` have custom parsers."""
     custom_parsers = {"summary": _parse_summary, "language": parse_guidance.parse_language}
-    return {
-        name: custom_parsers[name](fields)
-        if name in custom_parsers
-        else PLAIN_FIELD_READERS[plain_field.kind](fields, field_names.get_standard_name(name), plain_field)
-        for name, plain_field in playbook.get_plain_fields().items()
-    }
+    values: dict[str, object] = {}
+    for name, plain_field in playbook.get_plain_fields().items():
+        if name in custom_parsers:
+            values[name] = custom_parsers[name](fields)
+        else:
+            read_field = PLAIN_FIELD_READERS[plain_field.kind]
+            values[name] = read_field(fields, field_names.get_standard_name(name), plain_field)
+    return values
 
 
 def _validate_version(fields: FieldReader) -> None:
