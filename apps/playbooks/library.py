@@ -68,8 +68,8 @@ def get_definition(revision: Revision) -> Definition:
 def build_catalogue(organisation_id: UUID, stale: Iterable[tuple[str, str]] = ()) -> Catalogue:
     """Return the installed providers' capabilities together with the organisation's roles and playbooks.
 
-    `stale` is passed through to the catalogue. Four queries regardless of size, and a fifth for definitions that this
-    process has not cached.
+    `stale` has `(field, message)` pairs that tell the linter why a playbook may be out of date. Four queries regardless
+    of size, and a fifth for definitions that this process has not cached.
     """
     roles = _load_roles(organisation_id)
     slugs = Playbook.objects.filter(organisation_id=organisation_id).order_by().values_list("slug", flat=True)
@@ -119,6 +119,7 @@ class _Roles(NamedTuple):
 
 
 def _load_roles(organisation_id: UUID) -> _Roles:
+    """Return each role's active holders and its permissions in any scope, in one query."""
     active_holdings = RoleAssignment.objects.filter(
         role=OuterRef("pk"), person__active=True, person__user__is_active=True
     )
@@ -126,11 +127,12 @@ def _load_roles(organisation_id: UUID) -> _Roles:
     holder_ids = ArraySubquery(active_holdings.order_by().values(key=Cast("person", TextField())))
     holders: dict[str, frozenset[str]] = {}
     permissions: dict[str, frozenset[str]] = {}
-    for slug, role_permissions, scoped_permissions, person_ids in roles.values_list(
-        "slug", "permission_codes", "grants__permission_codes", holder_ids
-    ):
+    # The join returns a role once for each of its scoped grants, so its permissions accumulate.
+    rows = roles.values_list("slug", "permission_codes", "grants__permission_codes", holder_ids)
+    for slug, role_permissions, scoped_permissions, person_ids in rows:
         holders[slug] = frozenset(person_ids)
-        permissions[slug] = permissions.get(slug, frozenset()).union(role_permissions, scoped_permissions or ())
+        earlier_permissions = permissions.get(slug, frozenset())
+        permissions[slug] = earlier_permissions.union(role_permissions, scoped_permissions or ())
     return _Roles(holders, permissions)
 
 
@@ -156,9 +158,9 @@ def list_applicable(environment: Environment, kind: PlaybookKind = PlaybookKind.
     return [
         playbook
         for playbook in list_published(environment.organisation_id)
-        if (definition := playbook.definition).kind == kind
-        and definition.required_roles <= connected_roles
-        and can_run_in(definition, environment.kind)
+        if playbook.definition.kind == kind
+        and playbook.definition.required_roles.issubset(connected_roles)
+        and can_run_in(playbook.definition, environment.kind)
     ]
 
 
@@ -185,9 +187,9 @@ def preference_key(definition: Definition) -> tuple[int, ...]:
 
 def list_published(organisation_id: UUID) -> list[PublishedPlaybook]:
     """Return the playbooks that new plans may use, by name. One query, and another for uncached definitions."""
-    since = Coalesce("last_drilled_at", "published__published_at")
+    drill_or_publication_time = Coalesce("last_drilled_at", "published__published_at")
     rows = get_available(organisation_id).values_list(
-        "published", ROW_VERSION, "pk", "slug", "name", "published__number", since
+        "published", ROW_VERSION, "pk", "slug", "name", "published__number", drill_or_publication_time
     )
     definitions = _load_definitions({revision_id: version for revision_id, version, *_ in rows})
     return [
@@ -197,7 +199,8 @@ def list_published(organisation_id: UUID) -> list[PublishedPlaybook]:
 
 
 def with_definitions(playbooks: QuerySet[Playbook]) -> list[tuple[Playbook, Definition]]:
-    """Pair published playbooks with their definitions, without loading their text. Queries as `list_published`."""
+    """Pair published playbooks with their definitions. Their text is loaded only if the definition is not cached."""
+    # `select_related(None)` drops the caller's joins.
     queryset = playbooks.select_related(None).select_related("published").defer("published__content")
     published = [
         (playbook, playbook.published_id)
@@ -210,20 +213,20 @@ def with_definitions(playbooks: QuerySet[Playbook]) -> list[tuple[Playbook, Defi
 
 def _load_definitions(versions: Mapping[UUID, str]) -> dict[UUID, Definition]:
     """Return definitions by revision id, given each row's version. Only uncached content is loaded and parsed."""
-    definitions = {
-        revision_id: cached
-        for revision_id, version in versions.items()
-        if (cached := _DEFINITION_CACHE.get((revision_id, version)))
-    }
-    if uncached_ids := versions.keys() - definitions.keys():
-        contents = Revision.objects.filter(pk__in=uncached_ids).values_list("pk", "content")
-        loaded = {revision_id: _parse_cached(content) for revision_id, content in contents}
-        if len(_DEFINITION_CACHE) > MAX_CACHED_DEFINITIONS:
-            _DEFINITION_CACHE.clear()
-        _DEFINITION_CACHE.update(
-            {(revision_id, versions[revision_id]): definition for revision_id, definition in loaded.items()}
-        )
-        definitions |= loaded
+    definitions = {}
+    for revision_id, version in versions.items():
+        if cached := _DEFINITION_CACHE.get((revision_id, version)):
+            definitions[revision_id] = cached
+    uncached_ids = versions.keys() - definitions.keys()
+    if not uncached_ids:
+        return definitions
+
+    if len(_DEFINITION_CACHE) > MAX_CACHED_DEFINITIONS:
+        _DEFINITION_CACHE.clear()
+    for revision_id, content in Revision.objects.filter(pk__in=uncached_ids).values_list("pk", "content"):
+        definition = _parse_cached(content)
+        definitions[revision_id] = definition
+        _DEFINITION_CACHE[revision_id, versions[revision_id]] = definition
     return definitions
 
 
@@ -260,7 +263,8 @@ def _iter_strings(value: object) -> Iterator[str]:
     if isinstance(value, str):
         yield value
     elif isinstance(value, Mapping | list | tuple):
-        for child in value.values() if isinstance(value, Mapping) else value:
+        children = value.values() if isinstance(value, Mapping) else value
+        for child in children:
             yield from _iter_strings(child)
 
 
@@ -285,16 +289,18 @@ def find_latest_drafts(playbooks: Iterable[Playbook]) -> dict[UUID, Revision]:
     published_numbers = {playbook.pk: playbook.published.number if playbook.published else 0 for playbook in playbooks}
     drafts = Revision.objects.filter(playbook__in=published_numbers, state="draft").order_by("number")
     with_related = drafts.select_related("created_by", "playbook")
+    # The drafts are in ascending order, so each playbook's latest one overwrites its earlier ones.
     return {draft.playbook_id: draft for draft in with_related if draft.number > published_numbers[draft.playbook_id]}
 
 
 def iter_required_roles(organisation_id: UUID) -> Iterator[RoleRequirement]:
     """Yield the approver roles that each published playbook requires: all of `all_of`, and one of `any_of`."""
     for playbook in list_published(organisation_id):
-        approvals, required_by = playbook.definition.approvals, f"the playbook “{playbook.name}”"
-        for slug in approvals.all_of if approvals else ():
+        approvals = playbook.definition.approvals
+        required_by = f"the playbook “{playbook.name}”"
+        for slug in approvals.all_of:
             yield RoleRequirement((slug,), required_by)
-        if approvals and approvals.any_of:
+        if approvals.any_of:
             yield RoleRequirement(approvals.any_of, required_by)
 
 
@@ -308,36 +314,45 @@ def render_markdown(revision: Revision, viewer: Principal | None = None) -> str:
     """
     definition = get_definition(revision)
     uses = {step.use for step in definition.steps if isinstance(step, ActionStep)}
-    connections = select_connections(uses, _list_printed_connections(definition, viewer)) if viewer and uses else []
+    connections = []
+    if viewer and uses:
+        connections = select_connections(uses, _list_printed_connections(definition, viewer))
     published_at = revision.published_at
     status_text = f"published {published_at.day} {published_at:%B %Y}" if published_at else "draft"
     return to_markdown(definition, origin=f"revision {revision.number}, {status_text}", connections=connections)
 
 
 def _list_printed_connections(definition: Definition, viewer: Principal) -> list[PrintedConnection]:
-    """Return the connections of the visible environments that the playbook applies to; only production's, if any."""
+    """Return the connections of the visible environments that the playbook applies to.
+
+    If any of those environments is production, the others are left out.
+    """
     environments = filter_by_visibility(
         Environment.objects.filter(organisation_id=viewer.organisation_id, archived_at=None),
         get_internal_visibility(viewer),
     )
-    assignments = [
-        assignment
-        for assignment in EnvironmentConnection.objects.filter(environment__in=environments.values("pk"))
+    visible_assignments = (
+        EnvironmentConnection.objects.filter(environment__in=environments.values("pk"))
         .select_related("connection", "environment__service")
         .order_by("environment__service__name", "environment__name", "role")
+    )
+    assignments = [
+        assignment
+        for assignment in visible_assignments
         if definition.fits.includes_service(assignment.environment.service.known_slugs)
         and can_run_in(definition, assignment.environment.kind)
     ]
     in_production = [assignment for assignment in assignments if assignment.environment.is_production]
+
     shows_settings = bool(provider_permissions.may_see(viewer))
-    return [
-        PrintedConnection(
-            label=f"{assignment.environment.service.slug} ({assignment.environment.name})",
-            role=assignment.role,
-            provider=assignment.connection.provider,
-            settings={name: str(value) for name, value in assignment.connection.settings.items() if value}
-            if shows_settings
-            else None,
+    printed = []
+    for assignment in in_production or assignments:
+        connection = assignment.connection
+        label = f"{assignment.environment.service.slug} ({assignment.environment.name})"
+        settings = None
+        if shows_settings:
+            settings = {name: str(value) for name, value in connection.settings.items() if value}
+        printed.append(
+            PrintedConnection(label=label, role=assignment.role, provider=connection.provider, settings=settings)
         )
-        for assignment in in_production or assignments
-    ]
+    return printed

@@ -67,7 +67,8 @@ def revise(revision: Revision, *, by: Person, content: str, edits: int) -> Revis
     if definition.slug != playbook.slug:
         raise build_slug_mismatch_error(playbook)
     if revision.content != content:
-        revision.content, revision.content_hash = content, content_hash(definition)
+        revision.content = content
+        revision.content_hash = content_hash(definition)
         revision.edits += 1
         revision.save(update_fields=["content", "content_hash", "edits", "changed_at"])
         record_event(events.REVISED, playbook, by=by, playbook=playbook.name, revision=revision.number)
@@ -107,7 +108,8 @@ def publish(
         revision, lint_report.warnings, justifications or Justifications(default=comment), by=by
     )
     revision.comment = comment
-    if review.request_review(revision, playbook, by=by):
+    needs_review = review.request_review(revision, playbook, by=by)
+    if needs_review:
         revision.save(update_fields=["comment", "reasons"])
         return revision
     return _publish(playbook, revision, definition, by=by)
@@ -136,8 +138,9 @@ def restore(revision: Revision, *, by: Person) -> Revision:
     playbook = lock_playbook(revision.playbook)
     definition = library.get_definition(revision)
     new_draft = _create_revision(playbook, by=by, content=revision.content, definition=definition)
-    details: dict[str, Any] = {"playbook": playbook.name, "revision": new_draft.number}
-    record_event(events.RESTORED, playbook, by=by, **details, restored=revision.number)
+    record_event(
+        events.RESTORED, playbook, by=by, playbook=playbook.name, revision=new_draft.number, restored=revision.number
+    )
     return new_draft
 
 
@@ -178,9 +181,9 @@ def build_parse_error(error: InvalidPlaybookError) -> InvalidInputError:
     first_problem = error.problems[0]
     problems = [vars(problem) for problem in error.problems]
     more_suffix = f" ({len(problems) - 1} more)" if len(problems) > 1 else ""
-    message = (
-        f"Invalid playbook. {str(first_problem)[:1].upper()}{str(first_problem)[1:]}{more_suffix} Nothing was saved."
-    )
+    description = str(first_problem)
+    sentence = description[:1].upper() + description[1:]
+    message = f"Invalid playbook. {sentence}{more_suffix} Nothing was saved."
     return InvalidInputError(message, code="invalid_playbook", field=first_problem.path, problems=problems)
 
 
@@ -208,7 +211,8 @@ def publish_built_in(
     """Publish a built-in playbook as revision 1. Return None if the organisation already has that slug."""
     with transaction.atomic():
         playbook = Playbook(organisation=organisation, slug=definition.slug, name=definition.name, kind=definition.kind)
-        if not _try_insert(playbook):
+        was_inserted = _try_insert(playbook)
+        if not was_inserted:
             return None
         revision = _create_revision(playbook, by=by, content=content, definition=definition)
         revision.comment = "Built-in playbook."
@@ -219,12 +223,13 @@ def publish_built_in(
 
 
 def get_or_create_playbook(organisation: Organisation, definition: Definition) -> Playbook:
-    """Return the playbook with the definition's slug. The caller must give a new one its first revision."""
+    """Return the playbook with the definition's slug. If it is new, the caller must add its first revision."""
     matches = Playbook.objects.filter(organisation=organisation, slug=definition.slug)
     if (existing := matches.first()) is not None:
         return existing
     playbook = Playbook(organisation=organisation, slug=definition.slug, name=definition.name, kind=definition.kind)
-    return playbook if _try_insert(playbook) else matches.get()
+    was_inserted = _try_insert(playbook)
+    return playbook if was_inserted else matches.get()  # a concurrent request created it
 
 
 def _try_insert(playbook: Playbook) -> bool:
@@ -260,7 +265,9 @@ def _create_revision(
 
 
 def _set_published_revision(playbook: Playbook, revision: Revision, definition: Definition) -> None:
-    playbook.published, playbook.name, playbook.kind = revision, definition.name, definition.kind
+    playbook.published = revision
+    playbook.name = definition.name
+    playbook.kind = definition.kind
     playbook.review_due_at = upkeep.get_next_review_at(definition, revision.published_at or timezone.now())
     playbook.save(update_fields=["published", "name", "kind", "review_due_at"])
 
@@ -269,7 +276,8 @@ def _clean_comment(comment: str) -> str:
     comment = comment.strip()
     if not comment:
         raise InvalidInputError("Enter a change description.", field="comment")
-    if len(comment) > MAX_COMMENT_LENGTH or not comment.replace("\n", " ").replace("\r", " ").isprintable():
+    without_line_breaks = comment.replace("\n", " ").replace("\r", " ")
+    if len(comment) > MAX_COMMENT_LENGTH or not without_line_breaks.isprintable():
         raise InvalidInputError(
             f"The change description must be plain text of at most {MAX_COMMENT_LENGTH} characters.", field="comment"
         )

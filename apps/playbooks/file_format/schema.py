@@ -62,25 +62,33 @@ def json_schema() -> Schema:
 
 
 def _add_standard_names(schema: Schema, scope: str) -> Schema:
-    """Return `schema` with each renamed field under its standard name as well, and the stored name deprecated."""
-    if not scope:
+    """Return a copy of `schema` that accepts each renamed field under its new name and its deprecated stored name.
+
+    `scope` is the kind of mapping that the schema describes, such as "step".
+    """
+    if not scope:  # nothing under this field was renamed
         return schema
     schema = dict(schema)
-    for keyword in schema.keys() & {"anyOf", "oneOf"}:
-        schema[keyword] = [_add_standard_names(option, scope) for option in schema[keyword]]
+    for keyword in ("anyOf", "oneOf"):
+        if keyword in schema:
+            schema[keyword] = [_add_standard_names(option, scope) for option in schema[keyword]]
     if "items" in schema:
         schema["items"] = _add_standard_names(schema["items"], scope)
     if "properties" not in schema:
         return schema
-    stored_properties, schema["properties"] = schema["properties"], {}
+
+    stored_properties = schema["properties"]
+    schema["properties"] = {}
     for name, field in stored_properties.items():
         new_name = get_standard_name(name, scope)
         schema["properties"][new_name] = _add_standard_names(field, get_child_scope(scope, name))
         if new_name == name:
             continue
         schema["properties"][name] = {**field, "deprecated": True, "description": f"Use `{new_name}`."}
-        schema.setdefault("dependentSchemas", {})[name] = {"not": {"required": [new_name]}}
-        if name in schema["required"]:
+        # The two names exclude each other.
+        dependent_schemas = schema.setdefault("dependentSchemas", {})
+        dependent_schemas[name] = {"not": {"required": [new_name]}}
+        if name in schema["required"]:  # either name satisfies the requirement
             schema["required"] = [required for required in schema["required"] if required != name]
             schema |= {"if": {"not": {"required": [name]}}, "then": {"required": [new_name]}}
     return schema
@@ -94,7 +102,9 @@ def build_stored_schema() -> Schema:
         for name, plain_field in playbook.get_plain_fields().items()
     }
     for name, field in playbook.order_by_field(plain_schemas | _special_field_schemas()).items():
-        fields |= {name: field} | ({playbook.FIELD_ALIASES[name]: field} if name in playbook.FIELD_ALIASES else {})
+        fields[name] = field
+        if alias := playbook.FIELD_ALIASES.get(name):
+            fields[alias] = field
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Playbook, version 1",
@@ -136,13 +146,15 @@ def _special_field_schemas() -> Schema:
 
 def _object_schema(properties: Schema, *required: str) -> Schema:
     """Return an object schema without additional properties. Optional fields may be null, meaning absent."""
-    nullable_properties = {
-        name: schema if name in required else {"anyOf": [schema, {"type": "null"}]}
-        for name, schema in ((name, _allow_duration_string(name, schema)) for name, schema in properties.items())
-    }
+    property_schemas = {}
+    for name, schema in properties.items():
+        value_schema = _allow_duration_string(name, schema)
+        if name not in required:
+            value_schema = {"anyOf": [value_schema, {"type": "null"}]}
+        property_schemas[name] = value_schema
     return {
         "type": "object",
-        "properties": nullable_properties,
+        "properties": property_schemas,
         "additionalProperties": False,
         "required": list(required),
     }
@@ -166,7 +178,10 @@ def _integer_schema(minimum: int, maximum: int) -> Schema:
 
 
 def _enum_schema(enum_type: type[StrEnum], default: StrEnum | None = None) -> Schema:
-    return {"enum": [str(member) for member in enum_type]} | ({"default": str(default)} if default else {})
+    schema: Schema = {"enum": [str(member) for member in enum_type]}
+    if default:
+        schema["default"] = str(default)
+    return schema
 
 
 def _trigger_schema() -> Schema:
@@ -249,13 +264,13 @@ APPROVAL_RULE_CONSTRAINTS: Schema = {
 
 
 def _approvals_schema() -> Schema:
-    by_severity = _object_schema(
-        {
-            severity: {**_object_schema(_approval_rule_properties()), **APPROVAL_RULE_CONSTRAINTS}
-            for severity in SEVERITIES
-        }
-    )
-    return {**_object_schema({**_approval_rule_properties(), "by_severity": by_severity}), **APPROVAL_RULE_CONSTRAINTS}
+    """Return the schema of a playbook's approval rule, which can have an override for each severity."""
+    overrides = {
+        severity: _object_schema(_approval_rule_properties()) | APPROVAL_RULE_CONSTRAINTS for severity in SEVERITIES
+    }
+    properties = _approval_rule_properties()
+    properties["by_severity"] = _object_schema(overrides)
+    return _object_schema(properties) | APPROVAL_RULE_CONSTRAINTS
 
 
 def _step_approvals_schema() -> Schema:
@@ -303,18 +318,13 @@ def _step_schema() -> Schema:
         "expect": TEXT_SCHEMA,
     }
     parameters = {"type": "object", "maxProperties": MAX_PARAMETERS}
-    return {
-        "oneOf": [
-            _object_schema({**common, "use": USE_SCHEMA, "with": parameters}, "name", "use"),
-            _object_schema(
-                {**common, "check": {"oneOf": [_http_check_schema(), _provider_check_schema(parameters)]}},
-                "name",
-                "check",
-            ),
-            _object_schema({**common, **human}, "name", "human"),
-            _object_schema(common, "name", "approvals"),
-        ]
-    }
+    check = {"oneOf": [_http_check_schema(), _provider_check_schema(parameters)]}
+
+    action_step = _object_schema({**common, "use": USE_SCHEMA, "with": parameters}, "name", "use")
+    check_step = _object_schema({**common, "check": check}, "name", "check")
+    manual_step = _object_schema({**common, **human}, "name", "human")
+    approval_gate = _object_schema(common, "name", "approvals")
+    return {"oneOf": [action_step, check_step, manual_step, approval_gate]}
 
 
 def _http_check_schema() -> Schema:
@@ -341,16 +351,13 @@ def _check_timing_properties() -> Schema:
 
 
 def _stage_schema() -> Schema:
-    check = _object_schema(
-        {"name": NAME_SCHEMA, "check": {"oneOf": [_http_check_schema(), _provider_check_schema({"type": "object"})]}},
-        "name",
-        "check",
-    )
+    check = {"oneOf": [_http_check_schema(), _provider_check_schema({"type": "object"})]}
+    check_step = _object_schema({"name": NAME_SCHEMA, "check": check}, "name", "check")
     fields = {
         "title": NAME_SCHEMA,
         "from_minutes": _integer_schema(0, MAX_STAGE_MINUTES),
         "until_minutes": _integer_schema(1, MAX_STAGE_MINUTES),
-        "checks": _array_schema(check),
+        "checks": _array_schema(check_step),
         "items": _checklist_items_schema(),
     }
     return {

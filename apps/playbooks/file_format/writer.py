@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from apps.playbooks.definition import playbook
-from apps.playbooks.definition.guidance import ChecklistItem, DecisionRule, Link, Recovery, Trigger
+from apps.playbooks.definition.guidance import Checklist, ChecklistItem, DecisionRule, Link, Recovery, Trigger
 from apps.playbooks.definition.playbook import (
     CHECK_WITHIN_SECONDS,
     DEFAULT_APPROVALS,
@@ -80,25 +80,29 @@ def _serialize_special_fields(definition: Definition) -> Document:
         "steps": [serialize_step(step) for step in definition.steps],
         "verification": [_serialize_stage(stage) for stage in definition.verification],
         "messages": [_omit_empty(vars(message)) for message in definition.messages],
-        "checklists": [
-            {"title": checklist.title}
-            | _omit_empty({"when": _omit_default(checklist.when, "after")})
-            | {"items": _serialize_items(checklist.items)}
-            for checklist in definition.checklists
-        ],
+        "checklists": [_serialize_checklist(checklist) for checklist in definition.checklists],
     }
 
 
+def _serialize_checklist(checklist: Checklist) -> Document:
+    optional_fields = _omit_empty({"when": _omit_default(checklist.when, "after")})
+    return {"title": checklist.title, **optional_fields, "items": _serialize_items(checklist.items)}
+
+
 def serialize_step(step: Step) -> Document:
+    """Return a step under the stored field names, omitting empty and default values."""
     fields: Document = {"name": step.name}
     default_on_failure = OnFailure.HALT
     if isinstance(step, ActionStep):
-        fields |= {"use": step.use} | _omit_empty({"with": _to_builtin_types(step.parameters)})
+        fields["use"] = step.use
+        if step.parameters:
+            fields["with"] = _to_builtin_types(step.parameters)
         default_on_failure = OnFailure.CONTINUE if step.is_message else OnFailure.HALT
     elif isinstance(step, CheckStep):
         fields["check"] = _serialize_check(step.check)
     elif isinstance(step, HumanStep):
-        fields |= {"human": step.instructions} | _omit_empty(
+        fields["human"] = step.instructions
+        fields |= _omit_empty(
             {
                 "evidence": step.evidence or None,
                 "risk": _omit_default(step.risk, Risk.SAFE),
@@ -138,7 +142,9 @@ def _serialize_check(check: Check) -> Document:
             "holds_minutes": check.holds_minutes or None,
         }
     )
-    return fields if check.json is None else fields | {"json": _to_builtin_types(check.json)}
+    if check.json is not None:  # written even if it is empty
+        fields["json"] = _to_builtin_types(check.json)
+    return fields
 
 
 def _serialize_approvals(definition: Definition) -> Document:
@@ -170,8 +176,9 @@ def _serialize_rule(rule: Approvals, defaults: Approvals) -> Document:
 
 
 def _serialize_trigger(trigger: Trigger) -> str | Document:
-    attributes = {"with" if name == "parameters" else name: value for name, value in vars(trigger).items()}
-    fields = _omit_empty({**attributes, "with": _to_builtin_types(trigger.parameters)})
+    attributes = dict(vars(trigger))
+    attributes["with"] = _to_builtin_types(attributes.pop("parameters"))
+    fields = _omit_empty(attributes)
     return trigger.text if fields.keys() == {"text"} else fields
 
 
@@ -193,7 +200,8 @@ def _serialize_decision(rule: DecisionRule) -> Document:
         "choose": _omit_default(rule.choose, Recommendation.THIS),
         "no_workaround": rule.no_workaround or None,
     }
-    return _omit_empty({name: value for name, value in fields.items() if name != "line"})
+    del fields["line"]  # the source position is not part of the content
+    return _omit_empty(fields)
 
 
 def _serialize_stage(stage: Stage) -> Document:
@@ -232,11 +240,8 @@ def _omit_default(value: object, default: object) -> object:
 
 def _omit_empty(fields: Mapping[str, object]) -> Document:
     """Drop empty values, and convert tuples to lists and enum members to strings."""
-    return {
-        name: _to_builtin_types(value)
-        for name, value in fields.items()
-        if value is not None and value != "" and value != () and value != [] and value != {}
-    }
+    empty_values: tuple[object, ...] = (None, "", (), [], {})
+    return {name: _to_builtin_types(value) for name, value in fields.items() if value not in empty_values}
 
 
 def _to_builtin_types(value: object) -> object:

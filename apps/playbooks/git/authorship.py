@@ -28,22 +28,26 @@ class ExternalDraft:
 
 
 def find_external_draft(draft: Revision, file: PlaybookFile, pusher_id: UUID | None) -> ExternalDraft | None:
-    """Describe the draft if it was last saved in the portal, or if another user pushed it and the file was pulled."""
+    """Return who saved the draft if the file only has a copy of it, or None if it was written in this file.
+
+    The file has a copy if the draft was last saved in the portal, or if it was pulled after another user's push.
+    """
     saves = _get_events(draft.playbook, (*EDIT_EVENT_KINDS, events.PUSHED.name))
     last_save = saves.filter(details__revision=draft.number).first()
     if last_save is None:
         return ExternalDraft(draft.number, "an unknown user")
     is_pulled_from_other_user = file.base_version == sources.get_version(draft) and last_save.actor_id != pusher_id
-    if last_save.kind == events.PUSHED.name and not is_pulled_from_other_user:
-        return None
-    return ExternalDraft(draft.number, last_save.actor_name)
+    was_saved_in_portal = last_save.kind != events.PUSHED.name
+    if was_saved_in_portal or is_pulled_from_other_user:
+        return ExternalDraft(draft.number, last_save.actor_name)
+    return None
 
 
 def list_editors(playbook: Playbook) -> tuple[str, ...]:
     """Return the names of the users who edited the playbook since its last push, most recent first."""
     recent_events = _get_events(playbook, (*EDIT_EVENT_KINDS, events.PUSHED.name, events.LINKED.name))
     rows = recent_events.values_list("kind", "actor_name", named=True)[:MAX_EVENTS]
-    edits = takewhile(lambda row: row.kind in EDIT_EVENT_KINDS, rows)
+    edits = takewhile(lambda row: row.kind in EDIT_EVENT_KINDS, rows)  # newest first, so this stops at the last push
     return tuple(dict.fromkeys(edit.actor_name for edit in edits))
 
 

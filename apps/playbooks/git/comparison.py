@@ -68,6 +68,10 @@ class Comparison:
         return any(finding.level == ERROR for finding in self.findings)
 
     @property
+    def is_retired(self) -> bool:
+        return self.playbook is not None and self.playbook.retired_at is not None
+
+    @property
     def changes_text(self) -> bool:
         """Return True if pushing the file saves a draft. A conflict does so only when forced."""
         return self.status in (FileStatus.CREATED, FileStatus.UPDATED, FileStatus.CONFLICT)
@@ -96,7 +100,10 @@ def refresh(comparisons: Sequence[Comparison], checkout: Checkout, *, by: Princi
 
 
 def _set_status(comparison: Comparison, checkout: Checkout, pusher_id: UUID | None) -> None:
-    playbook, latest, file = comparison.playbook, comparison.latest, comparison.file
+    """Set what a push would do with the file, along with any conflict or draft that was written elsewhere."""
+    playbook = comparison.playbook
+    latest = comparison.latest
+    file = comparison.file
     comparison.external_draft = None
     comparison.conflict = None
     if playbook is None:
@@ -154,7 +161,7 @@ def _reject_duplicate_slugs(comparisons: Sequence[Comparison]) -> list[Compariso
 
 
 def _needs_link(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> bool:
-    """Return True if the source must be stored or updated although the portal already has the file's text."""
+    """Return True if the playbook's record of its Git file must be created or updated, though the text is unchanged."""
     source = sources.find_source(playbook)
     if playbook.retired_at:
         return False
@@ -164,25 +171,30 @@ def _needs_link(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> b
         return False
     if not sources.is_same_text(source.content, file.content):
         return True  # the file has caught up with an edit made in the portal
+    # Otherwise only a clean, up-to-date checkout can improve the record.
     if not checkout.is_git or file.has_uncommitted_changes or is_older_commit(source, checkout):
         return False
-    is_better_known = bool((checkout.repository and not source.repository) or (checkout.commit and not source.commit))
-    return is_better_known or source.has_uncommitted_changes or source.path != file.path
+    adds_repository = bool(checkout.repository) and not source.repository
+    adds_commit = bool(checkout.commit) and not source.commit
+    is_now_committed = source.has_uncommitted_changes
+    has_moved = source.path != file.path
+    return adds_repository or adds_commit or is_now_committed or has_moved
 
 
 def _lint_together(organisation_id: UUID, comparisons: Sequence[Comparison]) -> None:
+    """Lint each file as if all of them were published, and note the warnings that earlier revisions justified."""
     catalogue = library.build_catalogue(organisation_id)
     playbooks = dict(catalogue.context.playbooks or {})
     for comparison in comparisons:
-        if comparison.definition and not (comparison.playbook and comparison.playbook.retired_at):
+        if comparison.definition and not comparison.is_retired:
             playbooks[comparison.definition.slug] = comparison.definition
     catalogue = replace(catalogue, context=replace(catalogue.context, playbooks=playbooks))
+
     justified_keys: defaultdict[str | None, set[str]] = defaultdict(set)
-    justified = Revision.objects.filter(organisation_id=organisation_id, playbook__slug__in=playbooks).exclude(
-        reasons=[]
-    )
-    for slug, justifications in justified.values_list("playbook__slug", "reasons"):
+    revisions = Revision.objects.filter(organisation_id=organisation_id, playbook__slug__in=playbooks)
+    for slug, justifications in revisions.exclude(reasons=[]).values_list("playbook__slug", "reasons"):
         justified_keys[slug].update(justification["key"] for justification in justifications)
+
     for comparison in comparisons:
         if comparison.definition:
             comparison.findings = lint(comparison.definition, catalogue)

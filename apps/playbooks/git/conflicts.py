@@ -38,7 +38,7 @@ class Conflict:
 def find_conflict(
     playbook: Playbook, latest: Revision | None, file: PlaybookFile, checkout: Checkout
 ) -> Conflict | None:
-    """Return what prevents replacing the latest revision with a file whose text differs from it, or None."""
+    """Return the conflict that prevents a changed file from replacing the latest revision, or None."""
     if playbook.retired_at:
         return Conflict(ConflictCode.RETIRED, f"{playbook.name} is retired: {playbook.retirement_reason}")
     if latest is None:
@@ -47,14 +47,16 @@ def find_conflict(
     source = sources.find_source(playbook)
     if source is None:
         return None if includes_latest else _build_not_linked_conflict(playbook, latest)
+
     last_push = f"{source.pushed_by.name} last pushed {sources.describe_source(source)}."
     pushed_by = (source.pushed_by.name,)
     if source.repository and not sources.is_same_repository(source, checkout.repository):
         message = f"{playbook.name} is managed in {source.repository}, and this file is not from there. {last_push}"
         return Conflict(ConflictCode.OTHER_REPOSITORY, message, pushed_by)
-    if file.last_push_hash not in (None, sources.hash_text(source.content)):
+    if file.last_push_hash is not None and file.last_push_hash != sources.hash_text(source.content):
         message = f"Another push changed {playbook.name} while this one was running. {last_push}"
         return Conflict(ConflictCode.CONCURRENT_PUSH, message, pushed_by)
+    # A file that is based on a pulled copy of the last push includes it, whatever the Git history says.
     is_pulled_copy = includes_latest and sources.is_same_text(latest.content, source.content)
     if not is_pulled_copy and _is_stale(source, latest, file, checkout):
         message = f"This checkout does not include the last push of {playbook.name}. {last_push}"
@@ -68,7 +70,8 @@ def _is_stale(source: GitSource, latest: Revision, file: PlaybookFile, checkout:
     """Return True if the file predates the last push, judged by the best evidence that the client has."""
     if not checkout.commit:  # outside Git, the client updates its base version after each push
         is_latest_pushed = sources.is_same_text(latest.content, source.content)
-        return is_latest_pushed and file.base_version not in (None, sources.get_version(latest))
+        has_outdated_base = file.base_version is not None and file.base_version != sources.get_version(latest)
+        return is_latest_pushed and has_outdated_base
     if file.contains_last_push is not None:
         return not file.contains_last_push
     return is_older_commit(source, checkout)
@@ -96,10 +99,8 @@ def _build_not_linked_conflict(playbook: Playbook, latest: Revision) -> Conflict
 def _build_edit_conflict(playbook: Playbook, latest: Revision, source: GitSource) -> Conflict:
     editors = authorship.list_editors(playbook)
     changes = diff_playbooks(parse(source.content), library.get_definition(latest)).sentences
-    message = (
-        f"{', '.join(editors) or 'Someone'} edited {playbook.name} in the portal after the last push "
-        f"({_describe_revision(latest)})."
-    )
+    names = ", ".join(editors) or "Someone"
+    message = f"{names} edited {playbook.name} in the portal after the last push ({_describe_revision(latest)})."
     return Conflict(ConflictCode.EDITED_IN_PORTAL, message, editors, changes or ("Comments or formatting changed.",))
 
 

@@ -44,7 +44,8 @@ class PushRejectedError(Exception):
 
     def __init__(self, error: ApplicationError, comparisons: Sequence[Comparison]) -> None:
         super().__init__(error.message)
-        self.error, self.comparisons = error, comparisons
+        self.error = error
+        self.comparisons = comparisons
 
 
 @transaction.atomic
@@ -66,9 +67,12 @@ def push_files(
         for comparison in comparisons
         if comparison.status != FileStatus.UNCHANGED or _needs_publication(comparison, options)
     ]
+
+    # The playbooks may have changed before they were locked, so compare and validate again.
     _lock_playbooks(pending, by)
     refresh(pending, checkout, by=by)
     _validate(comparisons, options)
+
     for comparison in pending:
         if comparison.playbook and comparison.status != FileStatus.UNCHANGED:
             _save(comparison, comparison.playbook, checkout, by)
@@ -89,49 +93,50 @@ def is_rejected(revision: Revision) -> bool:
 
 
 def _needs_publication(comparison: Comparison, options: PushOptions) -> bool:
-    """Return True if the push publishes the file. Repeating a push never repeats a review."""
-    playbook, latest = comparison.playbook, comparison.latest
-    if not options.publish or (playbook and playbook.retired_at):
+    """Return True if the push publishes the file, or submits it for review."""
+    latest = comparison.latest
+    if not options.publish or comparison.is_retired:
         return False
     if comparison.changes_text or latest is None:
         return True
+    # The text is unchanged. A draft that was written elsewhere is published only if the push names it.
     if comparison.external_draft and comparison.slug not in options.draft_slugs:
         return False
-    return latest.state == RevisionState.DRAFT and not (
-        review.get_open_requests(latest).exists() or is_rejected(latest)
-    )
+    if latest.state != RevisionState.DRAFT:
+        return False
+    was_already_submitted = review.get_open_requests(latest).exists() or is_rejected(latest)
+    return not was_already_submitted
 
 
 def _validate(comparisons: Sequence[Comparison], options: PushOptions) -> None:
     """Raise `PushRejectedError` for the first kind of problem that any file has."""
     publishing = [comparison for comparison in comparisons if _needs_publication(comparison, options)]
-    error: ApplicationError
-    if any(comparison.has_errors for comparison in publishing) or any(
-        comparison.has_errors and comparison.status not in (FileStatus.UNCHANGED, FileStatus.LINKED)
-        for comparison in comparisons
-    ):
-        error = InvalidInputError("Some files have errors. Nothing was changed.", code="invalid_files")
-    elif unknown_slugs := options.draft_slugs - {comparison.slug for comparison in comparisons}:
+    changed = [
+        comparison for comparison in comparisons if comparison.status not in (FileStatus.UNCHANGED, FileStatus.LINKED)
+    ]
+    if any(comparison.has_errors for comparison in publishing + changed):
+        message = "Some files have errors. Nothing was changed."
+        raise PushRejectedError(InvalidInputError(message, code="invalid_files"), comparisons)
+
+    unknown_slugs = options.draft_slugs - {comparison.slug for comparison in comparisons}
+    if unknown_slugs:
         message = f"No pushed file has the slug “{min(unknown_slugs)}”. Nothing was changed."
-        error = InvalidInputError(message, code="unknown_reference")
-    elif any(
-        comparison.conflict and (not options.force or comparison.conflict.code == ConflictCode.RETIRED)
-        for comparison in comparisons
-    ):
-        error = ApplicationError("Some files conflict with the portal. Nothing was changed.", code="push_conflict")
-    elif unjustified := [
-        comparison for comparison in publishing if _list_unjustified(comparison, options.justifications)
-    ]:
-        error = InvalidInputError(
-            "Publishing needs a reason for each warning. Nothing was changed.", code="reasons_missing"
-        )
-        comparisons = [
-            replace(comparison, findings=_list_unjustified(comparison, options.justifications))
-            for comparison in unjustified
-        ]
-    else:
-        return
-    raise PushRejectedError(error, comparisons)
+        raise PushRejectedError(InvalidInputError(message, code="unknown_reference"), comparisons)
+
+    conflicts = [comparison.conflict for comparison in comparisons if comparison.conflict]
+    if options.force:  # overrides every conflict except a retired playbook
+        conflicts = [conflict for conflict in conflicts if conflict.code == ConflictCode.RETIRED]
+    if conflicts:
+        message = "Some files conflict with the portal. Nothing was changed."
+        raise PushRejectedError(ApplicationError(message, code="push_conflict"), comparisons)
+
+    unjustified = []
+    for comparison in publishing:
+        if warnings := _list_unjustified(comparison, options.justifications):
+            unjustified.append(replace(comparison, findings=warnings))
+    if unjustified:
+        message = "Publishing needs a reason for each warning. Nothing was changed."
+        raise PushRejectedError(InvalidInputError(message, code="reasons_missing"), unjustified)
 
 
 def _list_unjustified(comparison: Comparison, justifications: Justifications) -> list[Finding]:
@@ -152,16 +157,21 @@ def _lock_playbooks(comparisons: Sequence[Comparison], by: Person) -> None:
             review.lock_open_requests(comparison.latest)
     for comparison in ordered:
         if comparison.definition:
-            lifecycle.lock_playbook(lifecycle.get_or_create_playbook(by.organisation, comparison.definition))
+            playbook = lifecycle.get_or_create_playbook(by.organisation, comparison.definition)
+            lifecycle.lock_playbook(playbook)
 
 
 def _save(comparison: Comparison, playbook: Playbook, checkout: Checkout, by: Person) -> None:
     """Save the file's text if it is new, and record where it came from."""
     previous = comparison.latest
-    revision = previous if previous and not comparison.changes_text else _save_draft(comparison, playbook, by)
+    if previous is None or comparison.changes_text:
+        revision = _save_draft(comparison, playbook, by)
+    else:
+        revision = previous
     source = _store_source(playbook, revision, comparison.file, checkout, by)
     comparison.latest = revision
-    if comparison.conflict and previous:
+
+    if comparison.conflict and previous:  # only a forced push gets this far with a conflict
         comparison.status = FileStatus.UPDATED
         record_event(
             events.FORCE_PUSHED,
@@ -185,30 +195,40 @@ def _save(comparison: Comparison, playbook: Playbook, checkout: Checkout, by: Pe
 
 
 def _save_draft(comparison: Comparison, playbook: Playbook, by: Person) -> Revision:
-    """Update the draft that this user last pushed. Anyone else's draft stays in the history, below a new one."""
-    latest, source, content = comparison.latest, sources.find_source(playbook), comparison.file.content
+    """Save the file over the draft that this user last pushed, or else as a new draft that supersedes any other."""
+    latest = comparison.latest
+    source = sources.find_source(playbook)
+    content = comparison.file.content
     if latest and latest.state == RevisionState.DRAFT:
-        is_pushed_draft = (
-            source and source.pushed_by_id == by.pk and sources.is_same_text(latest.content, source.content)
-        )
-        if is_pushed_draft and latest.created_by_id == by.pk and not comparison.conflict:
+        is_own_unedited_push = False
+        if source and source.pushed_by_id == by.pk and latest.created_by_id == by.pk:
+            is_own_unedited_push = sources.is_same_text(latest.content, source.content)
+        if is_own_unedited_push and not comparison.conflict:
             return lifecycle.revise(latest, by=by, content=content, edits=latest.edits)
-        review.withdraw(review.lock_open_requests(latest), by=by, reason="a newer draft was pushed")
+        open_requests = review.lock_open_requests(latest)
+        review.withdraw(open_requests, by=by, reason="a newer draft was pushed")
     return lifecycle.create_draft(by.organisation, by=by, content=content)
 
 
 def _store_source(
     playbook: Playbook, revision: Revision, file: PlaybookFile, checkout: Checkout, by: Person
 ) -> GitSource:
+    """Create or update the record of the playbook's last push."""
     source = sources.find_source(playbook) or GitSource(organisation_id=playbook.organisation_id, playbook=playbook)
-    earlier_commits = dict.fromkeys([*source.previous_commits, source.commit])
-    source.previous_commits = [commit for commit in earlier_commits if commit][-MAX_PREVIOUS_COMMITS:]
-    source.repository, source.path, source.commit = checkout.repository, file.path, checkout.commit
-    source.pushed_by, source.pushed_at = by, database_now()
+    earlier_commits = [commit for commit in (*source.previous_commits, source.commit) if commit]
+    unique_commits = list(dict.fromkeys(earlier_commits))
+    source.previous_commits = unique_commits[-MAX_PREVIOUS_COMMITS:]
+
+    source.repository = checkout.repository
+    source.path = file.path
+    source.commit = checkout.commit
+    source.pushed_by = by
+    source.pushed_at = database_now()
     # A commit dated in the future would make every later checkout look stale.
     source.committed_at = min(checkout.committed_at, source.pushed_at) if checkout.committed_at else None
     source.has_uncommitted_changes = file.has_uncommitted_changes
-    source.content, source.revision_number = revision.content, revision.number
+    source.content = revision.content
+    source.revision_number = revision.number
     source.published_number = playbook.published.number if playbook.published else None
     source.save()
     return source
@@ -220,11 +240,11 @@ def _publish(comparison: Comparison, draft: Revision, checkout: Checkout, option
     Files are published one at a time, so a draft can have warnings that the complete set does not have, such as a
     fallback playbook that is not published yet. Those need no reason from the user.
     """
-    set_keys = {finding.key for finding in comparison.findings}
+    complete_set_keys = {finding.key for finding in comparison.findings}
     transient_reasons = {
         finding.key: SAME_PUSH_REASON
         for finding in publication.lint_revision(draft).warnings
-        if finding.key not in set_keys
+        if finding.key not in complete_set_keys
     }
     justifications = replace(
         options.justifications, by_finding={**options.justifications.by_finding, **transient_reasons}
@@ -235,4 +255,5 @@ def _publish(comparison: Comparison, draft: Revision, checkout: Checkout, option
         return lifecycle.publish(draft, by=by, comment=comment, justifications=justifications)
     except ApplicationError as error:
         message = f"{comparison.file.path}: {error.message} No file was saved."
-        raise type(error)(message, code=error.code, **error.extra) from error
+        error_class = type(error)
+        raise error_class(message, code=error.code, **error.extra) from error

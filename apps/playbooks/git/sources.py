@@ -46,19 +46,26 @@ def has_portal_changes(source: GitSource, latest: Revision) -> bool:
 
 
 def clean_repository_url(url: str) -> str:
-    """Return the web URL without credentials, query or `.git`. Raises `InvalidInputError`, which never quotes it."""
+    """Return the web URL without credentials, query or `.git`.
+
+    Raises `InvalidInputError`, whose message omits the URL because it may contain credentials.
+    """
     if not url:
         return ""
     error = InvalidInputError("The repository must be an http or https URL. Nothing was changed.", field="repository")
     try:
         parts = urlsplit(url)
-        host = parts.netloc.rpartition("@")[2].lower()
-        is_valid = parts.scheme in {"http", "https"} and parts.port != 0 and HOST_RE.fullmatch(host)
+        port = parts.port  # raises ValueError if it is invalid
     except ValueError:
         raise error from None
-    if not is_valid or not url.isprintable():
+
+    _credentials, _, address = parts.netloc.rpartition("@")
+    host = address.lower()
+    has_valid_host = port != 0 and HOST_RE.fullmatch(host)
+    if parts.scheme not in {"http", "https"} or not has_valid_host or not url.isprintable():
         raise error
-    return f"{parts.scheme}://{host}{parts.path.rstrip('/').removesuffix('.git')}"
+    path = parts.path.rstrip("/").removesuffix(".git")
+    return f"{parts.scheme}://{host}{path}"
 
 
 def is_same_repository(source: GitSource, url: str) -> bool:
@@ -70,7 +77,8 @@ def describe_source(source: GitSource) -> str:
     """Return a phrase such as "playbooks/web.yaml in acme/operations at 1a2b3c4"."""
     repository = f" in {source.repository_name}" if source.repository else ""
     commit = f" at {source.commit[:SHORT_COMMIT_LENGTH]}" if source.commit else ""
-    return f"{source.path}{repository}{commit}{' with uncommitted changes' if source.has_uncommitted_changes else ''}"
+    changes = " with uncommitted changes" if source.has_uncommitted_changes else ""
+    return f"{source.path}{repository}{commit}{changes}"
 
 
 @transaction.atomic
