@@ -51,7 +51,8 @@ def has_restore_point(parameters: Mapping[str, object]) -> bool:
 def get_restore_point_error(parameters: Mapping[str, object]) -> str:
     """Return an error message unless exactly one of `time` and a valid `lsn` is given, otherwise ""."""
     lsn = str(parameters.get("lsn") or "").strip()
-    if bool(parameters.get("time")) is bool(lsn):
+    has_time = bool(parameters.get("time"))
+    if has_time == bool(lsn):  # both or neither
         return "Specify exactly one of “time” or “lsn” as the restore point."
     if lsn and not LSN_RE.fullmatch(lsn):
         return f"Invalid LSN “{sanitise_text(lsn)}”: expected a value such as 0/1DE2850."
@@ -72,10 +73,13 @@ def get_earliest_restore_time(project: Mapping[str, object], branch: Mapping[str
     if isinstance(retention_seconds, bool) or not isinstance(retention_seconds, int | float):
         raise ProviderError("Neon did not return the project's history retention period.")
     retention_start = now - timedelta(seconds=retention_seconds)
+
     created_at = parse_timestamp(dig(branch, "created_at"))
+    if created_at is None:
+        return retention_start
     reset_at = parse_timestamp(dig(branch, "last_reset_at"))
-    created_by_restore = created_at and reset_at and abs(created_at - reset_at) < RESET_TIME_TOLERANCE
-    return max(retention_start, created_at) if created_at and not created_by_restore else retention_start
+    created_by_restore = reset_at is not None and abs(created_at - reset_at) < RESET_TIME_TOLERANCE
+    return retention_start if created_by_restore else max(retention_start, created_at)
 
 
 def list_retention_errors(
@@ -101,6 +105,8 @@ def list_retention_errors(
 def list_restrictions(branch: Mapping[str, object]) -> list[str]:
     """Return Neon's reasons, if any, for prohibiting a restore of this branch."""
     rules = dig(branch, "restricted_actions")
-    restore_rules = [rule for rule in rules if dig(rule, "name") == "restore"] if isinstance(rules, list) else []
+    if not isinstance(rules, list):
+        return []
+    restore_rules = [rule for rule in rules if dig(rule, "name") == "restore"]
     reasons = [sanitise_text(dig(rule, "reason")) or "no reason given" for rule in restore_rules]
     return [f"Neon does not allow restoring {branch['name']}: “{reason}”." for reason in reasons]

@@ -42,7 +42,8 @@ def _get_loss_start(call: ActionCall, branch: Record, branches: list[Record]) ->
     source = client.find_branch(branches, call.parameters["preserved"])
     forked_at = parse_timestamp(dig(source, "parent_timestamp") or dig(source, "created_at")) if source else None
     if dig(source, "parent_id") == branch["id"]:
-        return forked_at  # forked from the target
+        return forked_at  # the source was forked from the target
+    # Otherwise an earlier restore preserved the source, and the branches diverged at that restore.
     return parse_timestamp(dig(branch, "last_reset_at")) or forked_at
 
 
@@ -55,8 +56,7 @@ def _describe_loss(call: ActionCall, branch: Record, lost_from: datetime | None,
             "until the restore starts."
         )
     if limits.has_restore_point(call.parameters):
-        return (
-            f"{subject} after LSN {limits.parse_restore_point(call.parameters).lsn}. Neon does not report the "
-            "corresponding time."
-        )
-    return f"{subject} that is not in {call.parameters.get('preserved') or call.parameters['snapshot']}."
+        point = limits.parse_restore_point(call.parameters)
+        return f"{subject} after LSN {point.lsn}. Neon does not report the corresponding time."
+    source_name = call.parameters.get("preserved") or call.parameters["snapshot"]
+    return f"{subject} that is not in {source_name}."

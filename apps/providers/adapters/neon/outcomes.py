@@ -73,15 +73,15 @@ def _confirm_success(
     body = response.json()
     resource_key, expected_id = expected_resource
     operations = dig(body, "operations")
-    confirmation = isinstance(operations, list) if resource_key == "operations" else dig(body, resource_key, "id")
-    if not confirmation or expected_id not in ("", confirmation):
-        return ambiguous_outcome(
-            (
-                f"Neon returned {response.status} but did not confirm the request to {operation}. "
-                f"{UNKNOWN_EFFECT_MESSAGE}"
-            ),
-            response,
-        )
+    if resource_key == "operations":  # the response has no resource, so the list of operations confirms the change
+        confirmation = isinstance(operations, list)
+    else:
+        confirmation = dig(body, resource_key, "id")
+    is_other_resource = expected_id != "" and expected_id != confirmation
+    if not confirmation or is_other_resource:
+        problem = f"Neon returned {response.status} but did not confirm the request to {operation}."
+        return ambiguous_outcome(f"{problem} {UNKNOWN_EFFECT_MESSAGE}", response)
+
     operation_ids = [dig(entry, "id") for entry in operations] if isinstance(operations, list) else []
     full_evidence = {resource_key: confirmation, "operations": operation_ids, **evidence}
     return Outcome(OutcomeKind.SUCCEEDED, success_message, status=response.status, evidence=full_evidence)

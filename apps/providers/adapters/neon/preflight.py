@@ -63,7 +63,8 @@ def _check_branch(branch: Record, branches: list[Record]) -> list[Finding]:
     if dig(branch, "protected"):
         message = f"{branch['name']} is protected, so Neon may reject a restore. Check the project settings."
         findings.append(Finding("warning", message, "protected"))
-    if children := [child["name"] for child in branches if dig(child, "parent_id") == branch["id"]]:
+    children = [child["name"] for child in branches if dig(child, "parent_id") == branch["id"]]
+    if children:
         message = f"A restore moves these child branches under the preserved branch: {', '.join(children[:5])}."
         findings.append(Finding("ok", message, "children"))
     return findings
@@ -76,11 +77,14 @@ def _check_history_retention(project: Record, branch: Record) -> list[Finding]:
         f"Neon retains {format_duration(retention_seconds)} of history. Earliest restore point: "
         f"{limits.format_timestamp(earliest_time)}."
     )
-    level = "ok" if retention_seconds >= SHORT_HISTORY_SECONDS else "warning"
-    caveat = "" if level == "ok" else " Point-in-time restore cannot recover from problems detected after that window."
-    if "free" in str(dig(project, "owner", "subscription_type")).lower():
-        caveat += " The Free plan retains at most 1 GB of changes, so a busy database has a shorter window."
-    return [Finding(level, f"{message}{caveat}", "history")]
+    level = "ok"
+    if retention_seconds < SHORT_HISTORY_SECONDS:
+        level = "warning"
+        message += " Point-in-time restore cannot recover from problems detected after that window."
+    plan = str(dig(project, "owner", "subscription_type"))
+    if "free" in plan.lower():
+        message += " The Free plan retains at most 1 GB of changes, so a busy database has a shorter window."
+    return [Finding(level, message, "history")]
 
 
 def _check_running_operations(access: ConnectionConfig) -> list[Finding]:
@@ -99,14 +103,18 @@ def _check_running_operations(access: ConnectionConfig) -> list[Finding]:
 
 def _check_branch_quota(project: Record, branches: list[Record]) -> list[Finding]:
     owner = dig(project, "owner")
-    plan, limit = sanitise_text(dig(owner, "subscription_type")), dig(owner, "branches_limit")
-    if isinstance(limit, bool) or not isinstance(limit, int) or limit <= 0:
+    plan = sanitise_text(dig(owner, "subscription_type"))
+    limit = dig(owner, "branches_limit")
+    has_limit = isinstance(limit, int) and not isinstance(limit, bool) and limit > 0
+    if not has_limit:
         return [Finding("ok", f"Neon plan: {plan}.", "plan")] if plan else []
+
     remaining = limit - len(branches)
     message = f"Using {len(branches)} of {limit} branches on the {plan} plan ({max(remaining, 0)} available)."
     if remaining < 1:
         return [
             Finding("error", f"{message} A restore requires one free branch to preserve the current state.", "plan")
         ]
-    caveat = " A preview and a restore each require one." if remaining < 2 else ""
-    return [Finding("warning" if caveat else "ok", f"{message}{caveat}", "plan")]
+    if remaining == 1:
+        return [Finding("warning", f"{message} A preview and a restore each require one.", "plan")]
+    return [Finding("ok", message, "plan")]

@@ -18,13 +18,15 @@ from rollback_portal.sdk.timestamps import parse_timestamp
 
 OPERATION_TIME_TOLERANCE = timedelta(seconds=60)  # operation timestamps only approximate the branch's reset time
 MAX_BASE_NAME_LENGTH = 80
+MAX_SUFFIX_LENGTH = 32
 FAILURE_READING_KEY = "gave up"
 PREVIEW_PREFIX = "preview-"
 
 
 def get_step_suffix(attempt: AttemptContext) -> str:
     """Return the name suffix that identifies a step's branches. It is the same for every attempt."""
-    return re.sub(r"[^A-Za-z0-9]+", "-", attempt.marker.rpartition(":")[2])[-32:]
+    _, _, step_id = attempt.marker.rpartition(":")
+    return re.sub(r"[^A-Za-z0-9]+", "-", step_id)[-MAX_SUFFIX_LENGTH:]
 
 
 def build_preserved_name(branch: Record, attempt: AttemptContext) -> str:
@@ -51,12 +53,15 @@ def observe_restore(access: ConnectionConfig, attempt: AttemptContext | None) ->
     branches = client.list_branches(access)
     branch = client.get_target_branch(access, branches)
     identity = {"branch": branch["id"], "restored": str(dig(branch, "last_reset_at") or "never")}
-    preserved_branch = find_by_name_suffix(branches, f"-before-{get_step_suffix(attempt)}") if attempt else None
-    if not preserved_branch:
-        busy = attempt is not None and not client.is_settled(branch)
-        summary = f"Neon is currently updating {branch['name']}." if busy else _describe_last_restore(branch)
-        return Observation(ObservedState.OTHER, summary, identity, {"branch": branch["name"]}, in_progress=busy)
-    return _observe_started_restore(access, branch, preserved_branch, identity)
+    if attempt:
+        # A restore preserves the old state under this suffix, so that branch shows that it has started.
+        preserved_branch = find_by_name_suffix(branches, f"-before-{get_step_suffix(attempt)}")
+        if preserved_branch:
+            return _observe_started_restore(access, branch, preserved_branch, identity)
+
+    busy = attempt is not None and not client.is_settled(branch)
+    summary = f"Neon is currently updating {branch['name']}." if busy else _describe_last_restore(branch)
+    return Observation(ObservedState.OTHER, summary, identity, {"branch": branch["name"]}, in_progress=busy)
 
 
 def observe_new_branch(
@@ -67,10 +72,11 @@ def observe_new_branch(
         summary = f"{description} is ready: {branch['name']}."
         return Observation(ObservedState.DESIRED, summary, identity, {"branch": branch["name"], "id": branch["id"]})
     operations = _list_branch_operations(access, {branch["id"]}, parse_timestamp(dig(branch, "created_at")))
-    failure_message = _describe_failures(operations)
-    summary = failure_message or f"Neon is creating {branch['name']}."
-    readings = {**_build_readings(operations), **({FAILURE_READING_KEY: failure_message} if failure_message else {})}
-    return Observation(ObservedState.OTHER, summary, identity, readings, in_progress=not failure_message)
+    readings = _build_readings(operations)
+    if failure_message := _describe_failures(operations):
+        readings[FAILURE_READING_KEY] = failure_message
+        return Observation(ObservedState.OTHER, failure_message, identity, readings)
+    return Observation(ObservedState.OTHER, f"Neon is creating {branch['name']}.", identity, readings, in_progress=True)
 
 
 def observe_preview(access: ConnectionConfig, call: ActionCall) -> Observation:
@@ -110,12 +116,16 @@ def observe_safety_copy(access: ConnectionConfig, call: ActionCall, attempt: Att
     identity = {"branch": branch["id"]}
     if attempt is None:
         return Observation(ObservedState.OTHER, f"No safety copy of {branch['name']} has been created yet.", identity)
+
     name_suffix = f"-copy-{get_step_suffix(attempt)}"
     if call.parameters.get("kind") == "snapshot":
-        if not (snapshot := find_by_name_suffix(client.list_snapshots(access), name_suffix)):
+        snapshot = find_by_name_suffix(client.list_snapshots(access), name_suffix)
+        if not snapshot:
             return Observation(ObservedState.OTHER, f"No snapshot of {branch['name']} found for this step.", identity)
         return Observation(ObservedState.DESIRED, f"Snapshot {sanitise_text(dig(snapshot, 'name'))} exists.", identity)
-    if not (copy_branch := find_by_name_suffix(branches, name_suffix)):
+
+    copy_branch = find_by_name_suffix(branches, name_suffix)
+    if not copy_branch:
         return Observation(ObservedState.OTHER, f"No safety copy of {branch['name']} found for this step.", identity)
     return observe_new_branch(access, copy_branch, f"The safety copy of {branch['name']}", identity)
 
@@ -130,26 +140,25 @@ def _observe_started_restore(
     access: ConnectionConfig, branch: Record, preserved_branch: Record, identity: dict[str, str]
 ) -> Observation:
     """Report a started restore as failed, in progress or complete, based on the operations of both branches."""
-    is_snapshot_restore = dig(branch, "restored_as") == preserved_branch["id"]  # then the preserved branch is older
-    reset_at = parse_timestamp(dig(branch, "last_reset_at")) or parse_timestamp(
-        dig(branch if is_snapshot_restore else preserved_branch, "created_at")
-    )
-    operations = _list_branch_operations(
-        access, {branch["id"], preserved_branch["id"]}, reset_at - OPERATION_TIME_TOLERANCE if reset_at else None
-    )
+    # A snapshot restore creates the target branch anew. Any other restore creates the preserved branch.
+    is_snapshot_restore = dig(branch, "restored_as") == preserved_branch["id"]
+    new_branch = branch if is_snapshot_restore else preserved_branch
+    started_at = parse_timestamp(dig(branch, "last_reset_at")) or parse_timestamp(dig(new_branch, "created_at"))
+    cutoff = started_at - OPERATION_TIME_TOLERANCE if started_at else None
+    operations = _list_branch_operations(access, {branch["id"], preserved_branch["id"]}, cutoff)
+
     readings: dict[str, object] = {**_build_readings(operations), "kept as": preserved_branch["name"]}
+    preserved_note = f"The previous state is preserved as {preserved_branch['name']}."
     if failure_message := _describe_failures(operations):
-        summary = f"{failure_message} The previous state is preserved as {preserved_branch['name']}."
+        summary = f"{failure_message} {preserved_note}"
         return Observation(ObservedState.OTHER, summary, identity, {**readings, FAILURE_READING_KEY: summary})
+
     running_actions = [operation["action"] for operation in operations if operation["status"] in RUNNING_STATUSES]
     if running_actions or not client.is_settled(branch):
         activity = ", ".join(running_actions) or str(dig(branch, "current_state"))
-        summary = (
-            f"Neon is restoring {branch['name']} ({activity}). The previous state is preserved as "
-            f"{preserved_branch['name']}."
-        )
+        summary = f"Neon is restoring {branch['name']} ({activity}). {preserved_note}"
         return Observation(ObservedState.OTHER, summary, identity, readings, in_progress=True)
-    summary = f"{branch['name']} was restored. The previous state is preserved as {preserved_branch['name']}."
+    summary = f"{branch['name']} was restored. {preserved_note}"
     return Observation(ObservedState.DESIRED, summary, identity, readings)
 
 
@@ -164,9 +173,10 @@ def _list_branch_operations(
             for field in ("branch_id", "endpoint_id", "status", "created_at")
         }
         operation["action"] = sanitise_text(dig(raw_operation, "action"))
-        if operation["action"] != "check_availability" and operation["branch_id"] in {*branch_ids, ""}:
+        may_affect_branches = not operation["branch_id"] or operation["branch_id"] in branch_ids
+        if may_affect_branches and operation["action"] != "check_availability":
             operations.append(operation)
-    operations.reverse()  # Neon lists newest first; a restore's operations share a timestamp
+    operations.reverse()  # Neon lists newest first; reversing keeps equal timestamps in order in the stable sort
     return sorted(operations, key=lambda entry: entry["created_at"])
 
 
@@ -178,10 +188,14 @@ def _build_readings(operations: list[dict[str, str]]) -> dict[str, str]:
 
 def _describe_failures(operations: list[dict[str, str]]) -> str:
     """Return a message naming the failed operations that Neon has not retried, or ""."""
-    failed_actions = []
-    for operation in (operation for operation in operations if operation["status"] == FAILED_STATUS):
-        key_fields = ("branch_id", "endpoint_id", "action")
-        later_operations = [candidate for candidate in operations if candidate["created_at"] > operation["created_at"]]
-        if not any(all(candidate[field] == operation[field] for field in key_fields) for candidate in later_operations):
-            failed_actions.append(operation["action"])
+    failures = [operation for operation in operations if operation["status"] == FAILED_STATUS]
+    failed_actions = [failure["action"] for failure in failures if not _was_retried(failure, operations)]
     return f"Neon operations failed: {', '.join(failed_actions)}." if failed_actions else ""
+
+
+def _was_retried(failure: dict[str, str], operations: list[dict[str, str]]) -> bool:
+    for operation in operations:
+        is_same_work = all(operation[field] == failure[field] for field in ("branch_id", "endpoint_id", "action"))
+        if is_same_work and operation["created_at"] > failure["created_at"]:
+            return True
+    return False

@@ -185,13 +185,16 @@ class Neon(Provider):
             return errors
         requires_point = call.action in (RESTORE.name, PREVIEW_RESTORE.name)
         has_optional_point = call.action == RESTORE_PRESERVED.name and limits.has_restore_point(call.parameters)
-        point_error = limits.get_restore_point_error(call.parameters) if requires_point or has_optional_point else ""
-        if point_error:
-            return (point_error,)
+        if requires_point or has_optional_point:
+            point_error = limits.get_restore_point_error(call.parameters)
+            if point_error:
+                return (point_error,)
+
         name = call.parameters.get("name")
         if name is None:
             return ()
-        if not name.startswith(progress.PREVIEW_PREFIX) or name.strip() != name or len(name) > 120:
+        is_valid_name = name.startswith(progress.PREVIEW_PREFIX) and name == name.strip() and len(name) <= 120
+        if not is_valid_name:
             return (
                 f"Invalid preview name “{name[:120]}”: it must start with “{progress.PREVIEW_PREFIX}”, have no "
                 "trailing spaces and be at most 120 characters.",
@@ -227,22 +230,17 @@ class Neon(Provider):
         """Verify that all operations succeeded. A permanently failed operation is a violation."""
         observation = self.observe(access, call, attempt)
         mark_by_status = {"finished": "done", "skipped": "done", "failed": "failed", "cancelled": "failed"}
-        operation_statuses = {
-            name: status for name, status in observation.readings.items() if status in OPERATION_STATUSES
-        }
-        lines = tuple(
-            (mark_by_status.get(status, "running"), f"{name}: {status}") for name, status in operation_statuses.items()
-        )
+        lines = []
+        for name, value in observation.readings.items():
+            if value in OPERATION_STATUSES:  # the other readings are not about operations
+                lines.append((mark_by_status.get(value, "running"), f"{name}: {value}"))
+
         if observation.state is ObservedState.DESIRED:
-            return Verification(
-                VerificationStatus.SATISFIED, observation.summary, lines or (("done", observation.summary),)
-            )
-        verification_status = (
-            VerificationStatus.VIOLATED
-            if progress.FAILURE_READING_KEY in observation.readings
-            else VerificationStatus.NOT_YET
-        )
-        return Verification(verification_status, observation.summary, lines, cause=observation.cause)
+            lines = lines or [("done", observation.summary)]
+            return Verification(VerificationStatus.SATISFIED, observation.summary, tuple(lines))
+        has_failed = progress.FAILURE_READING_KEY in observation.readings
+        status = VerificationStatus.VIOLATED if has_failed else VerificationStatus.NOT_YET
+        return Verification(status, observation.summary, tuple(lines), cause=observation.cause)
 
     @always_returns_check_result
     def run_check(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
@@ -251,15 +249,14 @@ class Neon(Provider):
 
     def preview_data_loss(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
         """Describe the data that a restore loses and what Neon preserves. Raises ProviderError."""
-        return (
-            losses.build_destructive_preview(access, call)
-            if self.action(call.action).risk is Risk.DESTRUCTIVE
-            else None
-        )
+        if self.action(call.action).risk is not Risk.DESTRUCTIVE:
+            return None
+        return losses.build_destructive_preview(access, call)
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
         """Return the call that deletes the preview, unless the preview already existed."""
-        if call.action != PREVIEW_RESTORE.name or baseline.state is ObservedState.DESIRED or "id" in baseline.readings:
+        already_existed = baseline.state is ObservedState.DESIRED or "id" in baseline.readings
+        if call.action != PREVIEW_RESTORE.name or already_existed:
             return None
         return ActionCall(DELETE_PREVIEW.name, {"name": call.parameters["name"]})
 

@@ -64,6 +64,10 @@ def get_branch_or_404(project: Project, branch_id: str) -> Branch:
     return branch_record
 
 
+def get_default_branch_id(project: Project) -> str:
+    return next(branch["id"] for branch in project["branches"].values() if branch["default"])
+
+
 def require_unique_branch_name(world: World, project: Project, name: str) -> None:
     if any(branch["name"] == name for branch in project["branches"].values()):
         status = world.settings("neon")["taken_status"]

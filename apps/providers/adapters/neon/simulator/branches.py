@@ -10,6 +10,7 @@ from .account import (
     Project,
     api_error,
     get_branch_or_404,
+    get_default_branch_id,
     get_project_or_404,
     require_branch_quota,
     require_unique_branch_name,
@@ -27,17 +28,19 @@ BRANCHES_PATH = "/projects/{project}/branches"
 def list_branches(world: World, request: Request, project: str) -> Response:
     """Return a page of branches, most recently updated first by default."""
     project_record = get_project_or_404(world, request, project)
-    search, sort_field = request.query_param("search"), request.query_param("sort_by") or "updated_at"
+    search = request.query_param("search")
+    sort_field = request.query_param("sort_by") or "updated_at"
+    sort_order = request.query_param("sort_order") or "desc"
     branches = [
         serializers.serialize_branch(world, project_record, branch) for branch in project_record["branches"].values()
     ]
     branches = [branch for branch in branches if search in branch["name"] or search in branch["id"]]
-    branches.sort(
-        key=lambda branch: (branch[sort_field], branch["id"]), reverse=request.query_param("sort_order") != "asc"
-    )
-    limit = min(request.int_query_param("limit", 10_000), world.settings("neon")["page"])
+    branches.sort(key=lambda branch: (branch[sort_field], branch["id"]), reverse=sort_order != "asc")
+
+    max_page_size = world.settings("neon")["page"]
+    limit = min(request.int_query_param("limit", 10_000), max_page_size)
     offset = request.int_query_param("cursor", 0)
-    pagination = {"sort_by": sort_field, "sort_order": request.query_param("sort_order") or "desc"}
+    pagination = {"sort_by": sort_field, "sort_order": sort_order}
     if offset + limit < len(branches):
         pagination["next"] = str(offset + limit)
     return json_response(
@@ -65,30 +68,28 @@ def create_branch(world: World, request: Request, project: str) -> Response:
     body = request.json_object()
     branch_fields = body.get("branch") or {}
     require_unlocked(world, project_record)
-    default_branch_id = next(
-        candidate["id"] for candidate in project_record["branches"].values() if candidate["default"]
-    )
-    parent = get_branch_or_404(project_record, branch_fields.get("parent_id") or default_branch_id)
+    parent_id = branch_fields.get("parent_id") or get_default_branch_id(project_record)
+    parent = get_branch_or_404(project_record, parent_id)
     at_ms = resolve_point_ms(
         world, project_record, parent, branch_fields.get("parent_timestamp"), branch_fields.get("parent_lsn")
     )
     name = branch_fields.get("name") or f"br-{project_record['serial'] + 1:04d}"
     require_unique_branch_name(world, project_record, name)
     require_branch_quota(world, project_record)
+
     branch = fork_branch(world, project_record, name, parent, at_ms, by_time=not branch_fields.get("parent_lsn"))
     endpoints = [add_endpoint(world, project_record, branch["id"]) for _ in body.get("endpoints") or []]
-    operation_specs = [
-        ("create_branch", branch["id"], ""),
-        *(("start_compute", branch["id"], endpoint["id"]) for endpoint in endpoints),
-    ]
+    operation_specs = [("create_branch", branch["id"], "")]  # (action, branch ID, endpoint ID)
+    operation_specs += [("start_compute", branch["id"], endpoint["id"]) for endpoint in endpoints]
     operations = start_operations(world, project_record, *operation_specs)
     branch["waits_for"] = [operation["id"] for operation in operations]
     request.record_effect("create_branch", branch=branch["id"], name=name, at=format_timestamp(at_ms))
+
     return json_response(
         201,
         {
             "branch": serializers.serialize_branch(world, project_record, branch),
-            "endpoints": [serializers.serialize_endpoint(world, project_record, operation) for operation in endpoints],
+            "endpoints": [serializers.serialize_endpoint(world, project_record, endpoint) for endpoint in endpoints],
             "operations": [serialize_operation(project_record, operation, world.now_ms()) for operation in operations],
             "roles": [],
             "databases": [],
@@ -102,7 +103,8 @@ def update_branch(world: World, request: Request, project: str, branch: str) -> 
     project_record = get_project_or_404(world, request, project)
     branch_record = get_branch_or_404(project_record, branch)
     branch_fields = request.json_object().get("branch") or {}
-    if (name := branch_fields.get("name")) and name != branch_record["name"]:
+    name = branch_fields.get("name")
+    if name and name != branch_record["name"]:
         require_unique_branch_name(world, project_record, name)
         branch_record["name"] = name
     branch_record["protected"] = bool(branch_fields.get("protected", branch_record["protected"]))
@@ -121,10 +123,12 @@ def delete_branch(world: World, request: Request, project: str, branch: str) -> 
         return empty_response(204)
     branch_record = get_branch_or_404(project_record, branch)
     require_unlocked(world, project_record)
-    if branch_record["default"] or any(child["parent"] == branch for child in project_record["branches"].values()):
+    has_children = any(child["parent"] == branch for child in project_record["branches"].values())
+    if branch_record["default"] or has_children:
         raise api_error(422, "cannot delete the default branch or a branch that has children")
     if branch_record["protected"]:
         raise api_error(422, "cannot delete a protected branch")
+
     payload = serializers.serialize_branch(world, project_record, branch_record)
     del project_record["branches"][branch]
     project_record["endpoints"] = {
@@ -181,7 +185,9 @@ def resolve_point_ms(world: World, project: Project, source: Branch, timestamp: 
     if at_ms > now_ms:
         raise api_error(400, "the requested point in time is in the future")
     retention_start_ms = now_ms - int(world.settings("neon")["history_retention_seconds"]) * 1000
-    if at_ms < max(retention_start_ms, source.get("begins") or int(source["created"] or 0)):
+    # A preserved branch inherits history from before its creation, which starts at "begins".
+    history_start_ms = source.get("begins") or int(source["created"] or 0)
+    if at_ms < max(retention_start_ms, history_start_ms):
         raise api_error(400, "the requested point in time is outside of the history retention window")
     return at_ms
 
@@ -196,7 +202,7 @@ def fork_branch(world: World, project: Project, name: str, parent: Branch, at_ms
         id=f"br-{project['organisation']}-{project['serial']:04d}",
         parent=parent["id"],
         by_time=by_time,
-        **{"from": at_ms},
     )
+    branch["from"] = at_ms  # the fork point
     project["branches"][branch["id"]] = branch
     return branch

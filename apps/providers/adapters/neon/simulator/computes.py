@@ -7,7 +7,7 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import serializers
-from .account import Project, api_error, get_branch_or_404, get_project_or_404
+from .account import Project, api_error, get_branch_or_404, get_default_branch_id, get_project_or_404
 from .operations import require_unlocked, serialize_operation, start_operations
 from .timing import format_timestamp
 
@@ -24,7 +24,9 @@ OPERATIONS_BY_ACTION = {
 def list_endpoints(world: World, request: Request, project: str, branch: str = "") -> Response:
     """List the compute endpoints of the project, or of one branch."""
     project_record = get_project_or_404(world, request, project)
-    endpoints = [endpoint for endpoint in project_record["endpoints"].values() if branch in ("", endpoint["branch"])]
+    endpoints = list(project_record["endpoints"].values())
+    if branch:
+        endpoints = [endpoint for endpoint in endpoints if endpoint["branch"] == branch]
     return json_response(
         200, {"endpoints": [serializers.serialize_endpoint(world, project_record, endpoint) for endpoint in endpoints]}
     )
@@ -33,21 +35,16 @@ def list_endpoints(world: World, request: Request, project: str, branch: str = "
 @ROUTES.add("GET", "/projects/{project}/endpoints/{endpoint}")
 def get_endpoint(world: World, request: Request, project: str, endpoint: str) -> Response:
     project_record = get_project_or_404(world, request, project)
-    return json_response(
-        200,
-        {
-            "endpoint": serializers.serialize_endpoint(
-                world, project_record, _get_endpoint_or_404(project_record, endpoint)
-            )
-        },
-    )
+    endpoint_record = _get_endpoint_or_404(project_record, endpoint)
+    return json_response(200, {"endpoint": serializers.serialize_endpoint(world, project_record, endpoint_record)})
 
 
 @ROUTES.add("POST", "/projects/{project}/endpoints")
 def create_endpoint(world: World, request: Request, project: str) -> Response:
     """Add a compute endpoint to a branch that has none."""
     project_record = get_project_or_404(world, request, project)
-    branch_id = str((request.json_object().get("endpoint") or {}).get("branch_id") or "")
+    endpoint_fields = request.json_object().get("endpoint") or {}
+    branch_id = str(endpoint_fields.get("branch_id") or "")
     get_branch_or_404(project_record, branch_id)
     require_unlocked(world, project_record)
     if any(existing["branch"] == branch_id for existing in project_record["endpoints"].values()):
@@ -63,9 +60,8 @@ def update_endpoint(world: World, request: Request, project: str, endpoint: str)
     project_record = get_project_or_404(world, request, project)
     endpoint_record = _get_endpoint_or_404(project_record, endpoint)
     require_unlocked(world, project_record)
-    endpoint_record["disabled"] = bool(
-        (request.json_object().get("endpoint") or {}).get("disabled", endpoint_record["disabled"])
-    )
+    endpoint_fields = request.json_object().get("endpoint") or {}
+    endpoint_record["disabled"] = bool(endpoint_fields.get("disabled", endpoint_record["disabled"]))
     request.record_effect("update_endpoint", endpoint=endpoint, disabled=endpoint_record["disabled"])
     return _start_operations_and_respond(world, project_record, endpoint_record, "apply_config")
 
@@ -79,7 +75,8 @@ def run_endpoint_action(world: World, request: Request, project: str, endpoint: 
         raise api_error(404, "this path was not found")
     require_unlocked(world, project_record)
     endpoint_record["started"] = world.now_ms()
-    project_record["connections_dropped"] += action != "start"
+    if action != "start":
+        project_record["connections_dropped"] += 1
     request.record_effect(action, endpoint=endpoint)
     return _start_operations_and_respond(world, project_record, endpoint_record, *OPERATIONS_BY_ACTION[action])
 
@@ -94,18 +91,17 @@ def reveal_role_password(world: World, request: Request, project: str, branch: s
 def get_connection_uri(world: World, request: Request, project: str) -> Response:
     """Return the connection URI of a branch's database, including the password."""
     project_record = get_project_or_404(world, request, project)
-    default_branch_id = next(
-        candidate["id"] for candidate in project_record["branches"].values() if candidate["default"]
-    )
-    branch_id = get_branch_or_404(project_record, request.query_param("branch_id") or default_branch_id)["id"]
-    endpoint_id = next(
-        (candidate["id"] for candidate in project_record["endpoints"].values() if candidate["branch"] == branch_id),
-        None,
-    )
+    branch_id = request.query_param("branch_id") or get_default_branch_id(project_record)
+    branch = get_branch_or_404(project_record, branch_id)
+    endpoints = project_record["endpoints"].values()
+    endpoint_id = next((endpoint["id"] for endpoint in endpoints if endpoint["branch"] == branch["id"]), None)
     if endpoint_id is None:
         raise api_error(404, "endpoint not found")
-    host = f"{endpoint_id}{'-pooler' if request.query_param('pooled') == 'true' else ''}.eu-central-1.aws.neon.example"
-    role, database = request.query_param("role_name"), request.query_param("database_name")
+
+    pooler_suffix = "-pooler" if request.query_param("pooled") == "true" else ""
+    host = f"{endpoint_id}{pooler_suffix}.eu-central-1.aws.neon.example"
+    role = request.query_param("role_name")
+    database = request.query_param("database_name")
     return json_response(200, {"uri": f"postgresql://{role}:{ROLE_PASSWORD}@{host}/{database}?sslmode=require"})
 
 
@@ -147,9 +143,8 @@ def add_endpoint(world: World, project: Project, branch_id: str) -> dict[str, An
 def _start_operations_and_respond(
     world: World, project: Project, endpoint: dict[str, Any], *actions: str, status: int = 200
 ) -> Response:
-    started_operations = start_operations(
-        world, project, *((action, endpoint["branch"], endpoint["id"]) for action in actions)
-    )
+    specs = [(action, endpoint["branch"], endpoint["id"]) for action in actions]
+    started_operations = start_operations(world, project, *specs)
     operations = [serialize_operation(project, operation, world.now_ms()) for operation in started_operations]
     return json_response(
         status, {"endpoint": serializers.serialize_endpoint(world, project, endpoint), "operations": operations}

@@ -27,7 +27,8 @@ def restore_main_branch(world: World, params: dict[str, Any]) -> dict[str, objec
     project = _get_project(world, params)
     main_branch = project["branches"][get_main_branch_id(get_organisation(params["organisation"]))]
     at_ms = world.now_ms() - int(float(params["seconds_ago"]) * 1000)
-    apply_restore(world, project, main_branch, main_branch, at_ms, f"main_old_{format_timestamp(world.now_ms())}")
+    preserved_name = f"main_old_{format_timestamp(world.now_ms())}"
+    apply_restore(world, project, target=main_branch, source=main_branch, at_ms=at_ms, preserved_name=preserved_name)
     return {"branch": main_branch["id"]}
 
 
@@ -35,9 +36,8 @@ def create_snapshot(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Simulate a user taking a backdated snapshot of main, and branching from it if `branch` is given."""
     project = _get_project(world, params)
     main_branch = project["branches"][get_main_branch_id(get_organisation(params["organisation"]))]
-    snapshot = take_snapshot(
-        world, project, main_branch, world.now_ms() - int(float(params["seconds_ago"]) * 1000), str(params["name"])
-    )
+    at_ms = world.now_ms() - int(float(params["seconds_ago"]) * 1000)
+    snapshot = take_snapshot(world, project, main_branch, at_ms, str(params["name"]))
     if params.get("branch"):
         create_branch_from_snapshot(world, project, snapshot, main_branch, str(params["branch"]))
     return {"snapshot": snapshot["id"]}

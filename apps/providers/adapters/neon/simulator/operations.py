@@ -23,9 +23,12 @@ def list_operations(world: World, request: Request, project: str) -> Response:
     """Return a page of the project's operations, newest first."""
     project_record = get_project_or_404(world, request, project)
     operations = list(reversed(project_record["operations"]))
-    limit = min(request.int_query_param("limit", 100), world.settings("neon")["page"])
-    if not 1 <= request.int_query_param("limit", 100) <= 1000:
+    requested_limit = request.int_query_param("limit", 100)
+    if not 1 <= requested_limit <= 1000:
         raise api_error(400, "limit must be between 1 and 1000")
+
+    max_page_size = world.settings("neon")["page"]
+    limit = min(requested_limit, max_page_size)
     offset = request.int_query_param("cursor", 0)
     page = [
         serialize_operation(project_record, operation, world.now_ms())
@@ -64,23 +67,26 @@ def start_operations(world: World, project: Project, *specs: OperationSpec) -> l
     for action, branch_id, endpoint_id in specs:
         failure_mode = settings["failing_as"] if action == settings["failing_action"] else ""
         index = len(project["operations"])
-        operations.append(
-            {
-                "id": str(uuid.uuid5(uuid.NAMESPACE_URL, f"{project['id']}/{index}")),
-                "action": action,
-                "branch": branch_id,
-                "endpoint": endpoint_id,
-                "made": world.now_ms(),
-                "begins": start_ms,
-                "ends": start_ms + duration_ms,
-                "fails": failure_mode,
-                "cancelled": earlier_failed,
-                "never": not settings["operations_end"],
-            }
-        )
-        project["operations"].append(operations[-1])
-        start_ms += duration_ms + (RETRY_DELAY_MS if failure_mode == "error" else 0)
-        earlier_failed = earlier_failed or failure_mode == "failed"
+        operation = {
+            "id": str(uuid.uuid5(uuid.NAMESPACE_URL, f"{project['id']}/{index}")),
+            "action": action,
+            "branch": branch_id,
+            "endpoint": endpoint_id,
+            "made": world.now_ms(),
+            "begins": start_ms,
+            "ends": start_ms + duration_ms,
+            "fails": failure_mode,
+            "cancelled": earlier_failed,
+            "never": not settings["operations_end"],  # runs forever
+        }
+        operations.append(operation)
+        project["operations"].append(operation)
+
+        start_ms += duration_ms
+        if failure_mode == "error":  # temporary: the operation succeeds when it is retried
+            start_ms += RETRY_DELAY_MS
+        elif failure_mode == "failed":  # permanent: the remaining operations are cancelled
+            earlier_failed = True
     return operations
 
 
@@ -90,11 +96,13 @@ def get_operation_status(operation: Operation, now_ms: int) -> str:
         return "scheduling"
     if operation["cancelled"]:
         return "cancelled"
-    if operation["never"] or now_ms < operation["ends"]:
+    runs_forever = operation["never"]
+    if runs_forever or now_ms < operation["ends"]:
         return "running"
-    if operation["fails"] == "error" and now_ms < operation["ends"] + RETRY_DELAY_MS:
+    failure_mode = operation["fails"]  # "error" is retried successfully, and "failed" is permanent
+    if failure_mode == "error" and now_ms < operation["ends"] + RETRY_DELAY_MS:
         return "error"
-    return "failed" if operation["fails"] == "failed" else "finished"
+    return "failed" if failure_mode == "failed" else "finished"
 
 
 def have_all_finished(project: Project, operation_ids: list[str], now_ms: int) -> bool:
@@ -110,7 +118,8 @@ def serialize_operation(project: Project, operation: Operation, now_ms: int) -> 
     status = get_operation_status(operation, now_ms)
     duration_ms = max(0, min(now_ms, operation["ends"]) - operation["begins"])
     optional_fields = {"branch_id": operation["branch"], "endpoint_id": operation["endpoint"]}
-    if status in ("error", "failed"):
+    has_failed = status in ("error", "failed")
+    if has_failed:
         optional_fields["error"] = "internal: the operation did not succeed"
     if status == "error":
         optional_fields["retry_at"] = format_timestamp(operation["ends"] + RETRY_DELAY_MS)
@@ -119,7 +128,7 @@ def serialize_operation(project: Project, operation: Operation, now_ms: int) -> 
         "project_id": project["id"],
         "action": operation["action"],
         "status": status,
-        "failures_count": int(status in ("error", "failed")),
+        "failures_count": 1 if has_failed else 0,
         "created_at": format_timestamp(operation["made"]),
         "updated_at": format_timestamp(min(now_ms, operation["ends"])),
         "total_duration_ms": duration_ms,

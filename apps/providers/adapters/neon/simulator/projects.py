@@ -22,7 +22,8 @@ def get_auth_details(world: World, request: Request) -> Response:
 
 @ROUTES.add("GET", "/users/me")
 def get_current_user(world: World, request: Request) -> Response:
-    slug, settings = get_organisation_slug(world, request), world.settings("neon")
+    slug = get_organisation_slug(world, request)
+    settings = world.settings("neon")
     account = {"email": f"ops@{slug}.example", "name": slug, "login": slug, "image": "", "provider": "github"}
     billing = {
         "state": "active",
@@ -79,7 +80,8 @@ def list_organisations(world: World, request: Request) -> Response:
 @ROUTES.add("GET", "/projects")
 def list_projects(world: World, request: Request) -> Response:
     """List the projects of the API key's organisation."""
-    slug, search = get_organisation_slug(world, request), request.query_param("search")
+    slug = get_organisation_slug(world, request)
+    search = request.query_param("search")
     projects = [
         serializers.serialize_project_list_item(world, record)
         for record in world.state("neon")["projects"].values()

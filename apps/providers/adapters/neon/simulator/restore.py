@@ -25,9 +25,11 @@ ROUTES = Routes()
 def restore_branch(world: World, request: Request, project: str, branch: str) -> Response:
     """Restore a branch in place. Its id, name and connection string do not change."""
     project_record = get_project_or_404(world, request, project)
-    target, body = get_branch_or_404(project_record, branch), request.json_object()
+    target = get_branch_or_404(project_record, branch)
+    body = request.json_object()
     source = get_branch_or_404(project_record, str(body.get("source_branch_id") or ""))
     preserved_name = str(body.get("preserve_under_name") or "")
+
     require_unlocked(world, project_record)
     if reason := world.settings("neon")["restricted"]:
         raise api_error(422, f"restore is restricted for this branch: {reason}")
@@ -36,6 +38,7 @@ def restore_branch(world: World, request: Request, project: str, branch: str) ->
     if preserved_name:
         require_unique_branch_name(world, project_record, preserved_name)
         require_branch_quota(world, project_record)
+
     operations = apply_restore(world, project_record, target, source, at_ms, preserved_name)
     request.record_effect(
         "restore", branch=branch, source=source["id"], at=format_timestamp(at_ms), preserved=preserved_name
@@ -56,13 +59,15 @@ def apply_restore(
     now_ms = world.now_ms()
     history = [entry for entry in source["history"] if entry["at"] <= at_ms]
     backup = _preserve_branch(world, project, target, preserved_name) if preserved_name else None
+    # The branch reports the state in "meanwhile" until the operations in "waits_for" have finished.
     target.update(history=history, reset=now_ms, changed=now_ms, meanwhile="resetting", by_time=True)
     if target["parent"]:
-        target.update({"parent": backup["id"] if backup else source["id"], "from": at_ms})
-    endpoint_id = next(
-        (endpoint["id"] for endpoint in project["endpoints"].values() if endpoint["branch"] == target["id"]), ""
-    )
-    operation_specs = [("create_timeline", target["id"], "")]
+        target["parent"] = backup["id"] if backup else source["id"]
+        target["from"] = at_ms  # the fork point
+
+    endpoints = project["endpoints"].values()
+    endpoint_id = next((endpoint["id"] for endpoint in endpoints if endpoint["branch"] == target["id"]), "")
+    operation_specs = [("create_timeline", target["id"], "")]  # (action, branch ID, endpoint ID)
     if endpoint_id:
         operation_specs += [
             (action, target["id"], endpoint_id) for action in ("suspend_compute", "apply_config", "start_compute")
@@ -89,6 +94,7 @@ def _validate_restore_request(
 def _preserve_branch(world: World, project: Project, target: Branch, name: str) -> Branch:
     """Copy the target's current content to a new branch, and reparent the target's children to it."""
     backup = fork_branch(world, project, name, target, world.now_ms(), by_time=True)
+    # The backup takes the target's place: its parent, its fork point and the start of its history.
     backup.update({"parent": target["parent"], "from": target["from"], "begins": target["created"]})
     for branch in project["branches"].values():
         if branch["parent"] == target["id"]:

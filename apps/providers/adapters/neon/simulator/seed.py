@@ -51,15 +51,15 @@ def build_branch(name: str, *, at_ms: int, history: list[dict[str, Any]], **over
         "id": "",
         "name": name,
         "parent": None,
-        "from": None,
-        "by_time": False,
+        "from": None,  # the fork point, in epoch ms
+        "by_time": False,  # whether the fork point was given as a time instead of an LSN
         "default": False,
         "protected": False,
         "created": at_ms,
         "changed": at_ms,
         "reset": None,
-        "waits_for": [],
-        "meanwhile": "init",
+        "waits_for": [],  # IDs of the operations that must finish before it is ready
+        "meanwhile": "init",  # its state until then
         "history": history,
         **overrides,
     }
@@ -77,14 +77,15 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
     }
 
 
-def _build_project(organisation: Organisation, epoch: float) -> dict[str, object]:
-    created_ms = int((epoch - PROJECT_AGE) * 1000)
+def _build_branches(organisation: Organisation, epoch: float, created_ms: int) -> list[dict[str, object]]:
+    """Build main, with one migration per release, and three branches with earlier parts of its history."""
     history = [{"at": created_ms, "sql": INITIAL_SCHEMA_SQL}]
     for release in organisation.releases:
         if release.state == "PROMOTED":
             column = release.version.replace(".", "_")
             sql = f"ALTER TABLE public.projects ADD COLUMN {column} text;\n"
             history.append({"at": int((epoch - release.age) * 1000), "sql": sql})
+
     main = build_branch("main", at_ms=created_ms, history=history, id=get_main_branch_id(organisation), default=True)
     staging = build_branch(
         "staging",
@@ -92,8 +93,8 @@ def _build_project(organisation: Organisation, epoch: float) -> dict[str, object
         history=history[:1],
         id=f"br-staging-{organisation.slug}",
         parent=main["id"],
-        **{"from": created_ms},
     )
+    staging["from"] = created_ms  # the fork point
     preserved = build_branch(
         "main-before-2026-audit", at_ms=created_ms, history=history[:2], id=f"br-kept-{organisation.slug}"
     )
@@ -104,12 +105,17 @@ def _build_project(organisation: Organisation, epoch: float) -> dict[str, object
         parent=main["id"],
         by_time=True,
         id=f"br-preview-{organisation.slug}",
-        **{"from": int((epoch - 3600) * 1000)},
     )
-    branches = {branch["id"]: branch for branch in (main, staging, preserved, preview)}
+    preview["from"] = int((epoch - 3600) * 1000)  # forked an hour ago
+    return [main, staging, preserved, preview]
+
+
+def _build_project(organisation: Organisation, epoch: float) -> dict[str, object]:
+    created_ms = int((epoch - PROJECT_AGE) * 1000)
+    branches = {branch["id"]: branch for branch in _build_branches(organisation, epoch, created_ms)}
     endpoint = {
         "id": f"ep-main-{organisation.slug}",
-        "branch": main["id"],
+        "branch": get_main_branch_id(organisation),
         "created": created_ms,
         "started": created_ms,
         "disabled": False,
