@@ -98,7 +98,8 @@ def restore_environment(environment: Environment, *, by: Actor) -> None:
     service = _lock_service(environment.service, by)
     if service.archived_at:
         raise ArchivedError(service)
-    if service.environments.archived().filter(pk=environment.pk).update(archived_at=None):
+    restored_count = service.environments.archived().filter(pk=environment.pk).update(archived_at=None)
+    if restored_count:
         record_event(
             events.ENVIRONMENT_RESTORED, environment, by=by, service=service.name, environment=environment.name
         )

@@ -58,20 +58,27 @@ MAX_SUMMARY_LENGTH = 300
 GOOD_LABELS = {True: "yes", False: "no", None: "unknown"}
 
 
+def _load_registered_names(environments: Sequence[Environment]) -> dict[UUID, set[str]]:
+    """Return the references, aliases and version spellings of registered deployments, by environment ID."""
+    names: dict[UUID, set[str]] = {environment.pk: set() for environment in environments}
+    registered = Deployment.objects.filter(environment__in=environments, discovered=False)
+    rows = registered.values_list("environment_id", "reference", "version", "aliases")
+    for environment_id, reference, version, aliases in rows:
+        names[environment_id].update([reference, *aliases, *list_spellings(version)])
+    return names
+
+
 def build_row_validator(import_request: ImportContext) -> RowParser:
     """Load the known environments and deployments, and return a function that validates one row."""
     environments = list_registrable_environments(import_request.by)
-    registered_names: dict[UUID, set[str]] = {environment.pk: set() for environment in environments}
-    registered = Deployment.objects.filter(environment__in=environments, discovered=False)
-    for environment, reference, version, aliases in registered.values_list(
-        "environment_id", "reference", "version", "aliases"
-    ):
-        registered_names[environment] |= {reference, *aliases, *list_spellings(version)}
-
-    zone, now = get_organisation_time_zone(import_request.organisation), timezone.now()
+    registered_names = _load_registered_names(environments)
+    zone = get_organisation_time_zone(import_request.organisation)
+    now = timezone.now()
 
     def validate_row(row: Row) -> ImportEntry:
-        cells, status = row.cells, read_deployment_status(row)
+        """Parse a row into the deployment fields to save and the details to show in the import preview."""
+        cells = row.cells
+        status = read_deployment_status(row)
         if status.skip_reason:
             return ImportEntry.for_skipped_row(row, status.skip_reason)
         environment = _resolve_environment(cells, environments, import_request.options.get("environment"))
@@ -94,9 +101,11 @@ def build_row_validator(import_request: ImportContext) -> RowParser:
             "flags": flags,
             **text_fields,
         }
+
+        status_texts = [excerpt(cell.text) for cell in row.sources.get("status", ()) if cell.text]
         details = {
             "read_as": f"{timestamp.value:%Y-%m-%d %H:%M} {timestamp.value.tzinfo}",
-            "status": ", ".join(excerpt(cell.text) for cell in row.sources.get("status", ()) if cell.text),
+            "status": ", ".join(status_texts),
             "good": GOOD_LABELS[status.good],
             "reference": cells.get("reference", ""),
             **text_fields,
@@ -106,8 +115,11 @@ def build_row_validator(import_request: ImportContext) -> RowParser:
         if len(summary) > MAX_SUMMARY_LENGTH:
             warnings.append(f"The summary is shortened to {MAX_SUMMARY_LENGTH} characters.")
         label = f"{version} in {environment}, {timestamp.value.astimezone(zone):%Y-%m-%d %H:%M %Z}"
-        duplicate_note = "Already registered." if registered_names[environment.pk] & {reference, version} else ""
-        return ImportEntry((environment.pk, reference), label, fields, duplicate_note, details, warnings)
+        existing_names = registered_names[environment.pk]
+        is_duplicate = reference in existing_names or version in existing_names
+        duplicate_note = "Already registered." if is_duplicate else ""
+        row_key = (environment.pk, reference)
+        return ImportEntry(row_key, label, fields, duplicate_note, details, warnings)
 
     return validate_row
 
@@ -116,7 +128,8 @@ def import_deployments(import_request: ImportContext, rows: Sequence[Mapping[str
     """Register the deployments chronologically, then schedule a poll of the hosting provider for the live one."""
     for row in sorted(rows, key=lambda value: value["deployed_at"]):
         fields = dict(row)
-        lifecycle.register_deployment(fields.pop("environment"), by=import_request.by, **fields)
+        environment = fields.pop("environment")
+        lifecycle.register_deployment(environment, by=import_request.by, **fields)
     environment_ids = {row["environment"].pk for row in rows}
     Environment.objects.filter(pk__in=environment_ids).update(next_poll_at=None)  # poll immediately
     return "Mark successful deployments as known good to use them as rollback targets."
@@ -129,11 +142,15 @@ def export_deployments(import_request: ImportContext) -> Iterator[Mapping[str, s
     )
     for deployment in deployments.select_related("service", "environment").order_by("-deployed_at", "pk"):
         yield {
-            **{name: getattr(deployment, name) for name in ("version", "reference", "commit", "author", "summary")},
+            "version": deployment.version,
+            "reference": deployment.reference,
+            "commit": deployment.commit,
+            "author": deployment.author,
+            "summary": deployment.summary,
             "deployed_at": deployment.deployed_at.isoformat(),
             "service": deployment.service.slug,
             "environment": deployment.environment.name,
-            "good": {True: "yes", False: "no", None: ""}[deployment.good],
+            "good": "" if deployment.good is None else GOOD_LABELS[deployment.good],
             "flags": "; ".join(deployment.flags),
         }
 
@@ -148,28 +165,17 @@ def _resolve_environment(
     cells: Mapping[str, str], environments: Sequence[Environment], default_id: UUID | None
 ) -> Environment:
     """Return the environment that a row refers to, using the import's default for anything omitted."""
-    default = next((environment for environment in environments if str(environment.pk) == str(default_id)), None)
-    service, name = cells.get("service", "").casefold(), cells.get("environment", "").casefold()
-    if not service and not name and default:
+    environments_by_id = {str(environment.pk): environment for environment in environments}
+    default = environments_by_id.get(str(default_id))
+    service = cells.get("service", "")
+    name = cells.get("environment", "")
+    row_text = " ".join(filter(None, (service, name)))
+    if default and not row_text:
         return _require_active(default)
 
-    def matches_service(environment: Environment) -> bool:
-        if service:
-            return service in (*environment.service.known_slugs, environment.service.name.casefold())
-        return not default or environment.service_id == default.service_id
-
-    def matches_name(environment: Environment) -> bool:
-        return name in (*environment.known_names, environment.kind) if name else environment.is_production
-
-    matches = [
-        environment for environment in environments if matches_service(environment) and matches_name(environment)
-    ]
-    # A name takes precedence over a kind, so that rows for an archived environment do not go to another of its kind.
-    matches = [environment for environment in matches if service and name in environment.known_names] or matches
-    matches = [environment for environment in matches if not environment.archived_at] or matches
+    matches = _match_environments(environments, service.casefold(), name.casefold(), default)
     if len(matches) == 1:
         return _require_active(matches[0])
-    row_text = " ".join(filter(None, (cells.get("service", ""), cells.get("environment", ""))))
     if matches or not row_text:
         raise ParseError(
             "Could not determine the environment for this row. Choose a default environment, or add Service "
@@ -178,6 +184,33 @@ def _resolve_environment(
     raise ParseError(
         f"Environment “{excerpt(row_text)}” not found, or you do not have permission to register deployments in it."
     )
+
+
+def _match_environments(
+    environments: Sequence[Environment], service: str, name: str, default: Environment | None
+) -> list[Environment]:
+    """Return the environments that match a row's service and environment name, preferring active ones.
+
+    An empty `service` means the service of `default`, if there is one. An empty `name` means production.
+    """
+
+    def matches_service(environment: Environment) -> bool:
+        if service:
+            return service in environment.service.known_slugs or service == environment.service.name.casefold()
+        return default is None or environment.service_id == default.service_id
+
+    def matches_name(environment: Environment) -> bool:
+        if name:
+            return name in environment.known_names or name == environment.kind
+        return environment.is_production
+
+    matches = [candidate for candidate in environments if matches_service(candidate) and matches_name(candidate)]
+    if service:
+        # Prefer a name to a kind, so that rows for an archived environment do not go to another of its kind.
+        name_matches = [environment for environment in matches if name in environment.known_names]
+        matches = name_matches or matches
+    active_matches = [environment for environment in matches if not environment.archived_at]
+    return active_matches or matches
 
 
 def _require_active(environment: Environment) -> Environment:

@@ -15,7 +15,8 @@ def parse_kind(text: str) -> str:
     """Parse an environment kind, ignoring case. Raises InvalidInputError listing the valid kinds."""
     kind = text.strip().lower()
     if kind not in ENVIRONMENT_KINDS:
-        valid_kinds = f"{', '.join(ENVIRONMENT_KINDS[:-1])} or {ENVIRONMENT_KINDS[-1]}"
+        *other_kinds, last_kind = ENVIRONMENT_KINDS
+        valid_kinds = f"{', '.join(other_kinds)} or {last_kind}"
         raise InvalidInputError(f"Invalid environment kind “{text[:40]}”: expected {valid_kinds}.", field="kind")
     return kind
 

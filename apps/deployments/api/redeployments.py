@@ -63,13 +63,11 @@ def list_redeployments(
     permissions.may_see_freezes(request.actor).raise_if_denied()
     environment = get_environment_or_404(request, slug, name)
     details_by_request = dict(redeployment.list_requests(environment))
-    return rest_api.paginate_list(
-        request,
-        list(details_by_request),
-        render=lambda approval_request: RedeploymentResponse.from_model(
-            approval_request, details_by_request[approval_request]
-        ),
-    )
+
+    def render(approval_request: ApprovalRequest) -> RedeploymentResponse:
+        return RedeploymentResponse.from_model(approval_request, details_by_request[approval_request])
+
+    return rest_api.paginate_list(request, list(details_by_request), render=render)
 
 
 @router.post(

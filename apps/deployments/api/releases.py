@@ -127,9 +127,10 @@ def get_release(request: Request, slug: str, release: str) -> ReleaseResponse:
 
 
 def _get_visible_deployments(request: Request, service: Service) -> QuerySet[Deployment]:
-    """Raise ForbiddenError if the caller may not see the service's releases."""
+    """Return the service's deployments that the caller may see. Raises ForbiddenError without access to any."""
     visibility = permissions.get_release_visibility(request.actor)
-    if service.pk not in visibility.parent_services:
+    has_environment_level_access = service.pk in visibility.parent_services
+    if not has_environment_level_access:
         permissions.may_see_releases(request.actor, service).raise_if_denied()
     return filter_by_visibility(service.deployments.all(), visibility)
 
@@ -137,13 +138,13 @@ def _get_visible_deployments(request: Request, service: Service) -> QuerySet[Dep
 def _build_responses(
     request: Request, releases: Sequence[Release], service: Service, deployments: QuerySet[Deployment]
 ) -> list[ReleaseResponse]:
+    """Serialize the releases, listing only `deployments` and redacting verdicts from hidden environments."""
     newest_first = deployments.select_related("environment").order_by("-deployed_at", "-pk")
     prefetch_related_objects(list(releases), Prefetch("deployments", newest_first))
     verdicts = get_release_verdicts(release.pk for release in releases)
     visibility = permissions.get_release_visibility(request.actor)
-    return [
-        ReleaseResponse.from_model(
-            release, service, [verdict.redact(visibility) for verdict in verdicts.get(release.pk, [])]
-        )
-        for release in releases
-    ]
+    responses = []
+    for release in releases:
+        redacted_verdicts = [verdict.redact(visibility) for verdict in verdicts.get(release.pk, [])]
+        responses.append(ReleaseResponse.from_model(release, service, redacted_verdicts))
+    return responses

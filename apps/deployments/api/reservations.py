@@ -143,13 +143,11 @@ def reserve_environment(request: Request, slug: str, name: str, body: NewReserva
 def list_reservations(request: Request, listing: Query[rest_api.Listing]) -> rest_api.Page[ReservationResponse]:
     """Sorted by end time."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
-    environments = filter_by_visibility(
-        Environment.objects.active().filter(organisation=request.organisation), get_internal_visibility(request.actor)
-    )
-    active_reservations = sorted(
-        reservations.get_active_reservations(environments).values(), key=lambda reservation: reservation.until
-    )
-    return rest_api.paginate_list(request, active_reservations, render=ReservationResponse.from_model)
+    environments = Environment.objects.active().filter(organisation=request.organisation)
+    environments = filter_by_visibility(environments, get_internal_visibility(request.actor))
+    active_reservations = reservations.get_active_reservations(environments).values()
+    by_end_time = sorted(active_reservations, key=lambda reservation: reservation.until)
+    return rest_api.paginate_list(request, by_end_time, render=ReservationResponse.from_model)
 
 
 @router.delete("/reservations/{id}", response={204: None}, summary="Release a reservation")
@@ -183,11 +181,12 @@ def list_windows(request: Request, listing: Query[ReleaseWindowListing]) -> rest
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     windows = ReleaseWindow.objects.filter(organisation=request.organisation, cancelled_at=None)
     service, environment = resolve_scope(request, listing.service, listing.environment)
-    windows = windows.filter(environment__service=service) if service else windows
-    windows = windows.filter(environment=environment) if environment else windows
-    windows = filter_by_visibility(
-        windows.select_related("environment__service"), get_internal_visibility(request.actor)
-    )
+    if service:
+        windows = windows.filter(environment__service=service)
+    if environment:
+        windows = windows.filter(environment=environment)
+    windows = windows.select_related("environment__service")
+    windows = filter_by_visibility(windows, get_internal_visibility(request.actor))
     return rest_api.paginate(request, windows, order="-starts_at", render=ReleaseWindowResponse.from_model)
 
 

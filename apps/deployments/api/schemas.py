@@ -130,17 +130,28 @@ class EnvironmentResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, environment: Any, service: Service, release_visibility: Visibility = FULL_VISIBILITY) -> Self:
-        """Needs `prefetch_service_details`. Outside `release_visibility`, releases and connections are omitted."""
+        """Serialize an environment that was loaded with `prefetch_service_details`.
+
+        Its releases and connections are omitted if it is outside `release_visibility`.
+        """
         show_internal = release_visibility.includes(get_scope(environment))
         live = environment.live if show_internal else None
-        pin = next(iter(environment.open_pins), None) if show_internal else None
-        pinned = None
-        if pin and pin.holds:
-            pinned = EnvironmentPin(version=get_held_deployment(environment, pin).version, since=pin.since)
+
+        # The deploy gate enforces every open pin. If `holds` is set, the hosting provider enforces it too.
+        gate_pin = None
+        provider_pin = None
+        if show_internal and environment.open_pins:
+            pin = environment.open_pins[0]
+            if pin.holds:
+                provider_pin = EnvironmentPin(version=get_held_deployment(environment, pin).version, since=pin.since)
+            gate_pin = EnvironmentPin(version=pin.deployment.version, since=pin.since)
+
         origin = get_rollback_origin(environment, release_visibility) if show_internal else None
+        # The source is the environment in which a release must be verified first.
         source_scope = Scope(service.pk, environment.requires_verification_in_id)
         show_source = show_internal and release_visibility.includes(source_scope)
         connection_ids = {link["role"]: link["connection"] for link in environment.connected}
+        frozen_connection_ids = set(connection_ids.values()) & set(environment.freeze_switch.frozen_connections)
         return cls(
             id=environment.pk,
             service=service.slug,
@@ -155,11 +166,11 @@ class EnvironmentResponse(rest_api.ResponseSchema):
             requires_rollback_readiness=environment.requires_rollback_readiness,
             connections=connection_ids if show_internal else {},
             live=LiveRelease.from_model(live, environment) if live else None,
-            pinned=pinned,
-            held=EnvironmentPin(version=pin.deployment.version, since=pin.since) if pin else None,
+            pinned=provider_pin,
+            held=gate_pin,
             rolled_back_elsewhere=RolledBackElsewhere.from_origin(origin, environment) if origin else None,
             rollbacks_frozen=environment.freeze_switch.frozen,
-            frozen_connections=sorted(set(connection_ids.values()) & set(environment.freeze_switch.frozen_connections)),
+            frozen_connections=sorted(frozen_connection_ids),
             html_url=f"{get_service_url(service)}#{environment.name}",
         )
 
@@ -211,7 +222,7 @@ class ServiceResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, service: Any, release_visibility: Visibility = FULL_VISIBILITY) -> Self:
-        """Needs `prefetch_service_details`. Outside `release_visibility`, internal details are omitted."""
+        """Serialize a service from `prefetch_service_details`, without internals outside `release_visibility`."""
         dependencies = service.known_dependencies if release_visibility.includes(get_scope(service)) else []
         return cls(
             id=service.pk,
@@ -308,9 +319,13 @@ class DeploymentResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, deployment: Deployment, viewer: Principal) -> Self:
-        """Load the deployment's service and environment, and use `annotate_eligibility` for a list."""
+        """Serialize a deployment.
+
+        To avoid a query per row in a list, preload the service and environment and apply `annotate_eligibility`.
+        """
         eligibility = get_eligibility(deployment)
         availability = get_stored_availability(deployment)
+        reported_variables = deployment.variables.get("seen") if deployment.variables else None
         return cls(
             id=deployment.pk,
             service=deployment.service.slug,
@@ -337,7 +352,7 @@ class DeploymentResponse(rest_api.ResponseSchema):
             migrations=deployment.migrations,
             migrations_reported=deployment.has_migration_report,
             env_changes=deployment.env_changes,
-            variables=(deployment.variables or {}).get("seen"),
+            variables=reported_variables,
             losses=deployment.losses,
             playbook=deployment.playbook or None,
             live=deployment.environment.live_id == deployment.pk,

@@ -49,9 +49,8 @@ class ServiceChange(rest_api.Body):
 def get_service(request: Request, slug: str) -> ServiceResponse:
     """Includes the service's environments. As on its page, live releases require internal visibility."""
     service = rest_api.get_or_404(Service, request, slug__or_former=slug)
-    loaded_service = prefetch_service_details(
-        Service.objects.filter(pk=service.pk), get_visibility(request.actor)
-    ).get()
+    queryset = Service.objects.filter(pk=service.pk)
+    loaded_service = prefetch_service_details(queryset, get_visibility(request.actor)).get()
     return ServiceResponse.from_model(loaded_service, permissions.get_release_visibility(request.actor))
 
 
@@ -60,11 +59,9 @@ def change_service(request: Request, slug: str, body: ServiceChange) -> ServiceR
     """Requires the `admin` scope. A removed component stays attached to the incidents that it was marked in."""
     rest_api.require_scope(request, rest_api.ADMIN)
     service = rest_api.get_or_404(Service, request, slug__or_former=slug)
-    dependency_specs = (
-        None
-        if body.dependencies is None
-        else [_build_dependency_spec(request, dependency) for dependency in body.dependencies]
-    )
+    dependency_specs = None
+    if body.dependencies is not None:
+        dependency_specs = [_build_dependency_spec(request, dependency) for dependency in body.dependencies]
     fields = body.model_dump(exclude={"components", "dependencies"})
     service_description.change_service(
         service, by=rest_api.get_actor(request), components=body.components, dependencies=dependency_specs, **fields

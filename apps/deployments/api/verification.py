@@ -45,18 +45,25 @@ def get_verification(request: Request, query: Query[VerificationQuery]) -> Deplo
 
 
 def _find_newest(environment: Environment, query: VerificationQuery) -> Deployment | None:
-    """Match the version, else the commit. Raises InvalidInputError for a short hash of several commits."""
+    """Return the newest deployment that matches the query's version or, failing that, its commit.
+
+    Raises InvalidInputError if an abbreviated hash matches several commits.
+    """
     deployments = environment.deployments.select_related("service", "environment")
     matches = resolving.find_deployments(deployments, query.version)
     if commit := query.commit.lower():
         matches = [match for match in matches if _may_have_commit(match, commit)]
-        # A deployment that was registered under another version is not the one that the pipeline made.
-        matches = matches or resolving.find_deployments(deployments.filter(discovered=True), commit)
+        if not matches:
+            # Consider only deployments discovered at the provider. One that was registered under another version is
+            # not the one that the pipeline made.
+            matches = resolving.find_deployments(deployments.filter(discovered=True), commit)
+
     short_hash = commit or parse_name(query.version).own_commit
     releases = resolving.list_releases(matches)
-    commits = {release.commit for release in releases if short_hash and release.commit.startswith(short_hash)}
-    if len(commits) > 1:
-        raise resolving.build_ambiguity_error(commit or query.version, releases, advice="Use the full commit hash.")
+    if short_hash:
+        commits = {release.commit for release in releases if release.commit.startswith(short_hash)}
+        if len(commits) > 1:
+            raise resolving.build_ambiguity_error(commit or query.version, releases, advice="Use the full commit hash.")
     return matches[0] if matches else None
 
 

@@ -27,20 +27,22 @@ def get_switches(freeze: Freeze) -> QuerySet[FreezeSwitch]:
     switches = FreezeSwitch.objects.filter(organisation_id=freeze.organisation_id)
     if freeze.scope == "environment":
         return switches.filter(environment=freeze.environment)
-    return switches.filter(environment__service=freeze.service) if freeze.scope == "service" else switches
+    if freeze.scope == "service":
+        return switches.filter(environment__service=freeze.service)
+    return switches
 
 
 def lock_switches(switches: QuerySet[FreezeSwitch], organisation_id: UUID) -> None:
-    """Lock the switches, which waits for open intents and blocks new ones.
+    """Lock the kill switches. This waits for rollbacks that are recording an intent to act, and blocks new intents.
 
-    An intent of a coordinated rollback locks the switches of all its members. Those are locked here too, in the same
+    A coordinated rollback locks the switches of all its environments. Those are locked here too, in the same
     order, because locking one later for a shared connection could deadlock.
     """
     coordinated = Environment.objects.filter(
         organisation_id=organisation_id, rollbacks__group__isnull=False, rollbacks__group__finished_at=None
     )
     needed = FreezeSwitch.objects.filter(Q(pk__in=switches.values("pk")) | Q(environment__in=coordinated))
-    list(needed.select_for_update().order_by("pk"))
+    list(needed.select_for_update().order_by("pk"))  # evaluating the query takes the locks
 
 
 def recompute_switches(switches: QuerySet[FreezeSwitch], organisation_id: UUID) -> None:
@@ -64,7 +66,7 @@ def create_switch(environment: Environment) -> FreezeSwitch:
         organisation_id=environment.organisation_id,
         environment=environment,
         frozen=is_frozen,
-        generation=int(is_frozen),
+        generation=1 if is_frozen else 0,
     )
 
 

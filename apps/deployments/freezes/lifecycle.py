@@ -36,7 +36,8 @@ def freeze(
     Takes effect immediately. Raises ForbiddenError or InvalidInputError.
     """
     _validate_scope(stops, scope, service, environment)
-    permissions.may_freeze(by, scope, {"environment": environment, "service": service}.get(scope)).raise_if_denied()
+    subject_by_scope = {"environment": environment, "service": service}
+    permissions.may_freeze(by, scope, subject_by_scope.get(scope)).raise_if_denied()
     reason = validation.clean_text(reason, "reason", limit=2000)
     if scope == "all":
         return freeze_all(organisation, by=by, stops=stops, reason=reason)
