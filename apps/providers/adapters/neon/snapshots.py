@@ -23,35 +23,36 @@ def restore_snapshot(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, branch: Record, branches: list[Record]
 ) -> Outcome:
     """Create a branch from the snapshot or, if an earlier attempt already did, finalise the restore."""
-    if snapshot_branch := progress.find_by_name_suffix(branches, f"-from-{progress.get_step_suffix(attempt)}"):
+    name_suffix = f"-from-{progress.get_step_suffix(attempt)}"
+    if snapshot_branch := progress.find_by_name_suffix(branches, name_suffix):
         return _finalize_restore(access, attempt, branch, snapshot_branch)
+
     snapshots = read_restore_prerequisite(lambda: client.list_snapshots(access))
     name_or_id = call.parameters["snapshot"]
     if reasons := list_lookup_errors(snapshots, name_or_id):
         return rejected_outcome(f"{' '.join(reasons)} Nothing was sent.")
     (snapshot,) = find_matches(snapshots, name_or_id)
+
     name = progress.build_snapshot_branch_name(branch, attempt)
     path = f"{client.snapshot_path(access, snapshot)}/restore"
     body = {"name": name, "target_branch_id": branch["id"], "finalize_restore": False}
     response = API.mutate(access, attempt, "POST", path, body=body)
+
     operation = f"create a branch from snapshot {format_snapshot(snapshot)}"
     message = f"Neon is creating {name} from the snapshot. The next attempt replaces {branch['name']} with that branch."
-    outcome = outcomes.classify_response(
-        response, operation, API.extract_error_text(access, response), message, ("branch", "")
-    )
+    error_text = API.extract_error_text(access, response)
+    outcome = outcomes.classify_response(response, operation, error_text, message, expected_resource=("branch", ""))
+    if outcome.kind is not OutcomeKind.SUCCEEDED:
+        return outcome
     # Report "retry later" on success, so that the next attempt finalises the restore.
-    return (
-        continue_later_outcome(message, response, FINALIZE_DELAY_SECONDS)
-        if outcome.kind is OutcomeKind.SUCCEEDED
-        else outcome
-    )
+    return continue_later_outcome(message, response, FINALIZE_DELAY_SECONDS)
 
 
 def find_matches(snapshots: list[Record], name_or_id: str) -> list[Record]:
     """Return the snapshot with that id, or all with that name."""
-    return [snapshot for snapshot in snapshots if dig(snapshot, "id") == name_or_id] or [
-        snapshot for snapshot in snapshots if dig(snapshot, "name") == name_or_id
-    ]
+    id_matches = [snapshot for snapshot in snapshots if dig(snapshot, "id") == name_or_id]
+    name_matches = [snapshot for snapshot in snapshots if dig(snapshot, "name") == name_or_id]
+    return id_matches or name_matches
 
 
 def list_lookup_errors(snapshots: list[Record], name_or_id: str) -> list[str]:
@@ -77,12 +78,10 @@ def get_taken_at(snapshot: Record) -> datetime | None:
 
 def list_backups(access: ConnectionConfig) -> list[Backup]:
     """Return the snapshots that can be restored, newest first. Raises ProviderError."""
-    dated_snapshots = [(get_taken_at(snapshot), snapshot) for snapshot in client.list_snapshots(access)]
-    backups = [
-        Backup(str(dig(snapshot, "id")), created_at, sanitise_text(dig(snapshot, "name")))
-        for created_at, snapshot in dated_snapshots
-        if created_at
-    ]
+    backups = []
+    for snapshot in client.list_snapshots(access):
+        if taken_at := get_taken_at(snapshot):
+            backups.append(Backup(str(dig(snapshot, "id")), taken_at, sanitise_text(dig(snapshot, "name"))))
     return sorted(backups, key=lambda backup: backup.made_at, reverse=True)
 
 

@@ -41,35 +41,46 @@ def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
         return _check_preview(access, call, branches)
     branch = client.get_target_branch(access, branches)
     if call.action == RESTORE_WINDOW_CHECK.name:
-        point = limits.parse_restore_point(call.parameters)
-        blockers = [
-            *limits.list_restrictions(branch),
-            *limits.list_retention_errors(access, branch, point, datetime.now(UTC)),
-        ]
-        return _build_result(not blockers, " ".join(blockers) or f"{branch['name']} can be restored to {point.label}.")
+        return _check_restore_window(access, call, branch)
+    return _check_branch_ready(access, branch)
+
+
+def _check_restore_window(access: ConnectionConfig, call: ActionCall, branch: Record) -> CheckResult:
+    point = limits.parse_restore_point(call.parameters)
+    blockers = limits.list_restrictions(branch) + limits.list_retention_errors(access, branch, point, datetime.now(UTC))
+    if blockers:
+        return _build_result(False, " ".join(blockers))
+    return _build_result(True, f"{branch['name']} can be restored to {point.label}.")
+
+
+def _check_branch_ready(access: ConnectionConfig, branch: Record) -> CheckResult:
+    state = sanitise_text(dig(branch, "current_state"))
     running_actions = [
         sanitise_text(dig(operation, "action"))
-        for operation in client.list_operations(access, None)
+        for operation in client.list_operations(access, since=None)
         if dig(operation, "status") in RUNNING_STATUSES
     ]
     if running_actions or not client.is_settled(branch):
-        activity = ", ".join(dict.fromkeys(running_actions)) or sanitise_text(dig(branch, "current_state"))
+        activity = ", ".join(dict.fromkeys(running_actions)) or state
         return _build_result(False, f"Neon operations in progress: {activity}.")
-    return _build_result(
-        True, f"{branch['name']} is {sanitise_text(dig(branch, 'current_state'))}, with no operations in progress."
-    )
+    return _build_result(True, f"{branch['name']} is {state}, with no operations in progress.")
 
 
 def _check_preview(access: ConnectionConfig, call: ActionCall, branches: list[Record]) -> CheckResult:
+    """Check that a preview branch is ready and, if the call asks for it, what its schema contains."""
     name = call.parameters["name"]
-    if not (preview := client.find_branch(branches, name)):
+    preview = client.find_branch(branches, name)
+    if not preview:
         return _build_result(False, f"Branch {sanitise_text(name)} not found.")
     if not client.is_settled(preview):
         return _build_result(False, f"Neon is still creating {preview['name']}.")
+
     parent_timestamp = parse_timestamp(dig(preview, "parent_timestamp"))
     timestamp_text = f" (restore point: {limits.format_timestamp(parent_timestamp)})" if parent_timestamp else ""
     lines = [("done", f"Branch {preview['name']} is ready{timestamp_text}.")]
-    required_text, forbidden_text = call.parameters.get("contains"), call.parameters.get("lacks")
+
+    required_text = call.parameters.get("contains")
+    forbidden_text = call.parameters.get("lacks")
     if required_text or forbidden_text or call.parameters.get("database"):
         database = str(call.parameters.get("database") or _fetch_first_database_name(access, preview))
         schema = _fetch_schema(access, preview, database)
@@ -78,6 +89,7 @@ def _check_preview(access: ConnectionConfig, call: ActionCall, branches: list[Re
             lines.append(_check_schema_text(schema, required_text, should_contain=True))
         if forbidden_text:
             lines.append(_check_schema_text(schema, forbidden_text, should_contain=False))
+
     passed = all(mark == "done" for mark, _ in lines)
     return CheckResult(passed, " ".join(text for _, text in lines), tuple(lines), as_of=datetime.now(UTC))
 
@@ -96,10 +108,9 @@ def _fetch_schema(access: ConnectionConfig, branch: Record, database: str) -> st
 
 def _check_schema_text(schema: str, text: str, should_contain: bool) -> tuple[str, str]:
     is_present = text in schema
-    return (
-        "done" if is_present is should_contain else "failed",
-        f"“{sanitise_text(text)}” is {'' if is_present else 'not '}in the schema.",
-    )
+    mark = "done" if is_present == should_contain else "failed"
+    verb = "is" if is_present else "is not"
+    return mark, f"“{sanitise_text(text)}” {verb} in the schema."
 
 
 def _build_result(passed: bool, message: str) -> CheckResult:

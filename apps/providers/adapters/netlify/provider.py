@@ -98,7 +98,7 @@ class Netlify(HostingProvider[Site]):
         for page in range(1, MAX_DISCOVERED_RESOURCES // PAGE_SIZE + 1):
             query: Query = {"filter": "all", "page": page, "per_page": PAGE_SIZE}
             sites += API.read_json(access, "/api/v1/sites", "The list of projects", query)
-            if len(sites) < page * PAGE_SIZE:
+            if len(sites) < page * PAGE_SIZE:  # a short page is the last one
                 break
         return [
             DiscoveredResource(
@@ -117,15 +117,18 @@ class Netlify(HostingProvider[Site]):
         page = API.read_json(
             access, f"{path}/deploys", "The list of deploys", {"production": "true", "per_page": PAGE_SIZE}
         )
+
         production = [deploy for deploy in page if deploy["context"] == "production" and not deploy.get("draft")]
         deploys = {deploy["id"]: deploy for deploy in production if deploy["state"] == "ready"}
         published = site.get("published_deploy") or {}
-        if published_id := published.get("id", ""):
+        published_id = published.get("id", "")
+        if published_id:
             deploys[published_id] = published  # it may be older than the page, or a preview that someone published
+
         newest_first = sorted(deploys.values(), key=lambda deploy: deploy["created_at"], reverse=True)
         return HostState(
             releases=tuple(_parse_deploy(deploy, site["name"]) for deploy in newest_first),
-            serving={published_id: 100} if published_id else {},
+            serving={published_id: 100} if published_id else {},  # percent of traffic
             desired=published_id,
             resource=Site(is_building=any(deploy["state"] in BUILDING_STATES for deploy in production)),
             is_held=bool(published.get("locked")),
@@ -144,8 +147,10 @@ class Netlify(HostingProvider[Site]):
 
     def check_access(self, access: ConnectionConfig, state: HostState[Site]) -> list[Finding]:
         """Add a warning for a build in progress. Netlify does not report a token's permissions."""
-        building = [Finding("warning", "A production build is in progress.", "build")]
-        return [*super().check_access(access, state), *(building if state.resource.is_building else [])]
+        findings = super().check_access(access, state)
+        if state.resource.is_building:
+            return [*findings, Finding("warning", "A production build is in progress.", "build")]
+        return findings
 
     def switch(self, access: ConnectionConfig, state: HostState[Site], goal: Goal, changes: ChangeSender) -> None:
         """Publish the deploy, then lock or unlock it.
@@ -164,7 +169,9 @@ class Netlify(HostingProvider[Site]):
         if not is_published:
             path = f"{_get_site_path(access)}/deploys/{deploy_id}/restore"
             post(path, f"publish {goal.label}", f"Netlify accepted {goal.label} for publishing.")
-        if goal.hold and not (is_published and state.is_held):
+
+        is_target_locked = is_published and state.is_held
+        if goal.hold and not is_target_locked:
             post(f"/api/v1/deploys/{deploy_id}/lock", f"lock {goal.label}", "Auto publishing was stopped.")
         elif state.is_held and not goal.hold:
             post(f"/api/v1/deploys/{deploy_id}/unlock", f"unlock {goal.label}", "Auto publishing was started.")
@@ -180,7 +187,7 @@ def _get_site_path(access: ConnectionConfig) -> str:
 
 
 def _parse_deploy(deploy: Mapping[str, Any], site_name: str) -> HostedDeployment:
-    """Convert a deploy. Its title is a commit message or a deploy message, which counts as a version if it is one."""
+    """Convert a Netlify deploy. Its title, a commit or deploy message, is also its version if it looks like one."""
     title = sanitise_text(deploy.get("title"))
     return HostedDeployment(
         reference=deploy["id"],

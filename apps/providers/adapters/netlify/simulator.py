@@ -64,9 +64,13 @@ def restore_deploy(world: World, request: Request, site_id: str, deploy_id: str)
     release = _get_release(app, deploy_id)
     app.start_rollout({release["number"]: 100})
     request.record_effect("restore", deploy=deploy_id)
-    if version := app.state.pop("next_build", None):
+
+    # Simulate a production build that finishes right after the restore, if one was scheduled.
+    version = app.state.pop("next_build", None)
+    if version:
         build = add_release(app.state, version, app.now)
-        if not app.state["held"]:
+        is_locked = app.state["held"]
+        if not is_locked:
             app.start_rollout({build["number"]: 100}, "deploy")
     return json_response(201, _render_deploy(app, release))
 
@@ -119,7 +123,8 @@ def _get_release(app: HostedApp, deploy_id: str) -> Record:
 
 
 def _paginate(request: Request, records: list[Record]) -> list[Record]:
-    size, page = request.int_query_param("per_page", 100), request.int_query_param("page", 1)
+    size = request.int_query_param("per_page", 100)
+    page = request.int_query_param("page", 1)
     return records[(page - 1) * size : page * size]
 
 
@@ -135,6 +140,7 @@ def _render_site(app: HostedApp, request: Request) -> Record:
 
 def _render_deploy(app: HostedApp, release: Record) -> Record:
     rollout = next((rollout for rollout in app.rollouts if rollout["release"] == release["number"]), None)
+    is_locked = app.state["held"] and release["number"] in app.serving
     return {
         "id": get_reference(app, release),
         "site_id": SITE_ID,
@@ -145,7 +151,7 @@ def _render_deploy(app: HostedApp, release: Record) -> Record:
         "commit_ref": release["commit"],
         "created_at": format_iso_millis(release["created"]),
         "published_at": format_iso_millis(rollout["started"]) if rollout else None,
-        "locked": (app.state["held"] and release["number"] in app.serving) or None,
+        "locked": True if is_locked else None,
     }
 
 

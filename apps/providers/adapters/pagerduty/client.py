@@ -82,8 +82,9 @@ def is_portal_incident(access: ConnectionConfig, incident_id: str) -> bool:
     if alerts:
         return any(_is_portal_alert(alert) for alert in alerts)
     body = get_json(access, incident_path(incident_id), {"include[]": "body"}, f"Incident {incident_id}")
-    key, details = dig(body, "incident", "incident_key"), dig(body, "incident", "body", "details")
-    return str(key or "").startswith(PORTAL_KEY_PREFIX) or str(details or "").endswith(SIGNATURE)
+    key = str(dig(body, "incident", "incident_key") or "")
+    details = str(dig(body, "incident", "body", "details") or "")
+    return key.startswith(PORTAL_KEY_PREFIX) or details.endswith(SIGNATURE)
 
 
 def find_incident_by_key(access: ConnectionConfig, key: str) -> object:
@@ -95,12 +96,14 @@ def find_incident_by_key(access: ConnectionConfig, key: str) -> object:
     query: Query = {"incident_key": key, "limit": 100, "date_range": "all"}
     incidents = _require_list(get_json(access, "/incidents", query, "The incident list"), "incidents")
     matches = [incident for incident in incidents if dig(incident, "incident_key") == key]
-    keyless = [incident for incident in incidents if not dig(incident, "incident_key")][-MAX_KEYLESS_INCIDENTS:]
-    matches += [incident for incident in keyless if not matches and _has_alert_with_key(access, incident, key)]
-    ranked = sorted(
-        matches, key=lambda incident: (dig(incident, "status") != RESOLVED, dig(incident, "incident_number") or 0)
-    )
-    return ranked[-1] if ranked else None
+    if not matches:
+        keyless = [incident for incident in incidents if not dig(incident, "incident_key")]
+        candidates = keyless[-MAX_KEYLESS_INCIDENTS:]  # each costs one more request
+        matches = [incident for incident in candidates if _has_alert_with_key(access, incident, key)]
+
+    open_matches = [incident for incident in matches if dig(incident, "status") != RESOLVED]
+    oldest_first = sorted(open_matches or matches, key=lambda incident: dig(incident, "incident_number") or 0)
+    return oldest_first[-1] if oldest_first else None
 
 
 def find_user_by_email(access: ConnectionConfig, email: str) -> object:

@@ -28,12 +28,13 @@ STATUS_BY_ACTION = {"acknowledge": "acknowledged", "resolve": RESOLVED}
 
 def get_validation_error(call: ActionCall) -> str:
     """Return an error message unless the call identifies exactly one incident, otherwise ""."""
-    incident_ref, key = call.parameters.get("incident"), call.parameters.get("key")
-    if bool(incident_ref) is bool(key):
+    incident_ref = call.parameters.get("incident")
+    key = call.parameters.get("key")
+    if bool(incident_ref) == bool(key):  # both or neither
         return "Specify exactly one of “incident” and “key”."
-    return (
-        f"The key must be at most {page.MAX_KEY_LENGTH} characters." if key and len(key) > page.MAX_KEY_LENGTH else ""
-    )
+    if key and len(key) > page.MAX_KEY_LENGTH:
+        return f"The key must be at most {page.MAX_KEY_LENGTH} characters."
+    return ""
 
 
 def observe_status(access: ConnectionConfig, call: ActionCall) -> Observation:
@@ -58,15 +59,18 @@ def set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptConte
     key = call.parameters.get("key")
     if key and has_credential(access, "routing_key"):
         return page.send_event(access, attempt, call.action, key)  # a no-op unless the incident is open
-    incident = (
-        _fetch_incident(access, call) if key or call.action == "acknowledge" else _fetch_incident_or_none(access, call)
-    )
+
+    if key or call.action == "acknowledge":
+        incident = _fetch_incident(access, call)
+    else:  # resolving by ID works even if the incident cannot be read
+        incident = _fetch_incident_or_none(access, call)
     if key and not incident:
         return rejected_outcome("No PagerDuty incident found with this key. Nothing was sent.")
     if call.action == "acknowledge" and dig(incident, "status") == RESOLVED:
         return rejected_outcome(
             "The incident is already resolved, and acknowledging it would reopen it. Nothing was sent."
         )
+
     status = STATUS_BY_ACTION[call.action]
     incident_fields: dict[str, object] = {"type": "incident_reference", "status": status}
     if resolution := call.parameters.get("resolution"):
@@ -88,4 +92,4 @@ def _fetch_incident_or_none(access: ConnectionConfig, call: ActionCall) -> objec
     except NotSentError:
         raise
     except ProviderError:
-        return None  # resolve can proceed: the parameter may be the id
+        return None  # the caller falls back to the call's “incident” parameter as the ID

@@ -33,12 +33,12 @@ def append_marker(text: str, attempt: AttemptContext) -> str:
 def observe_note_or_request(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Observation:
     """Observe whether our note or responder request exists. Raises ProviderError if it cannot be read."""
     incident_id = call.parameters["incident"]
-    noun = "note" if call.action == "note" else "request"
-    marked_entry = (
-        find_note_by_marker(access, incident_id, attempt.marker)
-        if noun == "note"
-        else _find_responder_request(access, incident_id, attempt)
-    )
+    if call.action == "note":
+        noun = "note"
+        marked_entry = find_note_by_marker(access, incident_id, attempt.marker)
+    else:
+        noun = "request"
+        marked_entry = _find_responder_request(access, incident_id, attempt)
     if marked_entry:
         return Observation(ObservedState.DESIRED, f"The {noun} was added to the incident.", {"sent": "yes"})
     return Observation(ObservedState.OTHER, f"No {noun} from this step was found on the incident.", {"sent": "no"})
@@ -55,8 +55,10 @@ def add_note(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
 
 def send_status_update(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Notify the stakeholders. Not idempotent, so the request is never retried."""
-    incident_id, subject = call.parameters["incident"], call.parameters.get("subject")
-    body = {"message": call.parameters["message"], **({"subject": subject} if subject else {})}
+    incident_id = call.parameters["incident"]
+    body = {"message": call.parameters["message"]}
+    if subject := call.parameters.get("subject"):
+        body["subject"] = subject
     response = REST_API.mutate(access, attempt, "POST", f"{incident_path(incident_id)}/status_updates", body=body)
     success_verb = "sent a status update for"
     return outcomes.classify_incident_write(
@@ -66,15 +68,17 @@ def send_status_update(access: ConnectionConfig, call: ActionCall, attempt: Atte
 
 def request_responders(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Request users and escalation policies as responders, on behalf of the connection's user."""
-    incident_id, email = call.parameters["incident"], access.settings.get("from_email", "")
-    targets = [_build_responder_target(user_id, "user_reference") for user_id in call.parameters.get("users") or ()]
-    targets += [
-        _build_responder_target(policy_id, "escalation_policy_reference")
-        for policy_id in call.parameters.get("policies") or ()
-    ]
+    incident_id = call.parameters["incident"]
+    user_ids = call.parameters.get("users") or ()
+    policy_ids = call.parameters.get("policies") or ()
+    targets = [_build_responder_target(user_id, "user_reference") for user_id in user_ids]
+    targets += [_build_responder_target(policy_id, "escalation_policy_reference") for policy_id in policy_ids]
+
+    email = access.settings.get("from_email", "")
     requester_id = dig(find_user_by_email(access, email), "id")
     if not requester_id:
         return rejected_outcome(f"Requester {sanitise_text(email)} is not a PagerDuty user. Nothing was sent.")
+
     message = append_marker(call.parameters["message"], attempt)
     body = {"requester_id": requester_id, "message": message, "responder_request_targets": targets}
     response = REST_API.mutate(access, attempt, "POST", f"{incident_path(incident_id)}/responder_requests", body=body)
@@ -90,12 +94,12 @@ def request_responders(access: ConnectionConfig, call: ActionCall, attempt: Atte
 
 def get_responder_validation_error(call: ActionCall) -> str:
     """Return an error message if the responder ids are missing or invalid, otherwise ""."""
+    user_ids = call.parameters.get("users") or ()
+    policy_ids = call.parameters.get("policies") or ()
+    target_ids = [*user_ids, *policy_ids]
     try:
-        target_ids = [
-            quote_path_segment(target_id, "a PagerDuty ID")
-            for parameter_name in ("users", "policies")
-            for target_id in call.parameters.get(parameter_name) or ()
-        ]
+        for target_id in target_ids:
+            quote_path_segment(target_id, "a PagerDuty ID")  # raises if the ID is invalid
     except ProviderError as error:
         return str(error)
     return "" if target_ids else "Specify at least one user or escalation policy."
@@ -108,22 +112,14 @@ def _build_responder_target(target_id: str, reference_type: str) -> dict[str, ob
 def _find_responder_request(access: ConnectionConfig, incident_id: str, attempt: AttemptContext) -> object:
     """Return the responder request with our marker, or None. Raises ProviderError if they are not exposed."""
     incident = fetch_incident(access, incident_id)
-    request_lists = [dig(incident, field) for field in ("responder_requests", "incidents_responders")]
-    if not any(isinstance(request_list, list) for request_list in request_lists):
+    candidates = [dig(incident, "responder_requests"), dig(incident, "incidents_responders")]
+    request_lists = [candidate for candidate in candidates if isinstance(candidate, list)]
+    if not request_lists:
         raise ProviderError(
             "PagerDuty did not return responder requests for the incident. Your PagerDuty plan may not include them."
         )
-    responder_requests = [
-        responder_request
-        for request_list in request_lists
-        if isinstance(request_list, list)
-        for responder_request in request_list
-    ]
-    return next(
-        (
-            responder_request
-            for responder_request in responder_requests
-            if attempt.marker in str(dig(responder_request, "message"))
-        ),
-        None,
-    )
+    for request_list in request_lists:
+        for responder_request in request_list:
+            if attempt.marker in str(dig(responder_request, "message")):
+                return responder_request
+    return None

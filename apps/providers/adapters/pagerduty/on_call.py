@@ -8,7 +8,6 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from apps.providers.adapters.pagerduty.client import get_json
-from rollback_portal.sdk.api_client import Query
 from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, ProviderError
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
@@ -22,27 +21,24 @@ def check_on_call(access: ConnectionConfig) -> CheckResult:
     query: dict[str, str | int | None] = {"earliest": "true", "limit": MAX_ENTRIES}
     if service_id := access.settings.get("service_id"):
         service_body = get_json(access, f"/services/{service_id}", subject=f"Service {sanitise_text(service_id)}")
-        query["escalation_policy_ids[]"] = str(dig(service_body, "service", "escalation_policy", "id") or "") or None
-    entries = dig(_fetch_on_calls(access, query), "oncalls")
+        policy_id = dig(service_body, "service", "escalation_policy", "id")
+        query["escalation_policy_ids[]"] = str(policy_id) if policy_id else None
+
+    body = get_json(access, "/oncalls", query, "The on-call list")
+    entries = dig(body, "oncalls")
     if not isinstance(entries, list):
         raise ProviderError("PagerDuty returned an invalid on-call list.")
+    if not entries:
+        return CheckResult.from_message(False, "No one is on call in PagerDuty.")
+
     sorted_entries = sorted(entries, key=lambda entry: int(dig(entry, "escalation_level") or 0))
-    lines = [
-        f"{dig(entry, 'escalation_level')}. {_get_user_name(entry)}{_format_shift_end(dig(entry, 'end'))}"
-        for entry in sorted_entries
-    ]
-    if not lines:
-        message = "No one is on call in PagerDuty."
-        return CheckResult.from_message(False, message)
-    return CheckResult(
-        True,
-        f"Currently on call in PagerDuty: {_get_user_name(sorted_entries[0])}.",
-        tuple(("done", line) for line in lines),
-    )
-
-
-def _fetch_on_calls(access: ConnectionConfig, query: Query) -> object:
-    return get_json(access, "/oncalls", query, "The on-call list")
+    readings = []
+    for entry in sorted_entries:
+        level = dig(entry, "escalation_level")
+        shift_end = _format_shift_end(dig(entry, "end"))
+        readings.append(("done", f"{level}. {_get_user_name(entry)}{shift_end}"))
+    first_responder = _get_user_name(sorted_entries[0])
+    return CheckResult(True, f"Currently on call in PagerDuty: {first_responder}.", tuple(readings))
 
 
 def _get_user_name(entry: object) -> str:

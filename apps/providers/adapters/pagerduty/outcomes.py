@@ -50,15 +50,17 @@ def classify_event(response: Response, error_text: str, action: str, dedup_key: 
 
 def classify_status_change(response: Response, error_text: str, status: str) -> Outcome:
     """Return the outcome of a status change. An incident that already has the status counts as success."""
-    code = dig(response.json_or_none(), "error", "code") if not response.ok else None
-    already_set_code = {"resolved": ALREADY_RESOLVED, "acknowledged": ALREADY_ACKNOWLEDGED}[status]
-    if response.status in (400, 409) and code == already_set_code:
-        return Outcome(OutcomeKind.SUCCEEDED, f"The incident was already {status}.", status=response.status)
-    if response.status in (400, 409) and code == CONCURRENT_UPDATE:
-        message = f"The incident was not {status} because it was modified concurrently. Error: “{error_text}”."
-        return retry_later_outcome(message, response, RETRY_AFTER_UPDATE_SECONDS)
+    if response.status in (400, 409):
+        code = dig(response.json_or_none(), "error", "code")
+        already_set_codes = {"resolved": ALREADY_RESOLVED, "acknowledged": ALREADY_ACKNOWLEDGED}
+        if code == already_set_codes[status]:
+            return Outcome(OutcomeKind.SUCCEEDED, f"The incident was already {status}.", status=response.status)
+        if code == CONCURRENT_UPDATE:
+            message = f"The incident was not {status} because it was modified concurrently. Error: “{error_text}”."
+            return retry_later_outcome(message, response, RETRY_AFTER_UPDATE_SECONDS)
     if not response.ok:
         return _classify_error(response, error_text, f"mark the incident as {status}")
+
     body = dig(response.json(), "incident")
     if dig(body, "status") != status:
         return ambiguous_outcome(
@@ -77,44 +79,43 @@ def classify_incident_creation(
     response: Response, error_text: str, incident_key: str, existing_incident: object
 ) -> Outcome:
     """Return the outcome of creating an incident. `existing_incident` is an earlier one with our key."""
-    incident = existing_incident or (dig(response.json(), "incident") if response.ok else None)
-    if response.ok and (not dig(incident, "id") or dig(incident, "incident_key") not in (incident_key, None)):
+    if not response.ok and not existing_incident:
+        return _classify_error(response, error_text, "create an incident")
+
+    incident = existing_incident or dig(response.json(), "incident")
+    incident_id = dig(incident, "id")
+    is_confirmed = bool(incident_id) and dig(incident, "incident_key") in (incident_key, None)
+    if response.ok and not is_confirmed:
         return ambiguous_outcome(
             f"PagerDuty returned {response.status}, but the response does not include the incident. "
             f"{UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
-    if incident:
-        message = (
-            ALREADY_EXISTS_MESSAGE
-            if existing_incident
-            else f"Created PagerDuty incident {sanitise_text(dig(incident, 'id'))}."
-        )
-        return Outcome(
-            OutcomeKind.SUCCEEDED,
-            message,
-            status=response.status,
-            evidence={"incident": dig(incident, "id")},
-            external_url=str(dig(incident, "html_url") or ""),
-        )
-    return _classify_error(response, error_text, "create an incident")
+
+    if existing_incident:
+        message = ALREADY_EXISTS_MESSAGE
+    else:
+        message = f"Created PagerDuty incident {sanitise_text(incident_id)}."
+    url = str(dig(incident, "html_url") or "")
+    return Outcome(
+        OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"incident": incident_id}, external_url=url
+    )
 
 
 def classify_incident_write(
     response: Response, error_text: str, confirmation_path: tuple[str, str], success_verb: str, incident_id: str
 ) -> Outcome:
     """Return the outcome of a write to an incident. `confirmation_path` locates the confirming field."""
+    resource, field = confirmation_path
     if not response.ok:
-        return _classify_error(response, error_text, WRITE_DESCRIPTIONS[confirmation_path[0]].format(incident_id))
-    confirmation = dig(response.json(), *confirmation_path)
+        return _classify_error(response, error_text, WRITE_DESCRIPTIONS[resource].format(incident_id))
+    confirmation = dig(response.json(), resource, field)
     if not confirmation:
         return ambiguous_outcome(
             f"PagerDuty returned {response.status}, but did not confirm the change. {UNKNOWN_EFFECT_MESSAGE}", response
         )
     message = f"PagerDuty {success_verb} incident {incident_id}."
-    return Outcome(
-        OutcomeKind.SUCCEEDED, message, status=response.status, evidence={confirmation_path[0]: confirmation}
-    )
+    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={resource: confirmation})
 
 
 def _classify_error(response: Response, error_text: str, operation: str) -> Outcome:

@@ -45,7 +45,8 @@ def observe_trigger(access: ConnectionConfig, call: ActionCall, attempt: Attempt
         )
     incident = find_incident_by_key(access, get_dedup_key(call, attempt))
     # A user-supplied key may have been used before. Once that incident is resolved, the key opens a new one.
-    if not incident or (call.parameters.get("key") and dig(incident, "status") == RESOLVED):
+    is_from_earlier_use = call.parameters.get("key") and dig(incident, "status") == RESOLVED
+    if not incident or is_from_earlier_use:
         return Observation(ObservedState.OTHER, "No open PagerDuty incident found with this key.", {"sent": "no"})
     readings = {"incident": dig(incident, "id"), "status": dig(incident, "status")}
     return Observation(ObservedState.DESIRED, "The incident exists in PagerDuty.", {"sent": "yes"}, readings)

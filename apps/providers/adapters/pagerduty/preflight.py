@@ -21,13 +21,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Provider errors are reported as findings, not raised."""
     findings = [*_check_routing_key(access), *_check_api_access(access)]
     if not findings:
-        return [
-            Finding(
-                "error",
-                "Enter an API token or a routing key.",
-                "credentials",
-            )
-        ]
+        return [Finding("error", "Enter an API token or a routing key.", "credentials")]
     if not has_credential(access, "api_token"):
         message = "Without an API token, the portal can page responders but cannot add notes or verify pages."
         findings.append(Finding("warning", message, "api-token"))
@@ -108,8 +102,9 @@ def _check_service(access: ConnectionConfig) -> list[Finding]:
         service = dig(get_json(access, f"/services/{service_id}", subject=f"Service {service_id}"), "service")
     except AccessDeniedError as error:
         return [Finding("warning", str(error), "service")]
-    name, status = dig(service, "name"), dig(service, "status")
+    name = sanitise_text(dig(service, "name") or service_id)
+    status = dig(service, "status")
     if status in ("disabled", "maintenance"):
-        message = f"Service {sanitise_text(name or service_id)} has the status “{status}”, so no one will be paged."
+        message = f"Service {name} has the status “{status}”, so no one will be paged."
         return [Finding("warning", message, "service")]
-    return [Finding("ok", f"Found service {sanitise_text(name or service_id)}.", "service")]
+    return [Finding("ok", f"Found service {name}.", "service")]

@@ -16,7 +16,8 @@ USAGE_COUNTERS = {
 
 def serialize_project(world: World, record: Project) -> dict[str, object]:
     """Serialize a project, including its owner and history retention."""
-    settings, created_at = world.settings("neon"), format_timestamp(record["created"])
+    settings = world.settings("neon")
+    created_at = format_timestamp(record["created"])
     return {
         **USAGE_COUNTERS,
         "data_storage_bytes_hour": 1040,
@@ -57,6 +58,9 @@ def serialize_branch(world: World, project: Project, record: Branch) -> dict[str
     """Serialize a branch. The parent LSN and timestamp are omitted until its operations have finished."""
     now_ms = world.now_ms()
     is_settled = have_all_finished(project, record["waits_for"], now_ms)
+    transitional_state = record["meanwhile"]
+    fork_point_ms = record["from"]
+
     optional_fields = {
         "parent_id": record["parent"],
         "pending_state": None if is_settled else "ready",
@@ -64,17 +68,18 @@ def serialize_branch(world: World, project: Project, record: Branch) -> dict[str
         "restored_from": record.get("snapshot"),
         "restored_as": record.get("restores"),
     }
-    if record["from"] and is_settled:
-        optional_fields["parent_lsn"] = ms_to_lsn(project["created"], record["from"])
-        optional_fields["parent_timestamp"] = format_timestamp(record["from"]) if record["by_time"] else None
+    if fork_point_ms and is_settled:
+        optional_fields["parent_lsn"] = ms_to_lsn(project["created"], fork_point_ms)
+        optional_fields["parent_timestamp"] = format_timestamp(fork_point_ms) if record["by_time"] else None
     if record.get("restores"):
         optional_fields["restore_status"] = "finalized" if record["finalized"] else "restored"
+
     payload = {
         **USAGE_COUNTERS,
         "id": record["id"],
         "project_id": project["id"],
         "name": record["name"],
-        "current_state": "ready" if is_settled else record["meanwhile"],
+        "current_state": "ready" if is_settled else transitional_state,
         "state_changed_at": format_timestamp(record["changed"]),
         "logical_size": 31_457_280,
         "creation_source": "console",
@@ -118,7 +123,7 @@ def serialize_endpoint(world: World, project: Project, record: dict[str, Any]) -
 
 
 def serialize_snapshot(project: Project, record: dict[str, Any]) -> dict[str, object]:
-    return {
+    payload = {
         "id": record["id"],
         "name": record["name"],
         "lsn": ms_to_lsn(project["created"], record["at"]),
@@ -126,5 +131,7 @@ def serialize_snapshot(project: Project, record: dict[str, Any]) -> dict[str, ob
         "source_branch_id": record["branch"],
         "created_at": format_timestamp(record["created"]),
         "manual": True,
-        **({"expires_at": record["expires"]} if record["expires"] else {}),
     }
+    if record["expires"]:
+        payload["expires_at"] = record["expires"]
+    return payload

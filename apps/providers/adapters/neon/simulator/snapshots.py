@@ -39,22 +39,18 @@ def create_snapshot(world: World, request: Request, project: str, branch: str) -
 @ROUTES.add("GET", "/projects/{project}/snapshots")
 def list_snapshots(world: World, request: Request, project: str) -> Response:
     project_record = get_project_or_404(world, request, project)
-    return json_response(
-        200,
-        {
-            "snapshots": [
-                serializers.serialize_snapshot(project_record, snapshot)
-                for snapshot in project_record["snapshots"].values()
-            ]
-        },
-    )
+    records = project_record["snapshots"].values()
+    snapshots = [serializers.serialize_snapshot(project_record, record) for record in records]
+    return json_response(200, {"snapshots": snapshots})
 
 
 @ROUTES.add("PATCH", "/projects/{project}/snapshots/{snapshot}")
 def rename_snapshot(world: World, request: Request, project: str, snapshot: str) -> Response:
     project_record = get_project_or_404(world, request, project)
     snapshot_record = _get_snapshot_or_404(project_record, snapshot)
-    snapshot_record["name"] = (request.json_object().get("snapshot") or {}).get("name") or snapshot_record["name"]
+    snapshot_fields = request.json_object().get("snapshot") or {}
+    if name := snapshot_fields.get("name"):
+        snapshot_record["name"] = name
     request.record_effect("update_snapshot", snapshot=snapshot)
     return json_response(200, {"snapshot": serializers.serialize_snapshot(project_record, snapshot_record)})
 
@@ -77,18 +73,20 @@ def delete_snapshot(world: World, request: Request, project: str, snapshot: str)
 def restore_snapshot(world: World, request: Request, project: str, snapshot: str) -> Response:
     """Create a branch from a snapshot. With `finalize_restore`, it immediately replaces the target."""
     project_record = get_project_or_404(world, request, project)
-    snapshot_record, body = _get_snapshot_or_404(project_record, snapshot), request.json_object()
+    snapshot_record = _get_snapshot_or_404(project_record, snapshot)
+    body = request.json_object()
     target = get_branch_or_404(project_record, body.get("target_branch_id") or snapshot_record["branch"])
     require_unlocked(world, project_record)
     require_branch_quota(world, project_record)
-    new_branch = create_branch_from_snapshot(
-        world, project_record, snapshot_record, target, body.get("name") or f"{target['name']}_restored"
-    )
+
+    name = body.get("name") or f"{target['name']}_restored"
+    new_branch = create_branch_from_snapshot(world, project_record, snapshot_record, target, name)
     if body.get("finalize_restore"):
-        _replace_branch(project_record, new_branch, target, "")
+        _replace_branch(project_record, new_branch, target, preserved_name="")
     started_operations = start_operations(world, project_record, ("create_branch", new_branch["id"], ""))
     new_branch["waits_for"] = [operation["id"] for operation in started_operations]
     request.record_effect("restore_snapshot", snapshot=snapshot, branch=new_branch["id"])
+
     operations = [serialize_operation(project_record, operation, world.now_ms()) for operation in started_operations]
     return json_response(
         200, {"branch": serializers.serialize_branch(world, project_record, new_branch), "operations": operations}
@@ -100,18 +98,16 @@ def finalize_restore(world: World, request: Request, project: str, branch: str) 
     """Replace the target branch with the branch that was created from a snapshot."""
     project_record = get_project_or_404(world, request, project)
     restored_branch = get_branch_or_404(project_record, branch)
-    if restored_branch.get("restores") not in project_record["branches"] or restored_branch["finalized"]:
+    target_id = restored_branch.get("restores")
+    if target_id not in project_record["branches"] or restored_branch["finalized"]:
         raise api_error(400, "branch is not a restored branch awaiting finalization")
     require_unlocked(world, project_record)
-    _replace_branch(
-        project_record,
-        restored_branch,
-        project_record["branches"][restored_branch["restores"]],
-        str(request.json_object().get("name") or ""),
-    )
-    endpoint_id = next(
-        (endpoint["id"] for endpoint in project_record["endpoints"].values() if endpoint["branch"] == branch), ""
-    )
+
+    preserved_name = str(request.json_object().get("name") or "")
+    _replace_branch(project_record, restored_branch, project_record["branches"][target_id], preserved_name)
+
+    endpoints = project_record["endpoints"].values()
+    endpoint_id = next((endpoint["id"] for endpoint in endpoints if endpoint["branch"] == branch), "")
     operations = start_operations(
         world, project_record, ("suspend_compute", branch, endpoint_id), ("start_compute", branch, endpoint_id)
     )
@@ -154,8 +150,10 @@ def create_branch_from_snapshot(
 def _replace_branch(project: Project, replacement: Branch, target: Branch, preserved_name: str) -> None:
     """Give `replacement` the target's name, default flag and endpoints, and rename the target."""
     replacement["finalized"] = True
-    replacement["name"], target["name"] = target["name"], preserved_name or f"{target['name']} (old)"
-    replacement["default"], target["default"] = target["default"], False
+    replacement["name"] = target["name"]
+    replacement["default"] = target["default"]
+    target["name"] = preserved_name or f"{target['name']} (old)"
+    target["default"] = False
     for endpoint in project["endpoints"].values():
         if endpoint["branch"] == target["id"]:
             endpoint["branch"] = replacement["id"]

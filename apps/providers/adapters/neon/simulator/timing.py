@@ -25,7 +25,9 @@ def parse_timestamp_ms(text: str) -> int:
 def ms_to_lsn(project_created_ms: int, at_ms: int) -> str:
     """Return the LSN at `at_ms`. The simulator issues one LSN per second since project creation."""
     seconds = (at_ms - project_created_ms) // 1000
-    return f"{seconds >> 24:X}/{(seconds & 0xFFFFFF) << 8:X}"
+    high, remainder = divmod(seconds, 2**24)
+    low = remainder << 8  # the last byte is always zero
+    return f"{high:X}/{low:X}"
 
 
 def lsn_to_ms(project_created_ms: int, lsn: str) -> int:
@@ -33,4 +35,6 @@ def lsn_to_ms(project_created_ms: int, lsn: str) -> int:
     if not re.fullmatch(r"[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}", lsn):
         raise api_error(400, f"invalid LSN: {lsn}")
     high, low = (int(part, 16) for part in lsn.split("/"))
-    return project_created_ms + ((high << 24) + (low >> 8)) * 1000
+    # An LSN encodes the seconds since project creation. `low` has their last 24 bits, followed by a zero byte.
+    seconds = (high << 24) + (low >> 8)
+    return project_created_ms + seconds * 1000
