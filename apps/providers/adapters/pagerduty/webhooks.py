@@ -31,31 +31,41 @@ class PagerDutyHook(WebhookScheme):
         """
         event_type = clean_text(get_at_path(payload, ("event", "event_type")))
         incident_id = clean_text(get_at_path(payload, ("event", "data", "id")))
-        if not FIRING_BY_EVENT_TYPE.get(event_type) or not incident_id or _is_portal_event(payload):
+        is_firing = FIRING_BY_EVENT_TYPE.get(event_type, False)
+        if not is_firing or not incident_id:
             return payload
+        if _is_portal_event(payload):  # already recognisable without a lookup
+            return payload
+
         try:
-            from_portal = has_credential(config := access(), "api_token") and is_portal_incident(config, incident_id)
+            config = access()
+            from_portal = has_credential(config, "api_token") and is_portal_incident(config, incident_id)
         except ProviderError as error:
             logger.warning("Could not determine whether the portal triggered incident %s: %s", incident_id, error)
             return payload
-        return {**payload, "event": {**payload["event"], "client": {"name": CLIENT_NAME}}} if from_portal else payload
+        if not from_portal:
+            return payload
+        event = {**payload["event"], "client": {"name": CLIENT_NAME}}
+        return {**payload, "event": event}
 
     def alerts(self, payload: Mapping[str, object]) -> Sequence[Alert]:
         """Return an alert for a triggered, reopened or resolved incident."""
-        event_type, occurred_at = (get_at_path(payload, ("event", name)) for name in ("event_type", "occurred_at"))
+        event_type = get_at_path(payload, ("event", "event_type"))
+        occurred_at = get_at_path(payload, ("event", "occurred_at"))
         fires = FIRING_BY_EVENT_TYPE.get(clean_text(event_type))
         incident = get_at_path(payload, ("event", "data"))
         if fires is None or _is_portal_event(payload):
             return ()
+
         labels = [
             ("service", get_at_path(incident, ("service", "summary"))),
             ("priority", get_at_path(incident, ("priority", "summary"))),
             ("urgency", get_at_path(incident, ("urgency",))),
         ]
-        key, title, url, began_at = (
-            get_at_path(incident, (name,)) for name in ("id", "title", "html_url", "created_at")
-        )
-        began_at = occurred_at if event_type == "incident.reopened" else began_at
+        key = get_at_path(incident, ("id",))
+        title = get_at_path(incident, ("title",))
+        url = get_at_path(incident, ("html_url",))
+        began_at = occurred_at if event_type == "incident.reopened" else get_at_path(incident, ("created_at",))
         return build_alert(key, title, fires=fires, labels=labels, url=url, began_at=began_at, at=occurred_at)
 
 

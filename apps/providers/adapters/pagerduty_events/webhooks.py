@@ -9,7 +9,6 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from itertools import islice
 from typing import Any
 from uuid import uuid4
 
@@ -51,7 +50,8 @@ class EventsV2Scheme(AlertWebhookScheme):
         """Validate the event, and assign a `dedup_key` to a trigger that has none. Raises PayloadError."""
         if errors := _validate(payload):
             raise PayloadError(*errors)
-        action, dedup_key = payload["event_action"], _get_dedup_key(payload) or uuid4().hex
+        action = payload["event_action"]
+        dedup_key = _get_dedup_key(payload) or uuid4().hex
         alerts = [] if action == "acknowledge" else _build_alerts(payload, build_alert_key(dedup_key))
         return {"event": action, "dedup_key": dedup_key, "alerts": alerts}
 
@@ -80,15 +80,20 @@ def _parse_event(body: bytes) -> dict[str, object]:
 
 
 def _validate(event: Mapping[str, object]) -> list[str]:
-    action, dedup_key = event.get("event_action"), _get_dedup_key(event)
+    action = event.get("event_action")
     if action not in EVENT_ACTIONS:
         return [f"'event_action' must be one of: {', '.join(EVENT_ACTIONS)}."]
+
     errors = []
-    if len(dedup_key) > MAX_DEDUP_KEY_LENGTH or (event.get("dedup_key") and not dedup_key):
+    dedup_key = _get_dedup_key(event)
+    is_key_unusable = bool(event.get("dedup_key")) and not dedup_key
+    if is_key_unusable or len(dedup_key) > MAX_DEDUP_KEY_LENGTH:
         errors.append(f"'dedup_key' must be a string of at most {MAX_DEDUP_KEY_LENGTH} characters.")
     elif action != "trigger" and not dedup_key:
         errors.append(f"'dedup_key' is required to {action} an alert.")
-    return errors + _validate_details(event.get("payload")) if action == "trigger" else errors
+    if action == "trigger":
+        errors += _validate_details(event.get("payload"))
+    return errors
 
 
 def _validate_details(details: object) -> list[str]:
@@ -108,21 +113,25 @@ def _get_dedup_key(event: Mapping[str, object]) -> str:
 
 
 def _build_alerts(event: Mapping[str, Any], key: str) -> list[Alert]:
-    """Events are ordered by time of receipt, because a resolve event has no timestamp."""
+    """Convert a trigger or resolve event to an alert. It is dated by receipt: a resolve event has no timestamp."""
     received_at = datetime.now(UTC).isoformat()
     if event["event_action"] == "resolve":
         return build_alert(key, key, fires=False, at=received_at)
+
     details = event["payload"]
     labels = {"severity": clean_text(details["severity"]).lower(), "client": clean_text(event.get("client"))}
     labels |= {name: clean_text(details.get(name)) for name in LABEL_FIELDS}
-    if isinstance(custom_details := details.get("custom_details"), dict):
+    custom_details = details.get("custom_details")
+    if isinstance(custom_details, dict):  # these never override a standard label that has a value
         custom_labels = {clean_text(name): clean_text(value) for name, value in custom_details.items()}
         labels |= {name: value for name, value in custom_labels.items() if not labels.get(name)}
+    non_empty_labels = [(name, value) for name, value in labels.items() if value]
+
     return build_alert(
         key,
         details["summary"],
         fires=True,
-        labels=islice(((name, value) for name, value in labels.items() if value), MAX_LABELS),
+        labels=non_empty_labels[:MAX_LABELS],
         url=_get_url(event),
         began_at=details.get("timestamp"),
         at=received_at,

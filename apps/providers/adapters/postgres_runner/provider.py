@@ -65,7 +65,8 @@ def _get_target_name(access: ConnectionConfig) -> str:
 
 def _run_job(access: ConnectionConfig, operation: str, timeout_seconds: float) -> Mapping[str, object]:
     name = _get_target_name(access)
-    runner_jobs.describe_target(access, JobKind.POSTGRES, name)  # older runners cannot parse this kind of job
+    # Fails if the runner lacks this target, so that an older runner never gets a kind of job that it cannot parse.
+    runner_jobs.describe_target(access, JobKind.POSTGRES, name)
     job = Job(JobKind.POSTGRES, name, operation, read_only=True, timeout_seconds=timeout_seconds)
     return runner_jobs.read_from_runner(access, job)
 

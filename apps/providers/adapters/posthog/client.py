@@ -41,8 +41,10 @@ def query_row(access: ConnectionConfig, hogql: str, values: Mapping[str, object]
     response = API.read(access, path, method="POST", body=body)
     if not response.ok:
         raise API.build_read_error(access, response, "The query")
+
     payload = response.json()
-    if dig(payload, "query_status") and not isinstance(dig(payload, "results"), list):
+    is_async = dig(payload, "query_status") and not isinstance(dig(payload, "results"), list)
+    if is_async:
         payload = _poll_async_query(access, path, payload["query_status"])
     if dig(payload, "is_cached"):
         cached_at = sanitise_text(dig(payload, "last_refresh"))
@@ -68,7 +70,9 @@ def paginate(access: ConnectionConfig, path: str, query: Mapping[str, str], subj
         items = dig(response.json(), "results")
         if not isinstance(items, list):
             raise ProviderError(f"{subject} could not be read: expected a list in PostHog's response.")
-        return Page(items, offset + len(items) if items and dig(response.json(), "next") else None)
+        has_next_page = bool(items) and dig(response.json(), "next")
+        next_offset = offset + len(items) if has_next_page else None
+        return Page(items, next_offset)
 
     limit_error = f"{subject} could not be read in full: the limit is {MAX_PAGES} pages."
     return iter_items(fetch_page, start=0, max_pages=MAX_PAGES, limit_error=limit_error)
@@ -79,9 +83,8 @@ def _poll_async_query(access: ConnectionConfig, path: str, status: object) -> ob
     query_id = quote_path_segment(dig(status, "id"), "a query ID", 100)
     for _ in range(MAX_POLLS):
         if dig(status, "error"):
-            error_text = sanitise_text(
-                redact(str(dig(status, "error_message") or "no reason given"), extract_secrets(access.credentials))
-            )
+            reason = str(dig(status, "error_message") or "no reason given")
+            error_text = sanitise_text(redact(reason, extract_secrets(access.credentials)))
             raise ProviderError(f"The PostHog query failed: “{error_text}”.")
         if dig(status, "complete"):
             return dig(status, "results")

@@ -77,36 +77,38 @@ def observe_flags(access: ConnectionConfig, call: ActionCall) -> Observation:
             message = f"PostHog did not return the state of flag {sanitise_text(flag_key)}."
             return Observation(ObservedState.UNREADABLE, message)
         states[flag_key] = is_on
-    all_match = set(states.values()) == {_get_target_state(call)}
+
+    target_state = _get_target_state(call)
+    all_match = all(is_on == target_state for is_on in states.values())
     summary = "; ".join(f"{flag_key} is {'on' if is_on else 'off'}" for flag_key, is_on in states.items())
     return Observation(ObservedState.DESIRED if all_match else ObservedState.OTHER, f"In PostHog: {summary}.", states)
 
 
 def toggle_flag(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Turn the call's single flag on or off. Raises ProviderError only before the write is sent."""
-    flag_keys, target_state = _get_flag_keys(call), _get_target_state(call)
+    flag_keys = _get_flag_keys(call)
     if not flag_keys:
         message = "No flags specified. Nothing was sent."
         return Outcome(OutcomeKind.SUCCEEDED, message)
     if len(flag_keys) > 1:
         return rejected_outcome("Only one flag can be changed per request. Nothing was sent.", needs_operator=True)
-    flag_id = dig(_require_flag(_fetch_flags_by_key(access), flag_keys[0]), "id")
+
+    flag_key = flag_keys[0]
+    flag = _require_flag(_fetch_flags_by_key(access), flag_key)
+    flag_id = dig(flag, "id")
     if not isinstance(flag_id, int):
-        return rejected_outcome(
-            f"PostHog did not return the ID of flag {sanitise_text(flag_keys[0])}. Nothing was sent."
-        )
+        return rejected_outcome(f"PostHog did not return the ID of flag {sanitise_text(flag_key)}. Nothing was sent.")
+
+    target_state = _get_target_state(call)
     path = f"{project_path(access)}/feature_flags/{flag_id}/"
     response = API.mutate(access, attempt, "PATCH", path, body={"active": target_state})
-    return _classify_response(response, API.extract_error_text(access, response), flag_keys[0], target_state)
+    return _classify_response(response, API.extract_error_text(access, response), flag_key, target_state)
 
 
 def inverse_of(call: ActionCall, baseline: Observation) -> ActionCall | None:
     """Return the call that reverts the flags that this call changes."""
-    changed_keys = [
-        flag_key
-        for flag_key in _get_flag_keys(call)
-        if baseline.identity.get(flag_key) is (not _get_target_state(call))
-    ]
+    opposite_state = not _get_target_state(call)
+    changed_keys = [key for key in _get_flag_keys(call) if baseline.identity.get(key) is opposite_state]
     inverse_action = FLAGS_OFF.name if _get_target_state(call) else FLAGS_ON.name
     return ActionCall(inverse_action, {"flags": changed_keys}) if changed_keys else None
 

@@ -20,26 +20,31 @@ VITAL_NAMES = ("LCP", "FCP", "INP")
 def measure_active_users(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure the number of distinct users with an event in the window. Raises ProviderError."""
     user_count, *window_stats = _query_window(access, parameters, "uniq(person_id)")
-    return _build_result(check, parameters, user_count, window_stats, window_stats[0])
+    total_events, _ = window_stats
+    return _build_result(check, parameters, user_count, window_stats, samples=total_events)
 
 
 def measure_event_count(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure how often an event occurred. Raises ProviderError."""
     count, *window_stats = _query_window(access, parameters, "countIf(event = {event})", event=parameters["event"])
-    return _build_result(check, parameters, count, window_stats, window_stats[0])
+    total_events, _ = window_stats
+    return _build_result(check, parameters, count, window_stats, samples=total_events)
 
 
 def measure_failed_sessions(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure the percentage of sessions with an exception. Raises ProviderError."""
     select_sql = "uniqIf($session_id, event = {event}), uniq($session_id)"
     failed_count, session_count, *window_stats = _query_window(access, parameters, select_sql, event=EXCEPTION_EVENT)
-    percentage = 100 * failed_count / session_count if failed_count is not None and session_count else None
+    percentage = None
+    if failed_count is not None and session_count:
+        percentage = 100 * failed_count / session_count
     return _build_result(check, parameters, percentage, window_stats, session_count)
 
 
 def measure_web_vital_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure the p95 of a web vital in milliseconds. Raises ProviderError."""
-    property_name = f"$web_vitals_{parameters.get('vital') or VITAL_NAMES[0]}_value"
+    vital = parameters.get("vital") or "LCP"
+    property_name = f"$web_vitals_{vital}_value"
     select_sql = f"quantileIf(0.95)(toFloat(properties.{property_name}), event = {{event}}), countIf(event = {{event}})"
     p95, page_loads, *window_stats = _query_window(access, parameters, select_sql, event=WEB_VITALS_EVENT)
     return _build_result(check, parameters, p95 if page_loads else None, window_stats, page_loads)
@@ -67,6 +72,7 @@ def _build_result(
     window_stats: Sequence[object],
     samples: float | None,
 ) -> CheckResult:
+    """Evaluate a measured value. A window without any events means that reporting is down, so the value is unknown."""
     total_events, latest_event_at = window_stats
     reported_value = value if total_events else None
     return evaluate_measurement(

@@ -20,11 +20,11 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     if misconfiguration := _check_ingestion_key_or_host(access):
         return [misconfiguration]
     try:
-        event_count = query_row(
-            access, "select count() from events where timestamp > now() - interval 3600 second", {}
-        )[0]
+        row = query_row(access, "select count() from events where timestamp > now() - interval 3600 second", {})
     except ProviderError as error:
         return [Finding.from_error(error, "query:read", "Queries require the “query:read” scope.")]
+
+    event_count = row[0]
     findings = [Finding("ok", "Authenticated. The key can query the project (query:read).", "query:read")]
     if not event_count:
         message = "No events in the last hour, so no metrics are available. Check the project ID."
@@ -47,26 +47,24 @@ def _check_write_scopes(access: ConnectionConfig) -> list[Finding]:
     """Test read access by listing resources. Write access is known only if PostHog reports the key's scopes."""
     for resource, scope in WRITE_SCOPE_BY_RESOURCE.items():
         try:
-            next(paginate(access, f"{project_path(access)}/{resource}/", {}, f"The list of {resource}"), None)
+            entries = paginate(access, f"{project_path(access)}/{resource}/", {}, f"The list of {resource}")
+            next(entries, None)  # requests only the first page
         except AccessDeniedError as error:
-            return [
-                Finding(
-                    "warning",
-                    f"{error} To {CAPABILITY_BY_SCOPE[scope]}, the key needs read access and “{scope}”.",
-                    scope,
-                )
-            ]
+            message = f"{error} To {CAPABILITY_BY_SCOPE[scope]}, the key needs read access and “{scope}”."
+            return [Finding("warning", message, scope)]
         except ProviderError as error:
             return [Finding.from_error(error, scope)]
+
     scopes = _fetch_key_scopes(access)
     if scopes is None:
         return [Finding("ok", UNKNOWN_SCOPES_MESSAGE, ANNOTATION_SCOPE)]
-    return [
-        Finding("ok", f"The key can {capability} ({scope}).", scope)
-        if {scope, "*"} & set(scopes)
-        else Finding("warning", f"The key cannot {capability}. Add the “{scope}” scope.", scope)
-        for scope, capability in CAPABILITY_BY_SCOPE.items()
-    ]
+    findings = []
+    for scope, capability in CAPABILITY_BY_SCOPE.items():
+        if scope in scopes or "*" in scopes:
+            findings.append(Finding("ok", f"The key can {capability} ({scope}).", scope))
+        else:
+            findings.append(Finding("warning", f"The key cannot {capability}. Add the “{scope}” scope.", scope))
+    return findings
 
 
 def _fetch_key_scopes(access: ConnectionConfig) -> list[str] | None:

@@ -27,7 +27,8 @@ def open_incident(world: World, params: dict[str, Any]) -> dict[str, object]:
 
 def create_account(world: World, params: dict[str, object]) -> ConnectionDetails:
     """Create an account for a new organisation and return its connection details."""
-    state, organisation = world.state("pagerduty"), organisation_from_params(params)
+    state = world.state("pagerduty")
+    organisation = organisation_from_params(params)
     add_organisation(state, organisation)
     return describe_connection(state, organisation)
 
@@ -35,7 +36,8 @@ def create_account(world: World, params: dict[str, object]) -> ConnectionDetails
 def archive_incidents(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Remove all but the account's latest `keep` incidents, simulating archival after long use."""
     incidents = world.state("pagerduty")["accounts"][params["organisation"]]["incidents"]
-    archived_ids = list(incidents)[: -int(params["keep"])]
+    keep_count = int(params["keep"])
+    archived_ids = list(incidents)[:-keep_count]
     for incident_id in archived_ids:
         del incidents[incident_id]
     return {"archived": len(archived_ids)}

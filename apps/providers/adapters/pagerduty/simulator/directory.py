@@ -68,8 +68,10 @@ def list_on_calls(world: World, request: Request) -> Response:
     account = get_account(world, request)
     if request.query_param("escalation_policy_ids[]") not in ("", account["policy"]["id"]):
         return json_response(200, {"oncalls": [], **PAGINATION_FIELDS})
-    primary, secondary = list(account["users"].values())[1:3]
-    start, end = format_iso_seconds(world.now() - 3600), format_iso_seconds(world.now() + 8 * 3600)
+
+    _portal_user, primary, secondary, *_ = account["users"].values()
+    start = format_iso_seconds(world.now() - 3600)
+    end = format_iso_seconds(world.now() + 8 * 3600)
     shifts = [
         (1, primary, start, end, {"type": "schedule_reference", "summary": "Weekly"}),
         (2, secondary, None, None, None),

@@ -16,21 +16,26 @@ def process_due_events(world: World) -> None:
 
 
 def _process_event(state: State, event: dict[str, Any]) -> None:
-    organisation, dedup_key = state["routing"][event["routing_key"]], event["dedup_key"]
+    """Apply an event to the open incident with its dedup key. Without one, a trigger opens a new incident."""
+    organisation = state["routing"][event["routing_key"]]
+    dedup_key = event["dedup_key"]
     open_alert_key = f"{event['routing_key']}/{dedup_key}"
-    existing_incident = state["accounts"][organisation]["incidents"].get(state["open_alerts"].get(open_alert_key, ""))
-    still_open = existing_incident is not None and existing_incident["status"] != "resolved"
+    incident_id = state["open_alerts"].get(open_alert_key, "")
+    incident = state["accounts"][organisation]["incidents"].get(incident_id)
+
+    if incident is None or incident["status"] == "resolved":
+        if event["action"] == "trigger":
+            new_incident = add_incident(
+                state, organisation, event["summary"], event["appears_at"], dedup_key, by_event=True
+            )
+            new_incident["alert"] = event["about"]
+            state["open_alerts"][open_alert_key] = new_incident["id"]
+        return
+
     if event["action"] == "trigger":
-        if still_open and existing_incident is not None:
-            existing_incident["alert_counts"]["all"] += 1
-            return
-        new_incident = add_incident(
-            state, organisation, event["summary"], event["appears_at"], dedup_key, by_event=True
-        )
-        new_incident["alert"] = event["about"]
-        state["open_alerts"][open_alert_key] = new_incident["id"]
-    elif still_open and existing_incident is not None:
-        status = "acknowledged" if event["action"] == "acknowledge" else "resolved"
-        change_status(existing_incident, status, event["appears_at"], "the integration")
-        if status == "resolved":
-            del state["open_alerts"][open_alert_key]
+        incident["alert_counts"]["all"] += 1
+    elif event["action"] == "acknowledge":
+        change_status(incident, "acknowledged", event["appears_at"], "the integration")
+    else:
+        change_status(incident, "resolved", event["appears_at"], "the integration")
+        del state["open_alerts"][open_alert_key]

@@ -18,18 +18,18 @@ def enqueue_event(world: World, request: Request) -> Response:
     state = world.state("pagerduty")
     if errors := _validate_event(state, body):
         return _invalid_event_response(errors)
+
     key_seed = f"{world.now_ms()}{request.digest}{len(state['pending'])}".encode()
-    dedup_key = str(body.get("dedup_key") or hashlib.sha256(key_seed).hexdigest()[:32])
+    generated_key = hashlib.sha256(key_seed).hexdigest()[:32]
+    dedup_key = str(body.get("dedup_key") or generated_key)
+    payload = body.get("payload") or {}
     state["pending"].append(
         {
             "routing_key": body["routing_key"],
             "action": body["event_action"],
             "dedup_key": dedup_key,
-            "summary": (body.get("payload") or {}).get("summary", ""),
-            "about": {
-                "client": body.get("client"),
-                "details": (body.get("payload") or {}).get("custom_details") or {},
-            },
+            "summary": payload.get("summary", ""),
+            "about": {"client": body.get("client"), "details": payload.get("custom_details") or {}},
             "appears_at": world.now() + state["simulation"]["event_delay_seconds"],
         }
     )
@@ -42,10 +42,11 @@ def enqueue_change_event(world: World, request: Request) -> Response:
     """Store a change event. It does not page anyone."""
     body = request.json_object()
     state = world.state("pagerduty")
-    if body.get("routing_key") not in state["routing"] or not (body.get("payload") or {}).get("summary"):
+    payload = body.get("payload") or {}
+    if body.get("routing_key") not in state["routing"] or not payload.get("summary"):
         return _invalid_event_response(["'routing_key' and 'payload.summary' are required"])
-    state["changes"].append({"summary": body["payload"]["summary"], "at": world.now()})
-    request.record_effect("change_event", summary=body["payload"]["summary"])
+    state["changes"].append({"summary": payload["summary"], "at": world.now()})
+    request.record_effect("change_event", summary=payload["summary"])
     return json_response(202, {"status": "success", "message": "Change event processed"})
 
 

@@ -13,7 +13,8 @@ def add_incident(
     account = state["accounts"][organisation_slug]
     state["last_number"] += 1
     number = state["last_number"]
-    incident_id = f"Q{account['service']['id'][1:7]}{number:05d}"
+    account_prefix = account["service"]["id"][1:7]  # the six characters after the leading "P"
+    incident_id = f"Q{account_prefix}{number:05d}"
     record = {
         "id": incident_id,
         "type": "incident",
@@ -46,6 +47,11 @@ def add_incident(
     }
     account["incidents"][incident_id] = record
     return record
+
+
+def derive_id(prefix: str, incident_id: str) -> str:
+    """Return the ID of an object that belongs to an incident: the incident's ID with another leading letter."""
+    return prefix + incident_id[1:]
 
 
 def change_status(record: dict[str, Any], status: str, timestamp: float, by: str) -> None:

@@ -9,6 +9,7 @@ from apps.providers.simulation.timestamps import format_iso_seconds
 from apps.providers.simulation.world import World
 
 from .account import PagerDutyApiError, get_account, get_acting_user, get_incident_or_404
+from .factories import derive_id
 
 ROUTES = Routes()
 MAX_NOTES = 2000
@@ -25,13 +26,16 @@ def create_note(world: World, request: Request, name: str) -> Response:
     """Add a note. Duplicates are not detected."""
     user = get_acting_user(world, request)
     record = get_incident_or_404(world, request, name)
-    content = (request.json_object().get("note") or {}).get("content")
+    note_fields = request.json_object().get("note") or {}
+    content = note_fields.get("content")
     if not content or not isinstance(content, str):
         raise PagerDutyApiError(400, 2001, "Invalid Input Provided", "Content is required.")
     if len(record["notes"]) >= MAX_NOTES:
         raise PagerDutyApiError(400, 2001, "Invalid Input Provided", "The incident has 2000 notes.")
+
+    number = len(record["notes"]) + 1
     note = {
-        "id": f"N{record['id'][1:]}{len(record['notes']) + 1:04d}",
+        "id": f"{derive_id('N', record['id'])}{number:04d}",
         "content": content,
         "created_at": format_iso_seconds(world.now()),
         "user": _build_user_reference(user),
@@ -45,7 +49,7 @@ def create_note(world: World, request: Request, name: str) -> Response:
 
 @ROUTES.add("DELETE", "/incidents/{name}/notes/{note}")
 def delete_note(world: World, request: Request, name: str, note: str) -> Response:
-    get_acting_user(world, request)
+    get_acting_user(world, request)  # validates the From header
     record = get_incident_or_404(world, request, name)
     remaining_notes = [candidate for candidate in record["notes"] if candidate["id"] != note]
     if len(remaining_notes) == len(record["notes"]):
@@ -60,13 +64,14 @@ def create_status_update(world: World, request: Request, name: str) -> Response:
     """Notify the stakeholders. Every request sends a new update."""
     user = get_acting_user(world, request)
     record = get_incident_or_404(world, request, name)
-    fields = {
-        name: text for name in ("message", "subject", "html_message") if (text := request.json_object().get(name))
-    }
+    payload = request.json_object()
+    fields = {field: payload[field] for field in ("message", "subject", "html_message") if payload.get(field)}
     if "message" not in fields:
         raise PagerDutyApiError(400, 2001, "Invalid Input Provided", "Message is required.")
+
+    number = len(record["status_updates"]) + 1
     status_update = {
-        "id": f"S{record['id'][1:]}{len(record['status_updates']) + 1:04d}",
+        "id": f"{derive_id('S', record['id'])}{number:04d}",
         **fields,
         "created_at": format_iso_seconds(world.now()),
         "sender": _build_user_reference(user),
@@ -83,7 +88,8 @@ def create_responder_request(world: World, request: Request, name: str) -> Respo
     record = get_incident_or_404(world, request, name)
     if "coordinated_responding" not in world.settings("pagerduty")["abilities"]:
         raise PagerDutyApiError(402, 2014, "Account is missing the ability", "coordinated_responding")
-    payload, users = request.json_object(), get_account(world, request)["users"]
+    payload = request.json_object()
+    users = get_account(world, request)["users"]
     if payload.get("requester_id", user["id"]) not in users:
         raise PagerDutyApiError(400, 2001, "Invalid Input Provided", "Requester not found.")
     responder_request = {
@@ -103,10 +109,9 @@ def create_responder_request(world: World, request: Request, name: str) -> Respo
 def list_log_entries(world: World, request: Request, name: str) -> Response:
     """List the incident's log entries, newest first."""
     record = get_incident_or_404(world, request, name)
-    entries_with_ids = [
-        {"id": f"R{record['id'][1:]}{number:04d}", **entry} for number, entry in enumerate(record["log"], start=1)
-    ]
-    entries = entries_with_ids[::-1]
+    id_prefix = derive_id("R", record["id"])
+    entries = [{"id": f"{id_prefix}{number:04d}", **entry} for number, entry in enumerate(record["log"], start=1)]
+    entries.reverse()
     return json_response(200, {"log_entries": entries, "limit": 25, "offset": 0, "more": False, "total": None})
 
 

@@ -27,10 +27,10 @@ def list_subscriptions(world: World, request: Request) -> Response:
 def create_subscription(world: World, request: Request) -> Response:
     """Create a subscription. Only this response includes the secret."""
     fields = request.json_object().get("webhook_subscription") or {}
-    if missing_fields := [field for field in REQUIRED_FIELDS if not fields.get(field)]:
-        raise PagerDutyApiError(
-            400, 2001, "Invalid Input Provided", *(f"{field} is required." for field in missing_fields)
-        )
+    errors = [f"{field} is required." for field in REQUIRED_FIELDS if not fields.get(field)]
+    if errors:
+        raise PagerDutyApiError(400, 2001, "Invalid Input Provided", *errors)
+
     subscriptions = _get_subscriptions(world, request)
     subscription_id = f"PWEBHOOK{len(subscriptions) + 1}"
     secret = hashlib.sha256(f"{subscription_id}{world.now_ms()}".encode()).hexdigest()
@@ -43,9 +43,8 @@ def create_subscription(world: World, request: Request) -> Response:
     }
     request.record_effect("subscribe", subscription=subscription_id)
     payload = _serialize_subscription(subscriptions[subscription_id])
-    return json_response(
-        200, {"webhook_subscription": {**payload, "delivery_method": {**payload["delivery_method"], "secret": secret}}}
-    )
+    payload["delivery_method"] = {**payload["delivery_method"], "secret": secret}
+    return json_response(200, {"webhook_subscription": payload})
 
 
 @ROUTES.add("GET", "/webhook_subscriptions/{name}")
