@@ -20,7 +20,7 @@ from urllib.parse import parse_qs
 from rollback_portal.sdk.account_identity.account import Account
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, ErrorCause, Field, ProviderError
-from rollback_portal.sdk.http_client import InvalidResponseError
+from rollback_portal.sdk.http_client import InvalidResponseError, Response
 from rollback_portal.sdk.jwt_signing import load_rsa_key
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.redaction import extract_secrets, redact
@@ -54,6 +54,11 @@ class GoogleIdentity:
     key_id: str = ""
     audience: str = ""
 
+    @property
+    def is_federated(self) -> bool:
+        """Whether it signs in with the portal's own identity instead of a key."""
+        return bool(self.audience)
+
 
 def parse_credentials(text: str) -> GoogleIdentity:
     """Parse a key file or a credential configuration file. Raises ValueError, which never quotes the file."""
@@ -63,18 +68,30 @@ def parse_credentials(text: str) -> GoogleIdentity:
         raise ValueError("The Google Cloud credentials are not valid JSON. Paste the whole file.") from None
     if dig(document, "universe_domain") not in (None, "googleapis.com"):
         raise ValueError("Only credentials for googleapis.com are supported.")
-    if dig(document, "type") == "service_account":
-        email, private_key = _get_text(document, "client_email"), _get_text(document, "private_key")
-        if not _EMAIL_RE.fullmatch(email) or not private_key:
-            raise ValueError("The service account key needs a client_email and a private_key. Paste the whole file.")
-        return GoogleIdentity(email, private_key, _get_text(document, "private_key_id"))
-    if dig(document, "type") != "external_account":
-        raise ValueError("Paste a service account key, or a credential configuration for workload identity federation.")
+    credential_type = dig(document, "type")
+    if credential_type == "service_account":
+        return _parse_service_account_key(document)
+    if credential_type == "external_account":
+        return _parse_federation_config(document)
+    raise ValueError("Paste a service account key, or a credential configuration for workload identity federation.")
+
+
+def _parse_service_account_key(document: object) -> GoogleIdentity:
+    email = _get_text(document, "client_email")
+    private_key = _get_text(document, "private_key")
+    if not _EMAIL_RE.fullmatch(email) or not private_key:
+        raise ValueError("The service account key needs a client_email and a private_key. Paste the whole file.")
+    return GoogleIdentity(email, private_key, _get_text(document, "private_key_id"))
+
+
+def _parse_federation_config(document: object) -> GoogleIdentity:
     audience = _get_text(document, "audience")
     if not _AUDIENCE_RE.fullmatch(audience):
         raise ValueError("The credential configuration's audience must name a workload identity pool provider.")
+    # The URL is optional, and ends with "/EMAIL:generateAccessToken".
     impersonation_url = _get_text(document, "service_account_impersonation_url")
-    email = impersonation_url.rpartition("/")[2].removesuffix(":generateAccessToken")
+    _, _, last_segment = impersonation_url.rpartition("/")
+    email = last_segment.removesuffix(":generateAccessToken")
     if impersonation_url and not _EMAIL_RE.fullmatch(email):
         raise ValueError("The credential configuration's impersonation URL does not name a service account.")
     return GoogleIdentity(email, audience=audience)
@@ -107,21 +124,22 @@ def list_ambient_credentials(access: ConnectionConfig) -> tuple[Account, ...]:
     """Return the service account or the pool that the portal's identity acts as, if the connection is federated."""
     try:
         identity = _get_identity(access)
-    except AccessDeniedError:  # it cannot be used for requests either
+    except AccessDeniedError:  # invalid credentials cannot act as anyone
         return ()
-    if not identity.audience:
+    if not identity.is_federated:
         return ()
-    pool = identity.audience.partition("/providers/")[0]
+    pool, _, _provider = identity.audience.partition("/providers/")
     return (Account.from_names("Google Cloud workload identity", principal=identity.email or pool),)
 
 
 def get_access_token(access: ConnectionConfig) -> str:
     """Return a cached or new token for a Google API. Raises AccessDeniedError or NotSentError.
 
-    A custom base URL also serves a key's token requests. `access.base_url` must be empty for Google's own endpoint.
+    With a service account key, the token is requested from `access.base_url` if that is set, and otherwise from Google.
     """
     identity = _get_identity(access)
-    if identity.audience and (access.base_url or access.runner):
+    has_custom_route = access.base_url or access.runner
+    if identity.is_federated and has_custom_route:
         raise AccessDeniedError(
             "Workload identity federation cannot be used with a custom base URL or a runner. Use a service account "
             "key.",
@@ -129,14 +147,17 @@ def get_access_token(access: ConnectionConfig) -> str:
         )
     # The portal reaches Google's token endpoint itself, so a runner's allowlist needs only the API.
     token_access = access if access.base_url else replace(access, runner=None)
-    subject_token = read_identity_token(access, IDENTITY_FILE_VARIABLE) if identity.audience else ""
+    subject_token = read_identity_token(access, IDENTITY_FILE_VARIABLE) if identity.is_federated else ""
     return oauth_tokens.get_cached_token(
         _get_cache_key(access), lambda: _fetch_token(token_access, identity, subject_token)
     )
 
 
 def get_cluster_token(access: ConnectionConfig) -> str:
-    """Return a token for a GKE cluster. It is always a service account's, because users choose the cluster's URL."""
+    """Return a service account's token for a GKE cluster.
+
+    The portal's own federated token is never returned, because users choose the URL that receives it.
+    """
     if not _get_identity(access).email:
         raise AccessDeniedError(
             "For GKE, the credential configuration must impersonate a service account.", cause=INVALID_CREDENTIALS
@@ -175,38 +196,53 @@ def _fetch_token(access: ConnectionConfig, identity: GoogleIdentity, subject_tok
         raise AccessDeniedError("The service account key is damaged.", cause=INVALID_CREDENTIALS) from None
     try:
         credentials.refresh(_TokenTransport(access, identity))
-    except (GoogleAuthError, KeyError, TypeError, ValueError, AttributeError, OverflowError):  # may quote a token
+    except (GoogleAuthError, KeyError, TypeError, ValueError, AttributeError, OverflowError):
+        # Discard the original error, whose text may quote a token.
         raise InvalidResponseError("Google Cloud returned a token response in an unexpected format.") from None
     if not isinstance(credentials.token, str) or not credentials.token:
         raise InvalidResponseError("Google Cloud did not return an access token.")
-    expires_at = credentials.expiry.replace(tzinfo=UTC).timestamp() if credentials.expiry else 0.0
+    expires_at = 0.0  # a token without an expiry is not reused
+    if credentials.expiry:
+        expires_at = credentials.expiry.replace(tzinfo=UTC).timestamp()
     return AccessToken(credentials.token, expires_at)
 
 
 def _build_credentials(access: ConnectionConfig, identity: GoogleIdentity, subject_token: str) -> Any:
+    """Return google-auth credentials for a service account key, or for federation with `subject_token`."""
     from google.auth import identity_pool
     from google.oauth2 import service_account
 
-    urls = _list_token_urls(access, identity)
-    if not identity.audience:
-        key = {"client_email": identity.email, "private_key": identity.private_key, "private_key_id": identity.key_id}
-        return service_account.Credentials.from_service_account_info({**key, "token_uri": urls[0]}, scopes=SCOPES)
+    token_url = _get_token_url(access, identity)
+    if not identity.is_federated:
+        key = {
+            "client_email": identity.email,
+            "private_key": identity.private_key,
+            "private_key_id": identity.key_id,
+            "token_uri": token_url,
+        }
+        return service_account.Credentials.from_service_account_info(key, scopes=SCOPES)
     return identity_pool.Credentials(
         audience=identity.audience,
         subject_token_type=JWT_TYPE,
-        token_url=urls[0],
+        token_url=token_url,
         subject_token_supplier=SimpleNamespace(get_subject_token=lambda context, request: subject_token),
-        service_account_impersonation_url=urls[1] if identity.email else None,
+        service_account_impersonation_url=_get_impersonation_url(identity),
         scopes=SCOPES,
     )
 
 
-def _list_token_urls(access: ConnectionConfig, identity: GoogleIdentity) -> tuple[str, ...]:
-    """Return the URLs that the identity's token requests go to, in order."""
-    if not identity.audience:
-        return (f"{access.base_url.rstrip('/') or OAUTH_URL}/token",)
-    impersonation_url = f"{IAM_CREDENTIALS_URL}/v1/projects/-/serviceAccounts/{identity.email}:generateAccessToken"
-    return (f"{STS_URL}/v1/token", *([impersonation_url] if identity.email else []))
+def _get_token_url(access: ConnectionConfig, identity: GoogleIdentity) -> str:
+    if identity.is_federated:
+        return f"{STS_URL}/v1/token"
+    base_url = access.base_url.rstrip("/") or OAUTH_URL
+    return f"{base_url}/token"
+
+
+def _get_impersonation_url(identity: GoogleIdentity) -> str | None:
+    """Return the URL that exchanges a federated token for a service account's, if the identity impersonates one."""
+    if not identity.is_federated or not identity.email:
+        return None
+    return f"{IAM_CREDENTIALS_URL}/v1/projects/-/serviceAccounts/{identity.email}:generateAccessToken"
 
 
 @dataclass(frozen=True)
@@ -224,21 +260,31 @@ class _TokenTransport:
         headers: Mapping[str, str] | None = None,
         **options: object,
     ) -> SimpleNamespace:
-        if method != "POST" or url not in _list_token_urls(self.access, self.identity):
+        """Send one of google-auth's token requests with the portal's client. Raises ProviderError on any failure."""
+        allowed_urls = (_get_token_url(self.access, self.identity), _get_impersonation_url(self.identity))
+        if method != "POST" or url not in allowed_urls:
             raise ProviderError("google-auth requested an unexpected URL.")
-        authorization = {name: value for name, value in (headers or {}).items() if name.lower() == "authorization"}
-        form = {} if authorization else {name: values[0] for name, values in parse_qs(body.decode()).items()}
-        secrets = {"form": [form.get("assertion"), form.get("subject_token")], "headers": authorization}
-        access = ConnectionConfig(url, {}, secrets, runner=self.access.runner)
-        payload = {"body": json.loads(body)} if authorization else {"form": form}
-        response = _TOKEN_API.read(access, "", method="POST", headers=authorization, **payload)
+
+        # An impersonation request has an Authorization header and a JSON body. The other requests are forms.
+        headers = headers or {}
+        auth_headers = {name: value for name, value in headers.items() if name.lower() == "authorization"}
+        is_impersonating = bool(auth_headers)
+        if is_impersonating:
+            secrets = {"headers": list(auth_headers.values())}
+            payload = {"body": json.loads(body)}
+        else:
+            form = {name: values[0] for name, values in parse_qs(body.decode()).items()}
+            secrets = {"form": [form.get("assertion", ""), form.get("subject_token", "")]}
+            payload = {"form": form}
+        # Passing the secrets as credentials has them redacted in logs and messages.
+        access = ConnectionConfig(base_url=url, settings={}, credentials=secrets, runner=self.access.runner)
+
+        response = _TOKEN_API.read(access, "", method="POST", headers=auth_headers, **payload)
         if response.status in (400, 401, 403):
-            error_text = _TOKEN_API.extract_error_text(access, response)
-            if error_text and (description := dig(response.json(), "error_description")):
-                error_text = sanitise_text(redact(str(description), extract_secrets(secrets)))
+            error_text = _extract_token_error(access, response)
             raise AccessDeniedError(
                 f"Google Cloud rejected the credentials ({response.status}): “{error_text}”. "
-                f"{self._get_advice(is_impersonating=bool(authorization))}",
+                f"{self._get_advice(is_impersonating=is_impersonating)}",
                 cause=ErrorCause(ErrorCategory.CREDENTIALS, response.status, error_text),
             )
         if not response.ok:
@@ -248,6 +294,18 @@ class _TokenTransport:
     def _get_advice(self, *, is_impersonating: bool) -> str:
         if is_impersonating:
             return "Grant the portal's principal roles/iam.workloadIdentityUser on the service account."
-        if self.identity.audience:
+        if self.identity.is_federated:
             return "Check that the workload identity provider accepts the portal's issuer, audience and subject."
         return "Check that the key has not expired or been deleted, and that the service account is enabled."
+
+
+def _extract_token_error(access: ConnectionConfig, response: Response) -> str:
+    """Return a token endpoint's redacted error text, preferring the OAuth `error_description` to the error code."""
+    error_text = _TOKEN_API.extract_error_text(access, response)
+    if not error_text:
+        return ""
+    description = dig(response.json(), "error_description")
+    if not description:
+        return error_text
+    secrets = extract_secrets(access.credentials)
+    return sanitise_text(redact(str(description), secrets))

@@ -76,6 +76,7 @@ class StrictTool:
         """Return those of `new_entries` that make the tool fail in code that knows only `old_entries`."""
         if not self.accepts_higher_versions:
             return list(new_entries)
+        # The tool tolerates unknown versions above the latest one that it knows, but not those below.
         latest_version = max(map(_parse_version, old_entries), default=[])
         return [entry for entry in new_entries if _parse_version(entry) <= latest_version]
 
@@ -95,7 +96,8 @@ _VERSION_RE = re.compile(r"[0-9]{1,30}(?:\.[0-9]{1,30})*")
 
 
 def find_strict_tool(table: str, *, has_dirty_column: bool) -> StrictTool | None:
-    """Return the strict tool that owns a history table. Only `dirty` distinguishes golang-migrate's from Rails's."""
+    """Return the tool that owns a history table, if it is one that refuses to run with unknown migrations."""
+    # Rails uses the same table name as golang-migrate, but has no `dirty` column.
     if table == "schema_migrations" and has_dirty_column:
         return GOLANG_MIGRATE
     return STRICT_TOOLS.get(table)
@@ -107,30 +109,32 @@ def _parse_version(entry: str) -> list[int]:
 
 
 def run_migration_check(run_query: QueryFunction, check_name: str, params: Mapping[str, object]) -> CheckResult:
-    """Run one of `MIGRATION_CHECKS`. Exceptions from `run_query` propagate."""
-    tables = [
-        (str(row["table_schema"]), str(row["table_name"])) for row in run_query(MIGRATION_TABLES_QUERY.as_string(None))
-    ]
+    """Check in the history tables that a migration is applied, or reverted. Exceptions from `run_query` propagate."""
+    table_rows = run_query(MIGRATION_TABLES_QUERY.as_string(None))
+    tables = [(str(row["table_schema"]), str(row["table_name"])) for row in table_rows]
     if not tables:
         return unknown_result(
             "No migration history table found, or the database role cannot read it. Supported tables: "
             f"{', '.join(MIGRATION_NAME_FORMATS)}."
         )
-    applied = is_migration_applied(
-        run_query(_build_rows_query(tables)),
-        str(params["migration"]).strip(),
-        str(params.get("expected_head") or "").strip(),
-    )
+
+    history_rows = run_query(_build_rows_query(tables))
+    migration_name = str(params["migration"]).strip()
+    expected_head = str(params.get("expected_head") or "").strip()
+    is_applied = is_migration_applied(history_rows, migration_name, expected_head)
+
     table_names = ", ".join(f"{schema}.{table}" for schema, table in tables)
-    migration = sanitise_text(str(params["migration"]))
-    if applied is None:
+    migration = sanitise_text(migration_name)
+    if is_applied is None:
         return unknown_result(
             f"Could not determine whether {migration} was reverted: {table_names} stores only the head "
             "revision. Set “expected_head” to the expected head revision."
         )
-    message = f"{migration} is {'applied' if applied else 'not applied'} according to {table_names}."
-    passed = applied is (check_name == MIGRATION_APPLIED_CHECK.name)
-    return CheckResult(passed, message, (("done" if passed else "failed", message),), as_of=datetime.now(UTC))
+    status = "applied" if is_applied else "not applied"
+    message = f"{migration} is {status} according to {table_names}."
+    expects_applied = check_name == MIGRATION_APPLIED_CHECK.name
+    passed = is_applied == expects_applied
+    return CheckResult.from_message(passed, message, as_of=datetime.now(UTC))
 
 
 def is_migration_applied(rows: Sequence[QueryRow], migration: str, head_revision: str = "") -> bool | None:
@@ -138,11 +142,14 @@ def is_migration_applied(rows: Sequence[QueryRow], migration: str, head_revision
 
     Alembic stores only its head, so absence is conclusive only if that equals `head_revision`.
     """
+    # "found_in" is the history table's name, and "held" is one of its rows as JSON.
     records = [(str(row["found_in"]), row["held"]) for row in rows]
     if any(_row_matches(table, record, migration) for table, record in records):
         return True
-    revisions = {str(record.get("version_num")) for table, record in records if table == "alembic_version"}
-    return None if revisions and head_revision not in revisions else False
+    alembic_heads = {str(record.get("version_num")) for table, record in records if table == "alembic_version"}
+    if alembic_heads and head_revision not in alembic_heads:
+        return None
+    return False
 
 
 def _row_matches(table: str, record: QueryRow, migration: str) -> bool:
@@ -151,11 +158,19 @@ def _row_matches(table: str, record: QueryRow, migration: str) -> bool:
         return False
     if record.get("success") is False:  # sqlx keeps failed rows
         return False
-    version = str(record.get("version"))
-    if "dirty" in record and version.isdigit() and (migration_number := migration.partition("_")[0]).isdigit():
-        return int(version) >= int(migration_number)  # golang-migrate stores only the latest
-    names = {name_format.format_map(defaultdict(str, record)) for name_format in MIGRATION_NAME_FORMATS[table]}
-    return any(_is_same_migration(name.removesuffix(".js").removesuffix(".ts"), migration) for name in names if name)
+    if "dirty" in record:  # golang-migrate, which stores only the latest version
+        latest_version = str(record.get("version"))
+        migration_number, _, _ = migration.partition("_")
+        if latest_version.isdigit() and migration_number.isdigit():
+            return int(latest_version) >= int(migration_number)
+
+    columns = defaultdict(str, record)  # a missing column formats as an empty string
+    for name_format in MIGRATION_NAME_FORMATS[table]:
+        name = name_format.format_map(columns)
+        name_without_extension = name.removesuffix(".js").removesuffix(".ts")
+        if name and _is_same_migration(name_without_extension, migration):
+            return True
+    return False
 
 
 def _is_same_migration(name: str, requested: str) -> bool:

@@ -43,7 +43,8 @@ class TokenRequest:
     @property
     def cache_key(self) -> str:
         """A hash that includes the secrets, so a cached token is available only to a caller that has them."""
-        return hashlib.sha256(json.dumps([self.url, dict(self.form)], sort_keys=True).encode()).hexdigest()
+        key_material = json.dumps([self.url, dict(self.form)], sort_keys=True)
+        return hashlib.sha256(key_material.encode()).hexdigest()
 
 
 def get_access_token(request: TokenRequest) -> str:
@@ -55,7 +56,7 @@ def get_access_token(request: TokenRequest) -> str:
 
 
 def get_cached_token(cache_key: str, fetch: Callable[[], AccessToken]) -> str:
-    """Like `get_access_token`, for any grant."""
+    """Return the cached token, or call `fetch` if it expires soon. Raises AccessDeniedError or NotSentError."""
     token, expires_at = _token_cache.get(cache_key, ("", 0.0))
     if expires_at - time.time() >= REFRESH_MARGIN_SECONDS:
         return token
@@ -63,7 +64,7 @@ def get_cached_token(cache_key: str, fetch: Callable[[], AccessToken]) -> str:
         new_token = fetch()
     except (AccessDeniedError, NotSentError):
         raise
-    except ProviderError as error:
+    except ProviderError as error:  # the request that needed the token was never sent
         raise NotSentError(f"{error} Nothing was changed.", cause=error.cause) from None
     _token_cache[cache_key] = new_token
     return new_token.value
@@ -80,13 +81,18 @@ def discard_cached_token(cache_key: str) -> None:
 
 
 def _fetch_token(request: TokenRequest) -> AccessToken:
-    client = ApiClient(request.server_name, request.url, lambda access: {})
+    client = ApiClient(request.server_name, request.url, auth_headers=lambda access: {})
+    # Passing the secrets as credentials has them redacted in logs and messages.
     form_secrets = {name: request.form.get(name) for name in SECRET_FIELDS}
-    access = ConnectionConfig("", {}, {**request.other_credentials, **form_secrets}, runner=request.runner)
+    secrets = {**request.other_credentials, **form_secrets}
+    access = ConnectionConfig(base_url="", settings={}, credentials=secrets, runner=request.runner)
+
     response = client.read(access, "", method="POST", form=request.form)
     if response.status in (400, 401):
-        raw_error = dig(response.json(), "error_description") or dig(response.json(), "error")
-        error_text = sanitise_text(redact(str(raw_error or ""), extract_secrets(access.credentials)))
+        error_body = response.json()
+        raw_error = dig(error_body, "error_description") or dig(error_body, "error") or ""
+        redacted_error = redact(str(raw_error), extract_secrets(secrets))
+        error_text = sanitise_text(redacted_error)
         raise AccessDeniedError(
             f"{request.server_name} rejected the app's credentials ({response.status}): “{error_text}”. "
             f"{request.advice}",
@@ -94,10 +100,13 @@ def _fetch_token(request: TokenRequest) -> AccessToken:
         )
     if not response.ok:
         raise client.build_read_error(access, response, "The app's access token")
-    token = dig(response.json(), "access_token")
+
+    body = response.json()
+    token = dig(body, "access_token")
     if not isinstance(token, str) or not token:
         raise ProviderError(f"{request.server_name} did not return an access token.")
-    return AccessToken(token, time.time() + _parse_lifetime(dig(response.json(), "expires_in")))
+    lifetime_seconds = _parse_lifetime(dig(body, "expires_in"))
+    return AccessToken(token, time.time() + lifetime_seconds)
 
 
 def _parse_lifetime(expires_in: object) -> float:

@@ -17,12 +17,16 @@ def mark_partial(outcome: Outcome, completed: str) -> Outcome:
     The message of a rejection says that nothing was changed, so it is rebuilt from the cause.
     """
     cause = get_cause(outcome)
-    if cause is None:
+    if cause is None:  # not a failure
         return outcome
-    kind, failure = outcome.kind, outcome.message
-    if kind is OutcomeKind.NOT_SENT:
-        kind, failure = OutcomeKind.RETRY_LATER, "The next request could not be sent."
-    elif kind is not OutcomeKind.AMBIGUOUS and not outcome.partial:
+
+    kind = outcome.kind
+    if outcome.kind is OutcomeKind.NOT_SENT:
+        kind = OutcomeKind.RETRY_LATER  # NOT_SENT would claim that the whole call had no effect
+        failure = "The next request could not be sent."
+    elif outcome.kind is OutcomeKind.AMBIGUOUS or outcome.partial:
+        failure = outcome.message
+    else:
         status = f" ({cause.status})" if cause.status else ""
         quote = f": “{cause.provider_message}”" if cause.provider_message else ""
         failure = f"The next request was rejected{status}{quote}."

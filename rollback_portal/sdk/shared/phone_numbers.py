@@ -12,6 +12,8 @@ _E164_RE = re.compile(r"\+[1-9][0-9]{6,14}")
 
 def normalise_phone_number(text: str) -> str:
     """Return the number in E.164 form (+491701234567), or "" if it is invalid or has no country code."""
-    number = _SEPARATOR_RE.sub("", _TRUNK_PREFIX_RE.sub("", text.strip()))
-    number = f"+{number[2:]}" if number.startswith("00") else number
+    number = _TRUNK_PREFIX_RE.sub("", text.strip())
+    number = _SEPARATOR_RE.sub("", number)
+    if number.startswith("00"):  # the international call prefix
+        number = "+" + number.removeprefix("00")
     return number if _E164_RE.fullmatch(number) else ""

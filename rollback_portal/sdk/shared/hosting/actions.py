@@ -67,12 +67,15 @@ HOLD_RELEASES = Action(
 def declare_host_actions(
     *, pins: bool = False, parameters: tuple[Parameter, ...] = (), **overrides: Any
 ) -> tuple[Action, ...]:
-    """Return a host's actions. `parameters` and `overrides`, such as `usual_seconds`, apply to both switches.
+    """Return a host's actions. `parameters` and `overrides`, such as `usual_seconds`, apply to rollback and promote.
 
     A host `pins` if a rollback also stops new releases from going live, until a roll-forward.
     """
-    switches = (replace(action, parameters=(DEPLOYMENT, *parameters), **overrides) for action in (ROLLBACK, PROMOTE))
-    return (*switches, DRAIN_RELEASE, *([HOLD_RELEASES] if pins else []))
+    rollback = replace(ROLLBACK, parameters=(DEPLOYMENT, *parameters), **overrides)
+    promote = replace(PROMOTE, parameters=(DEPLOYMENT, *parameters), **overrides)
+    if pins:
+        return (rollback, promote, DRAIN_RELEASE, HOLD_RELEASES)
+    return (rollback, promote, DRAIN_RELEASE)
 
 
 def declare_actions(
@@ -85,10 +88,12 @@ def declare_actions(
 
 def build_inverse(action: Action, call: ActionCall, baseline: Observation) -> ActionCall | None:
     """Return the call that switches back to the release that was live, or None if there is nothing to undo."""
-    previous = baseline.identity.get("live")
-    if not action.inverse or not previous or previous == call.parameters.get("deployment"):
+    if not action.inverse:
         return None
-    return ActionCall(action.inverse, {"deployment": previous})
+    previous_release = baseline.identity.get("live")
+    if not previous_release or previous_release == call.parameters.get("deployment"):
+        return None
+    return ActionCall(action.inverse, {"deployment": previous_release})
 
 
 def confirm_drained(observation: Observation) -> Outcome:

@@ -64,7 +64,8 @@ class BaseHostingProvider(Provider):
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         observation = self.observe(access, call, attempt)
         verify = self.get_handler(call.action).verify
-        if verify is None or observation.cause:
+        has_read_error = observation.cause is not None
+        if verify is None or has_read_error:
             return verify_from_observation(observation)
         return verify(access, call, attempt, observation)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from rollback_portal.sdk.api_client import ApiClient
@@ -68,11 +69,10 @@ class ChangeSender:
         except Exception as error:
             if not self.completed:
                 return _get_outcome(error)
-            failure = error
-            return continue_after_change(" ".join(self.completed), lambda: _get_outcome(failure))
-        return Outcome(
-            OutcomeKind.SUCCEEDED, " ".join(self.completed) or "No change was needed.", evidence=self.evidence
-        )
+            # Earlier requests took effect, so report the failure as a partial change.
+            return continue_after_change(" ".join(self.completed), partial(_get_outcome, error))
+        message = " ".join(self.completed) or "No change was needed."
+        return Outcome(OutcomeKind.SUCCEEDED, message, evidence=self.evidence)
 
 
 def _get_outcome(error: Exception) -> Outcome:

@@ -103,22 +103,29 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         return HostedDeployments(state.releases, state.is_complete)
 
     def live_and_pinned(self, access: ConnectionConfig) -> tuple[LiveRelease, ProductionPin | None]:
-        """Return both from one read. A hold on the newest release is manual promotion rather than a pin."""
+        """Return the live release and the production pin, if any, from one read of the host."""
         state = self._fetch_state(access)
-        newest = next((release.reference for release in state.releases if release.ready), "")
-        is_pinned = state.is_held and state.desired not in ("", newest)
+        ready_references = [release.reference for release in state.releases if release.ready]  # newest first
+        newest = ready_references[0] if ready_references else ""
+        # With auto-promotion off (`is_held`), an older release is a pin, and the newest means manual promotion.
+        targets_older_release = bool(state.desired) and state.desired != newest
+        is_pinned = state.is_held and targets_older_release
+        promotes_manually = None if is_pinned else state.is_held  # a pin hides the normal setting
+
         moving_to = state.desired if state.desired != state.live else ""
+        is_traffic_split = len(state.shares) > 1
         live = LiveRelease(
-            state.live,
-            f"the {self.name} API",
+            reference=state.live,
+            source=f"the {self.name} API",
             moving_to=moving_to,
-            shares=state.shares if len(state.shares) > 1 else {},
-            by_hand=None if is_pinned else state.is_held,
+            shares=state.shares if is_traffic_split else {},
+            by_hand=promotes_manually,
             stuck_reason=state.failures.get(moving_to, ""),
             deployments=state.releases,
             problem=state.problem,
         )
-        return live, ProductionPin(state.desired, None) if is_pinned else None
+        pin = ProductionPin(state.desired, since=None) if is_pinned else None
+        return live, pin
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Check the credentials, and report the live release and the rollback targets."""
@@ -130,15 +137,18 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
             findings = self.check_access(access, state)
         except ProviderError as error:
             findings = [Finding("warning", f"The permissions could not be checked. {error}", "scopes")]
-        count = sum(_is_usable(release) and release.reference != state.live for release in state.releases)
-        targets = f"Other releases available as rollback targets: {count or 'none'}."
+
+        targets = [release for release in state.releases if _is_usable(release) and release.reference != state.live]
+        target_count = str(len(targets)) if targets else "none"
+        targets_message = f"Other releases available as rollback targets: {target_count}."
         return [
             Finding("ok" if state.is_steady else "warning", f"Authenticated. {state.describe()}", "live"),
             *findings,
-            Finding("ok" if count else "warning", targets, "targets"),
+            Finding("ok" if targets else "warning", targets_message, "targets"),
         ]
 
     def get_handler(self, action: str) -> ActionHandler:
+        """Return the shared handler. Rollback and promote also get a review at planning time and lasting effects."""
         handler = ActionHandler(self._observe_state, self._apply_change, _verify_rollout, inverse_of=self._invert)
         if action not in SWITCHES:
             return handler
@@ -157,9 +167,10 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         except MALFORMED_RESPONSE_ERRORS as error:
             raise self._build_malformed_error(error) from error
         notes = [("ok", self.restores), ("ok", self._describe_next_release(goal))]
+        is_traffic_split = len(state.shares) > 1
         if state.is_rolling_out and state.desired != goal.reference:
             notes.append(("warning", f"Another rollout is in progress. {state.describe()}"))
-        elif len(state.shares) > 1 and not review.refusals:
+        elif is_traffic_split and not review.refusals:
             notes.append(("warning", f"{state.describe()} This step ends the split."))
         return replace(review, notes=(*notes, *review.notes))
 
@@ -193,15 +204,20 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         )
 
     def _get_goal(self, state: HostState[ResourceT], call: ActionCall) -> Goal:
-        """Return the goal of a switch, or of holding releases, which keeps the desired release."""
+        """Return the state that the call aims for. A call without a deployment keeps the configured release.
+
+        Raises UnavailableReleaseError if the host cannot serve the release.
+        """
         reference = call.parameters.get("deployment", state.desired)
         release = state.find(reference)
         if release is None:
             label = f"the release {sanitise_text(reference)}" if reference else "a single release for all traffic"
             raise UnavailableReleaseError(f"{self.name} does not list {label}.")
-        if not _is_usable(release) and release.reference not in (state.live, state.desired):
+        is_in_use = release.reference in (state.live, state.desired)
+        if not _is_usable(release) and not is_in_use:
             raise UnavailableReleaseError(f"{self.name} cannot serve {state.get_label(reference)} again.")
-        return Goal(call.action, release, self.should_hold(state, call.action, release.reference), call.parameters)
+        holds_new_releases = self.should_hold(state, call.action, release.reference)
+        return Goal(call.action, release, holds_new_releases, call.parameters)
 
     def _compare(self, state: HostState[ResourceT], call: ActionCall) -> Observation:
         """Compare the host's state with the call's goal."""
@@ -210,21 +226,30 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         reference = state.resolve(call.parameters.get("deployment", ""))
         if get_standard_name(call.action) == actions.DRAIN_RELEASE.name:
             is_serving = reference in state.shares
-            return _build_observation(state, {"serves": is_serving}, is_desired=bool(state.shares) and not is_serving)
+            is_traffic_known = bool(state.shares)
+            is_drained = is_traffic_known and not is_serving
+            return _build_observation(state, {"serves": is_serving}, is_desired=is_drained)
         return self._compare_switch(state, call, reference)
 
     def _compare_switch(self, state: HostState[ResourceT], call: ActionCall, reference: str) -> Observation:
-        is_requested = is_reached = False
+        """Observe how far the switch to a release has got: not requested, rolling out, partly applied or reached."""
+        is_requested = False
+        is_reached = False
         if release := state.find(reference):
-            goal = Goal(call.action, release, self.should_hold(state, call.action, reference), call.parameters)
+            holds_new_releases = self.should_hold(state, call.action, reference)
+            goal = Goal(call.action, release, holds_new_releases, call.parameters)
             is_requested = goal.is_requested(state)
             is_reached = goal.is_reached(state)
+        is_unfinished = is_requested and not is_reached
+
+        # A change of the identity counts as drift. No single release is desired while traffic is split.
         identity = {"live": state.desired} if state.desired else {"split": sorted(state.shares)}
+        observation = _build_observation(state, identity, is_desired=is_reached)
         return replace(
-            _build_observation(state, identity, is_desired=is_reached),
+            observation,
             readings=_get_failure_readings(state, reference),
             in_progress=is_requested and state.is_rolling_out,
-            is_partial=is_requested and not is_reached and not state.is_rolling_out,
+            is_partial=is_unfinished and not state.is_rolling_out,
         )
 
     def _describe_next_release(self, goal: Goal) -> str:
@@ -256,7 +281,7 @@ def _get_failure_readings(state: HostState[object], reference: str) -> dict[str,
 def _verify_rollout(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
 ) -> Verification:
-    """Follow the rollout until the release serves all traffic, or the host reports that it failed."""
+    """Fail the verification if the host reports a failed rollout. Otherwise verify from the observed state."""
     if failure := observation.readings.get("failure"):
         return Verification(VerificationStatus.VIOLATED, failure, (("failed", failure),))
     return verify_from_observation(observation)

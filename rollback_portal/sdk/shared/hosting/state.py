@@ -64,20 +64,31 @@ class HostState(Generic[ResourceT_co]):
     def get_label(self, reference: str) -> str:
         """Return a release's version, or its reference if it has none."""
         release = self.find(reference)
-        return (release.version if release else "") or reference
+        if release and release.version:
+            return release.version
+        return reference
 
     def describe(self) -> str:
         """Summarise the state in a few sentences."""
-        split = ", ".join(f"{self.get_label(reference)} ({percent:.0f}%)" for reference, percent in self.shares.items())
+        sentences = []
         if self.live:
-            sentences = [f"{self.get_label(self.live)} serves all traffic."]
+            sentences.append(f"{self.get_label(self.live)} serves all traffic.")
+        elif self.shares:
+            shares = [f"{self.get_label(reference)} ({percent:.0f}%)" for reference, percent in self.shares.items()]
+            sentences.append(f"Traffic is split: {', '.join(shares)}.")
         else:
-            sentences = [f"Traffic is split: {split}." if split else "No release is known to serve traffic."]
+            sentences.append("No release is known to serve traffic.")
+
         if failure := self.failures.get(self.desired):
             sentences.append(f"The rollout of {self.get_label(self.desired)} failed. {failure}")
         elif self.is_rolling_out:
-            sentences.append(f"{self.get_label(self.desired) or 'A change'} is being rolled out.")
-        return " ".join(filter(None, [*sentences, self.problem, "Auto-promotion is off." if self.is_held else ""]))
+            subject = self.get_label(self.desired) or "A change"
+            sentences.append(f"{subject} is being rolled out.")
+        if self.problem:
+            sentences.append(self.problem)
+        if self.is_held:
+            sentences.append("Auto-promotion is off.")
+        return " ".join(sentences)
 
 
 @dataclass(frozen=True)
@@ -101,8 +112,10 @@ class Goal:
 
     def is_requested(self, state: HostState[object]) -> bool:
         """Return True if the host has accepted the release, so that requesting it again would only repeat work."""
-        is_under_way = state.is_rolling_out or (state.live == self.reference and not state.problem)
-        return state.desired == self.reference and self.reference not in state.failures and is_under_way
+        if state.desired != self.reference or self.reference in state.failures:
+            return False
+        is_live_and_healthy = state.live == self.reference and not state.problem
+        return state.is_rolling_out or is_live_and_healthy
 
     def is_reached(self, state: HostState[object]) -> bool:
         """Return True if the rollout is complete and healthy, and the hold is as wanted."""

@@ -26,9 +26,11 @@ def parse_challenges(header: str) -> list[Challenge]:
     challenges: list[Challenge] = []
     for element in ELEMENT_RE.finditer(header):
         name = element["name"].lower()
-        if element["assignment"] is None:
+        if element["assignment"] is None:  # a name without a value is a scheme, and starts a challenge
             challenges.append(Challenge(name))
-        elif challenges:
-            value = element["bare"] if element["quoted"] is None else ESCAPE_RE.sub(r"\1", element["quoted"])
+        elif challenges:  # a parameter of the latest challenge
+            value = element["bare"]
+            if element["quoted"] is not None:
+                value = ESCAPE_RE.sub(r"\1", element["quoted"])  # removes backslash escapes
             challenges[-1].parameters.setdefault(name, value)
     return challenges

@@ -54,15 +54,19 @@ class OciClient:
         return ImageCheck(ImagePresence.MISSING, manifest)
 
     def _resolve_manifest(self, image: ImageReference, known_manifest: Manifest | None) -> Manifest | None:
+        """Return the image's manifest, or None for 404. Avoids a GET where possible, as that counts as a pull."""
         response = self._read_manifest("HEAD", image.repository, image.manifest_reference)
         if response is None:
             return None
         digest = image.digest or _get_digest_header(response)
-        media_type = response.headers.get("content-type", "").partition(";")[0].strip()
-        if media_type in IMAGE_TYPES:
+        content_type, _, _ = response.headers.get("content-type", "").partition(";")
+        media_type = content_type.strip()
+        if media_type in IMAGE_TYPES:  # a single platform, so there are no children to list
             return Manifest(digest)
-        if media_type in INDEX_TYPES and known_manifest and known_manifest.children and known_manifest.digest == digest:
-            return known_manifest
+        if media_type in INDEX_TYPES and known_manifest:
+            is_unchanged = known_manifest.digest == digest
+            if is_unchanged and known_manifest.children:
+                return known_manifest
         response = self._read_manifest("GET", image.repository, image.manifest_reference)
         return _parse_manifest(response) if response else None
 
@@ -88,11 +92,13 @@ class OciClient:
         return response
 
     def _require_visible(self, repository: str) -> None:
-        """Raise AccessDeniedError unless a 404 can be believed. Registries also use it to hide private repositories."""
-        if self._session.read("GET", f"/v2/{repository}/tags/list?n=1", repository=repository).status == 200:
+        """Raise AccessDeniedError if the repository may be private, since registries hide those behind a 404."""
+        tags_response = self._session.read("GET", f"/v2/{repository}/tags/list?n=1", repository=repository)
+        if tags_response.status == 200:
             return
-        # Clients learn how to sign in from the challenge at /v2/, so a registry without one has nothing to hide.
-        is_open = _is_ping_response(self._session.read("GET", "/v2/")) and not self._session.has_authenticated
+        # A registry that does not ask for authentication at /v2/ has no private repositories.
+        ping_response = self._session.read("GET", "/v2/")
+        is_open = _is_ping_response(ping_response) and not self._session.has_authenticated
         if not is_open:
             raise AccessDeniedError(f"The repository is private, or does not exist at {self._session.name}.")
 
@@ -112,6 +118,7 @@ class AnonymousClient:
         except NotSentError as error:
             if not self._may_fall_back or isinstance(error, AddressBlockedError):
                 raise
+        # A registry on this machine could not be reached over HTTPS, so switch to plain HTTP, once.
         self._may_fall_back = False
         self._client = OciClient(RegistryAccess(f"http://{self._registry}"))
         return self._client.check_image(image, known_manifest)
@@ -136,17 +143,24 @@ def _get_digest_header(response: Response) -> str:
 
 
 def _parse_manifest(response: Response) -> Manifest:
+    """Parse a single image's manifest or a multi-platform index. Raises InvalidResponseError."""
     document = response.json()
-    digest = _get_digest_header(response) or f"sha256:{hashlib.sha256(response.body).hexdigest()}"
+    digest = _get_digest_header(response)
+    if not digest:
+        digest = "sha256:" + hashlib.sha256(response.body).hexdigest()
     entries = dig(document, "manifests")
-    if entries is None and dig(document, "schemaVersion") in (1, 2):
+    is_single_image = entries is None and dig(document, "schemaVersion") in (1, 2)
+    if is_single_image:
         return Manifest(digest)
     if not isinstance(entries, list):
         raise InvalidResponseError(f"{response.name} did not return an image manifest.")
     # BuildKit lists attestations under the platform unknown/unknown. They are not needed to run the image.
     children = [str(dig(entry, "digest")) for entry in entries if dig(entry, "platform", "os") != "unknown"]
-    if not 0 < len(children) <= MAX_PLATFORMS or not all(map(DIGEST_RE.fullmatch, children)):
+    has_valid_count = 1 <= len(children) <= MAX_PLATFORMS
+    has_valid_digests = all(DIGEST_RE.fullmatch(child) for child in children)
+    if not has_valid_count or not has_valid_digests:
         raise InvalidResponseError(
             f"{response.name} returned an image index without 1 to {MAX_PLATFORMS} valid entries."
         )
-    return Manifest(digest, tuple(dict.fromkeys(children)))
+    unique_children = tuple(dict.fromkeys(children))
+    return Manifest(digest, unique_children)

@@ -86,6 +86,7 @@ class RegistrySession:
             if response.status not in REDIRECT_STATUSES:
                 break
             url = self._resolve_location(url, response)
+            # Credentials go only to the registry's own origin.
             authorisation = self._authorisations.get(repository, "") if self._is_registry(url) else ""
             response = self._send(method, url, authorisation, accept)
         if response.status in (401, 403):
@@ -97,7 +98,8 @@ class RegistrySession:
         header = response.headers.get("www-authenticate", "")
         challenges = {challenge.scheme: challenge for challenge in parse_challenges(header)}
         if "bearer" in challenges:
-            return f"Bearer {self._fetch_token(challenges['bearer'], repository)}"
+            token = self._fetch_token(challenges["bearer"], repository)
+            return f"Bearer {token}"
         if "basic" in challenges and self.access.password:
             return self._build_basic_authorisation()
         raise self._build_denial(response)
@@ -120,12 +122,15 @@ class RegistrySession:
         return token
 
     def _validate_realm(self, realm: str) -> None:
+        """Raise ProviderError if the token service URL (realm) that the registry named is not safe to contact."""
         self._require_no_downgrade(realm)
-        # A runner reaches private hosts and may add its own token, so it is restricted even without a password.
+        # Anonymous, direct requests may go to any token service. A runner is restricted even without a password,
+        # because it reaches private hosts and may add its own token.
         if not self.access.password and not self.access.route.runner:
             return
         trusted_urls = (self.access.url, self.access.token_url, TOKEN_SERVICES_BY_HOST.get(self.name))
-        if Origin.parse(realm) not in {Origin.parse(url) for url in trusted_urls if url}:
+        trusted_origins = {Origin.parse(url) for url in trusted_urls if url}
+        if Origin.parse(realm) not in trusted_origins:
             realm_text = sanitise_text(redact(realm, self._list_secrets()))
             raise AccessDeniedError(
                 f"{self.name} uses the token service {realm_text}, which was not contacted. If you trust it, enter it "
@@ -161,16 +166,22 @@ class RegistrySession:
         return response
 
     def _choose_route(self, url: str) -> Route:
-        """A public registry must not direct the portal to a private host, even one that the operator allows."""
+        """Return the network route for `url`, limited to public hosts if a public registry chose that URL.
+
+        A public registry must not direct the portal to a private host, even one that the operator allows.
+        """
         route = self.access.route
-        is_configured = self.access.token_url and Origin.parse(url) == Origin.parse(self.access.token_url)
-        if route.runner or is_configured or self._is_registry(url):
+        is_token_service = self.access.token_url and Origin.parse(url) == Origin.parse(self.access.token_url)
+        if route.runner:  # the runner applies its own allowlist
             return route
-        public_only = egress_policy.EgressPolicy()
+        if is_token_service or self._is_registry(url):  # configured by the user
+            return route
+
+        public_only = egress_policy.EgressPolicy()  # an empty allowlist
         try:
             egress_policy.validate_url(self.access.url, public_only)
         except egress_policy.AddressNotAllowedError:
-            return route
+            return route  # the registry itself is private
         return replace(route, policy=public_only)
 
     def _is_registry(self, url: str) -> bool:
@@ -179,11 +190,16 @@ class RegistrySession:
     def _build_basic_authorisation(self) -> str:
         if not self.access.password:
             return ""
-        return "Basic " + base64.b64encode(f"{self.access.username}:{self.access.password}".encode()).decode()
+        credentials = f"{self.access.username}:{self.access.password}"
+        return "Basic " + base64.b64encode(credentials.encode()).decode()
 
     def _list_secrets(self) -> tuple[str, ...]:
         authorisations = [self._build_basic_authorisation(), *self._authorisations.values()]
-        return extract_secrets([self.access.password, *(value.partition(" ")[2] for value in authorisations)])
+        secrets = [self.access.password]
+        for authorisation in authorisations:
+            _scheme, _, token = authorisation.partition(" ")
+            secrets.append(token)
+        return extract_secrets(secrets)
 
     def _build_denial(self, response: Response) -> AccessDeniedError:
         if not self.access.password:
