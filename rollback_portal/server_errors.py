@@ -25,7 +25,9 @@ _last_write_error = {"at": float("-inf")}
 
 def count_write_error(error: BaseException | None) -> str:
     """Count the error if PostgreSQL could not store a write. Return the reason, or "" for any other error."""
-    reason = WRITE_ERROR_REASONS.get(getattr(getattr(error, "__cause__", None), "sqlstate", ""), "")
+    driver_error = getattr(error, "__cause__", None)  # Django wraps psycopg's error
+    sqlstate = getattr(driver_error, "sqlstate", "")
+    reason = WRITE_ERROR_REASONS.get(sqlstate, "")
     if reason:
         WRITE_ERRORS.labels(reason).inc()
         _last_write_error["at"] = time.monotonic()

@@ -22,7 +22,8 @@ class EmailBackend(smtp.EmailBackend):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self._password, self.password = self.password, ""  # without a password, Django skips its own login()
+        self._password = self.password
+        self.password = ""  # without a password, Django skips its own login()
 
     @property
     def connection_class(self) -> type[SmtpClient]:
@@ -30,7 +31,8 @@ class EmailBackend(smtp.EmailBackend):
 
     def open(self) -> bool | None:
         """Connect and authenticate. Return whether the connection is new, or None after a silent failure."""
-        if not (is_new := super().open()):
+        is_new = super().open()
+        if not is_new:
             return is_new
         client = cast("SmtpClient", self.connection)
         try:

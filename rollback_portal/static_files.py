@@ -35,11 +35,17 @@ PROCESS_STARTED_AT = time.time()
 @cache
 def get_version() -> str:
     """Return a hash of all static files, which is the same in every process of a release."""
-    digest = hashlib.sha256("".join(bundle.text for bundle in BUNDLES.values()).encode())  # their order matters
-    storage_by_name = {name: storage for finder in finders.get_finders() for name, storage in finder.list(None)}
+    # Hash the bundles too, so that reordering their parts changes the version.
+    bundle_text = "".join(bundle.text for bundle in BUNDLES.values())
+    digest = hashlib.sha256(bundle_text.encode())
+    storage_by_name = {}
+    for finder in finders.get_finders():
+        for name, storage in finder.list(ignore_patterns=None):
+            storage_by_name[name] = storage
     for name, storage in sorted(storage_by_name.items()):
         with storage.open(name) as file:
-            digest.update(f"{name}\0{hashlib.sha256(file.read()).hexdigest()}\0".encode())
+            file_hash = hashlib.sha256(file.read()).hexdigest()
+        digest.update(f"{name}\0{file_hash}\0".encode())
     return digest.hexdigest()[:12]
 
 
@@ -51,7 +57,10 @@ class VersionedPath(NamedTuple):
 def split_version(path: str) -> VersionedPath:
     """Return a path's version, or an empty string, and the path without the version."""
     match = VERSIONED_URL_RE.match(path)
-    return VersionedPath(match[1], STATIC_PREFIX + path[match.end() :]) if match else VersionedPath("", path)
+    if not match:
+        return VersionedPath(version="", path=path)
+    file_name = path[match.end() :]
+    return VersionedPath(version=match[1], path=STATIC_PREFIX + file_name)
 
 
 class VersionedStorage(CompressedStaticFilesStorage):
@@ -76,20 +85,27 @@ class StaticFilesMiddleware(WhiteNoiseMiddleware):
         """
         requested_version, path = split_version(without_base_path(request.path_info))
         response: HttpResponseBase
-        if (bundle := BUNDLES.get(path)) and request.method in {"GET", "HEAD"}:
+        bundle = BUNDLES.get(path)
+        if bundle and request.method in {"GET", "HEAD"}:
             response = HttpResponse(bundle.text, bundle.content_type)
             response["Cache-Control"] = self._get_cache_control(requested_version, bundle.paths)
-        elif file := self.find_file(path) if self.autorefresh else self.files.get(path):
-            response = self.serve(file, request)
+            return response
+
+        static_file = self.find_file(path) if self.autorefresh else self.files.get(path)
+        if static_file:
+            response = self.serve(static_file, request)
             if requested_version:
-                response["Cache-Control"] = self._get_cache_control(requested_version, [file.alternatives[0][1]])
+                _encoding, file_path, _headers = static_file.alternatives[0]  # WhiteNoise has one per encoding
+                response["Cache-Control"] = self._get_cache_control(requested_version, [file_path])
         else:
             response = self.get_response(request)
         return response
 
     def _get_cache_control(self, requested_version: str, paths: Iterable[str | Path]) -> str:
         """Return `immutable` if these files belong to the requested version, otherwise `no-store`."""
-        is_current = requested_version == get_version() and all(
-            os.stat(path).st_mtime <= PROCESS_STARTED_AT for path in paths
-        )
-        return f"max-age={self.FOREVER}, public, immutable" if is_current else "no-store"
+        if requested_version != get_version():
+            return "no-store"
+        has_changed_since_start = any(os.stat(path).st_mtime > PROCESS_STARTED_AT for path in paths)
+        if has_changed_since_start:
+            return "no-store"
+        return f"max-age={self.FOREVER}, public, immutable"

@@ -27,21 +27,26 @@ def parse_timestamp(text: object, *, allow_epoch: bool = False, default_zone: tz
     """
     if isinstance(text, str):
         text = text.strip()
-    if allow_epoch and isinstance(text, str) and EPOCH_TEXT_RE.fullmatch(text):
-        return _convert_epoch(float(text))
-    if allow_epoch and isinstance(text, int | float):
-        return _convert_epoch(text)
+    if allow_epoch:
+        if isinstance(text, int | float):
+            return _convert_epoch(text)
+        if isinstance(text, str) and EPOCH_TEXT_RE.fullmatch(text):
+            return _convert_epoch(float(text))
+
     timestamp = _parse_iso(text) if isinstance(text, str) else text
     if not isinstance(timestamp, datetime):
         return None
     if timestamp.tzinfo is None:
+        if default_zone is None:
+            return None
         timestamp = timestamp.replace(tzinfo=default_zone)
-    if timestamp.tzinfo is None or not MIN_TIMESTAMP <= timestamp < MAX_TIMESTAMP:
+    if not MIN_TIMESTAMP <= timestamp < MAX_TIMESTAMP:
         return None
     return timestamp.astimezone(UTC)
 
 
 def _parse_iso(text: str) -> datetime | None:
+    """Parse ISO 8601, tolerating lower case, a space before the zone, and numbers without their leading zero."""
     if len(text) > MAX_TEXT_LENGTH:
         return None
     text = SPACE_BEFORE_ZONE_RE.sub("", text.upper())
@@ -53,6 +58,7 @@ def _parse_iso(text: str) -> datetime | None:
 
 
 def _convert_epoch(number: float) -> datetime | None:
+    """Convert an epoch time in whichever unit gives a plausible date. Return None if no unit does."""
     for units in EPOCH_UNITS_PER_SECOND:
         if MIN_TIMESTAMP.timestamp() * units <= number < MAX_TIMESTAMP.timestamp() * units:
             return EPOCH + timedelta(seconds=number / units)

@@ -76,7 +76,8 @@ class WebhookScheme:
         """
         if not body.startswith(FORM_PAYLOAD_PREFIX):
             return parse_strict_json(body)
-        return parse_strict_json(unquote_plus(body.removeprefix(FORM_PAYLOAD_PREFIX).decode("ascii"), errors="strict"))
+        encoded_payload = body.removeprefix(FORM_PAYLOAD_PREFIX).decode("ascii")
+        return parse_strict_json(unquote_plus(encoded_payload, errors="strict"))
 
     def reply(self, payload: Mapping[str, object]) -> str | None:
         """Return the response body that the sender expects (JSON or empty), or None if any will do."""
@@ -151,8 +152,10 @@ class TimestampHeaderScheme(WebhookScheme):
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
         """Return True if the signature covers the timestamp and body, and the timestamp is fresh."""
         timestamp = headers.get(self.stamp_header, "")
-        signed_bytes = self.before.format(stamp=timestamp).encode("utf-8", "replace") + body
-        return self.signs(headers.get(self.header, ""), signed_bytes, secret) and is_fresh(timestamp, now)
+        signed_prefix = self.before.format(stamp=timestamp)
+        signed_bytes = signed_prefix.encode("utf-8", "replace") + body
+        has_valid_signature = self.signs(headers.get(self.header, ""), signed_bytes, secret)
+        return has_valid_signature and is_fresh(timestamp, now)
 
 
 @dataclass(frozen=True)
@@ -167,7 +170,9 @@ class InlineTimestampScheme(WebhookScheme):
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
         """Return True if any signature matches `<time>.<body>` and the timestamp is fresh."""
         header_value = headers.get(self.header, "")
-        timestamp = next((part.strip()[2:] for part in header_value.split(",") if part.strip().startswith("t=")), "")
+        header_fields = [part.strip() for part in header_value.split(",")]
+        timestamps = [part.removeprefix("t=") for part in header_fields if part.startswith("t=")]
+        timestamp = timestamps[0] if timestamps else ""
         signed_bytes = f"{timestamp}.".encode("utf-8", "replace") + body
         return self.signs(header_value, signed_bytes, secret) and is_fresh(timestamp, now)
 
@@ -183,15 +188,19 @@ class SvixScheme(WebhookScheme):
 
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
         """Return True if any of the space-separated signatures matches and the timestamp is fresh."""
-        delivery_id, timestamp = headers.get("svix-id", ""), headers.get("svix-timestamp", "")
+        delivery_id = headers.get("svix-id", "")
+        timestamp = headers.get("svix-timestamp", "")
         try:
             key = base64.b64decode(secret.removeprefix("whsec_"), validate=True)
         except (binascii.Error, ValueError):
-            key = b""
+            key = b""  # rejected below
         signed_bytes = f"{delivery_id}.{timestamp}.".encode("utf-8", "replace") + body
-        expected = "v1," + base64.b64encode(hmac.new(key, signed_bytes, self.algorithm).digest()).decode()
-        matches = [_constant_time_equals(expected, signature) for signature in headers.get(self.header, "").split(" ")]
-        return bool(key) and any(matches) and is_fresh(timestamp, now)
+        digest = hmac.new(key, signed_bytes, self.algorithm).digest()
+        expected = "v1," + base64.b64encode(digest).decode()
+        signatures = headers.get(self.header, "").split(" ")
+        matches = [_constant_time_equals(expected, signature) for signature in signatures]
+        has_valid_signature = bool(key) and any(matches)
+        return has_valid_signature and is_fresh(timestamp, now)
 
     def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, object]) -> object:
         """Return the delivery ID header, which the signature covers."""
@@ -235,9 +244,13 @@ def parse_strict_json(body: bytes | str) -> Any:
 
 def get_at_path(node: object, path: tuple[str, ...]) -> Any:
     """Return the value at a key path in parsed JSON, or None if the path is empty or does not exist."""
+    if not path:
+        return None
     for key in path:
-        node = node.get(key) if isinstance(node, Mapping) else None
-    return node if path else None
+        if not isinstance(node, Mapping):
+            return None
+        node = node.get(key)
+    return node
 
 
 def _reject_constant(constant: str) -> NoReturn:

@@ -26,4 +26,5 @@ def scripts() -> SafeString:
 
 def _list_bundle_urls(bundle: Bundle) -> list[tuple[str]]:
     """Return the bundle's URL or, with DEBUG, the URL of each part."""
-    return [(static(name),) for name in (bundle.parts if settings.DEBUG else [bundle.name])]
+    names = bundle.parts if settings.DEBUG else [bundle.name]
+    return [(static(name),) for name in names]

@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from django.utils import timezone
-from django.utils.html import format_html, format_html_join
+from django.utils.html import format_html
 from django.utils.safestring import SafeString, mark_safe
 
 from apps.communications.status_labels import ALL_THE_TIME
@@ -14,6 +14,8 @@ from rollback_portal.templatetags import formatting, marks, times
 HATCHED_FILL = mark_safe(' fill="url(#hatch-person)"')  # nosec B308 B703 # constant markup
 Scale = Callable[[datetime], float]
 LABEL_WIDTH, PHONE_LABEL_WIDTH = 9.0, 30.0  # in percent of the rail; closer labels would overlap
+TOP_LABEL_Y = 14  # in pixels from the top of the rail
+BOTTOM_LABEL_Y = 52
 
 
 def clamp_percent(part: float, total: float) -> float:
@@ -30,35 +32,39 @@ def time_bar(
     kind: str = "step",
 ) -> SafeString:
     """Draw elapsed against typical seconds; the full width is the timeout. With `since` the bar advances live."""
-    elapsed_seconds, typical_seconds, limit_seconds = (
-        formatting.to_seconds(value or 0) for value in (elapsed, typical, timeout)
-    )
-    limit_seconds = limit_seconds or max(elapsed_seconds, typical_seconds * 2, 1)
+    elapsed_seconds = formatting.to_seconds(elapsed or 0)
+    typical_seconds = formatting.to_seconds(typical or 0)
+    limit_seconds = formatting.to_seconds(timeout or 0)
+    if not limit_seconds:  # without a timeout, leave room for twice the typical time
+        limit_seconds = max(elapsed_seconds, typical_seconds * 2, 1)
+    since_attribute = ""
     if since:
         elapsed_seconds = max(elapsed_seconds, (timezone.now() - since).total_seconds())
+        since_attribute = format_html(' since="{}"', times.format_iso(since))
     return format_html(
-        '<time-bar class="time-bar" data-tone="{}"{} limit="{}"><svg width="100%" height="12" aria-hidden="true"'
-        ' focusable="false"><rect class="track" y="2" width="100%" height="8" rx="2"/>'
-        '<rect class="fill" y="2" width="{}%" height="8" rx="2"/>{}</svg></time-bar>',
-        marks.get_mark(state, kind).tone,
-        format_html(' since="{}"', times.format_iso(since)) if since else "",
-        limit_seconds,
-        clamp_percent(elapsed_seconds, limit_seconds),
-        _render_typical_tick(typical_seconds, limit_seconds),
+        '<time-bar class="time-bar" data-tone="{tone}"{since_attribute} limit="{limit}">'
+        '<svg width="100%" height="12" aria-hidden="true" focusable="false">'
+        '<rect class="track" y="2" width="100%" height="8" rx="2"/>'
+        '<rect class="fill" y="2" width="{elapsed_percent}%" height="8" rx="2"/>{typical_tick}</svg></time-bar>',
+        tone=marks.get_mark(state, kind).tone,
+        since_attribute=since_attribute,
+        limit=limit_seconds,
+        elapsed_percent=clamp_percent(elapsed_seconds, limit_seconds),
+        typical_tick=_render_typical_tick(typical_seconds, limit_seconds),
     )
 
 
 def _render_typical_tick(typical: float, limit: float) -> SafeString | str:
-    return (
-        format_html('<rect class="tick" x="{}%" width="2" height="12"/>', clamp_percent(typical, limit))
-        if typical
-        else ""
-    )
+    if not typical:
+        return ""
+    return format_html('<rect class="tick" x="{}%" width="2" height="12"/>', clamp_percent(typical, limit))
 
 
 def clock_bar(since: datetime, until: datetime, then: datetime | None = None) -> SafeString:
     """Draw a countdown bar that empties from `since` to `until`, and then again until `then`."""
-    remaining_percent = clamp_percent((until - timezone.now()).total_seconds(), (until - since).total_seconds())
+    remaining_seconds = (until - timezone.now()).total_seconds()
+    total_seconds = (until - since).total_seconds()
+    remaining_percent = clamp_percent(remaining_seconds, total_seconds)
     return format_html(
         '<time-bar class="clock-bar" since="{}" until="{}"{}><svg width="100%" height="8" aria-hidden="true"'
         ' focusable="false"><rect class="track" width="100%" height="8" rx="2"/>'
@@ -81,23 +87,33 @@ def recovery_rail(
 ) -> SafeString:
     """Draw the recovery window with elapsed time, projection, target and deadline, and a warning if late.
 
-    `now_label` labels `now`, which is the time at which the clock stopped if it has.
+    `end` is the deadline and `healthy` the projected recovery time. If the clock has stopped, `now` is when it did,
+    and `now_label` names that moment.
     """
     to_percent = _build_scale(start, end)
-    now_x, healthy_x = to_percent(now), to_percent(healthy) if healthy and healthy > now else None
+    now_x = to_percent(now)
+    healthy_x = None
+    if healthy and healthy > now:
+        healthy_x = to_percent(healthy)
+
     lateness = _describe_lateness(target, end, healthy or now)
+    warning = ""
+    if lateness:
+        warning = format_html('<p class="rail-late" data-tone="{}">{}</p>', lateness.tone, lateness.message)
+    now_text = f"{now_label} {timezone.localtime(now):%H:%M}"
     return format_html(
-        '{}<svg class="rail" width="100%" height="58" role="img" aria-label="{}">'
-        '<rect class="track" y="22" width="100%" height="12" rx="2"/>{}'
-        '<rect class="spent" y="22" width="{}%" height="12" rx="2"/>{}{}{}{}</svg>',
-        format_html('<p class="rail-late" data-tone="{}">{}</p>', *lateness) if lateness else "",
-        _build_rail_aria_label(start, end, f"{now_label} {timezone.localtime(now):%H:%M}", target, healthy),
-        _render_projection(now_x, healthy_x, lateness),
-        now_x,
-        _render_top_labels(now, healthy, now_x, healthy_x, now_label),
-        _render_rail_marks(marks, to_percent),
-        _render_target_tick(start, target, to_percent),
-        _render_end_labels(start, end),
+        '{warning}<svg class="rail" width="100%" height="58" role="img" aria-label="{aria_label}">'
+        '<rect class="track" y="22" width="100%" height="12" rx="2"/>{projection}'
+        '<rect class="spent" y="22" width="{now_x}%" height="12" rx="2"/>'
+        "{top_labels}{event_ticks}{target_tick}{end_labels}</svg>",
+        warning=warning,
+        aria_label=_build_rail_aria_label(start, end, now_text, target, healthy),
+        projection=_render_projection(now_x, healthy_x, lateness),
+        now_x=now_x,
+        top_labels=_render_top_labels(now, healthy, now_x, healthy_x, now_label),
+        event_ticks=_render_rail_marks(marks, to_percent),
+        target_tick=_render_target_tick(start, target, to_percent),
+        end_labels=_render_end_labels(start, end),
     )
 
 
@@ -113,12 +129,13 @@ class _Lateness(NamedTuple):
 
 def _describe_lateness(target: datetime | None, end: datetime, healthy_at: datetime) -> _Lateness | None:
     """Return a warning if recovery is later than the RTO (`end`) or the target."""
+    # The tones are CSS colour names: "broken" for an error and "person" for a warning.
     if healthy_at > end:
-        return _Lateness("broken", f"Recovery time is about {formatting.duration(healthy_at - end)} over the RTO.")
+        overrun = formatting.duration(healthy_at - end)
+        return _Lateness(tone="broken", message=f"Recovery time is about {overrun} over the RTO.")
     if target and healthy_at > target:
-        return _Lateness(
-            "person", f"Recovery time is about {formatting.duration(healthy_at - target)} over the target."
-        )
+        overrun = formatting.duration(healthy_at - target)
+        return _Lateness(tone="person", message=f"Recovery time is about {overrun} over the target.")
     return None
 
 
@@ -139,7 +156,14 @@ def _render_projection(now_x: float, healthy_x: float | None, lateness: _Latenes
 
 def _render_text(x: float, y: int, content: SafeString, css: str = "", anchor: str = "") -> SafeString:
     """Render an SVG label at `x` percent. By default, labels near an edge are anchored so that they stay inside."""
-    anchor = anchor or ("start" if x < LABEL_WIDTH / 2 else "end" if x > 100 - LABEL_WIDTH / 2 else "middle")
+    if not anchor:
+        edge_margin = LABEL_WIDTH / 2
+        if x < edge_margin:
+            anchor = "start"
+        elif x > 100 - edge_margin:
+            anchor = "end"
+        else:
+            anchor = "middle"
     return format_html('<text x="{}%" y="{}" text-anchor="{}" class="{}">{}</text>', x, y, anchor, css, content)
 
 
@@ -149,12 +173,10 @@ def _render_top_labels(
     """Render the "now" and "healthy" labels, with separate desktop and phone layouts if they are close together."""
     if healthy_x is None or healthy is None:
         return _render_now_label(now, now_x, label=now_label)
+    wide = _render_label_pair(now, healthy, now_x, healthy_x, LABEL_WIDTH)
     if healthy_x - now_x >= PHONE_LABEL_WIDTH:
-        return _render_now_label(now, now_x) + _render_text(healthy_x, 14, _format_healthy_label(healthy))
-    wide, narrow = (
-        _render_label_pair(now, healthy, now_x, healthy_x, label_width)
-        for label_width in (LABEL_WIDTH, PHONE_LABEL_WIDTH)
-    )
+        return wide
+    narrow = _render_label_pair(now, healthy, now_x, healthy_x, PHONE_LABEL_WIDTH)
     return format_html('<g class="wide-only">{}</g><g class="phone-only">{}</g>', wide, narrow)
 
 
@@ -162,40 +184,40 @@ def _render_label_pair(
     now: datetime, healthy: datetime, now_x: float, healthy_x: float, label_width: float
 ) -> SafeString:
     """Render the "now" and "healthy" labels without overlap. `label_width` is in percent of the rail."""
+    healthy_text = format_html("healthy {}", times.render_svg_time(healthy))
     if healthy_x - now_x >= label_width:
-        return _render_now_label(now, now_x) + _render_text(healthy_x, 14, _format_healthy_label(healthy))
+        return _render_now_label(now, now_x) + _render_text(healthy_x, TOP_LABEL_Y, healthy_text)
+
     if now_x > label_width:
-        start = min(healthy_x, 100 - label_width)
-        now_label = _render_now_label(now, min(now_x, start - 1), anchor="end")
-        return now_label + _render_text(start, 14, _format_healthy_label(healthy), anchor="start")
-    start = max(healthy_x, now_x + label_width)
-    now_label = _render_now_label(now, now_x, anchor="start")
-    return now_label + _render_text(start, 14, _format_healthy_label(healthy), anchor="start")
+        # There is room on the left, so "now" ends just before "healthy" starts.
+        healthy_start_x = min(healthy_x, 100 - label_width)
+        now_end_x = min(now_x, healthy_start_x - 1)
+        now_label = _render_now_label(now, now_end_x, anchor="end")
+    else:
+        # "now" is at the left edge, so "healthy" moves right to make room.
+        healthy_start_x = max(healthy_x, now_x + label_width)
+        now_label = _render_now_label(now, now_x, anchor="start")
+    return now_label + _render_text(healthy_start_x, TOP_LABEL_Y, healthy_text, anchor="start")
 
 
 def _render_now_label(now: datetime, now_x: float, anchor: str = "", label: str = "now") -> SafeString:
-    return _render_text(now_x, 14, format_html("{} {}", label, times.render_svg_time(now)), css="strong", anchor=anchor)
-
-
-def _format_healthy_label(healthy: datetime) -> SafeString:
-    return format_html("healthy {}", times.render_svg_time(healthy))
+    text = format_html("{} {}", label, times.render_svg_time(now))
+    return _render_text(now_x, TOP_LABEL_Y, text, css="strong", anchor=anchor)
 
 
 def _render_rail_marks(marks: Iterable[Mapping[str, Any]], to_percent: Scale) -> SafeString:
     """Render a labelled tick for each event, except those that would overlap the labels at either end."""
-    positioned = [(to_percent(mark["at"]), mark) for mark in marks]
-    visible = [(position, mark) for position, mark in positioned if LABEL_WIDTH <= position <= 100 - LABEL_WIDTH]
-    return format_html_join(
-        "",
-        '<g class="wide-only"><rect class="small-tick" x="{}%" y="34" width="1" height="6"/>{}</g>',
-        (
-            (
-                position,
-                _render_text(position, 52, format_html("{} {}", mark["label"], times.render_svg_time(mark["at"]))),
+    ticks = SafeString()
+    for mark in marks:
+        x = to_percent(mark["at"])
+        if LABEL_WIDTH <= x <= 100 - LABEL_WIDTH:
+            text = format_html("{} {}", mark["label"], times.render_svg_time(mark["at"]))
+            ticks += format_html(
+                '<g class="wide-only"><rect class="small-tick" x="{x}%" y="34" width="1" height="6"/>{label}</g>',
+                x=x,
+                label=_render_text(x, BOTTOM_LABEL_Y, text),
             )
-            for position, mark in visible
-        ),
-    )
+    return ticks
 
 
 def _render_target_tick(start: datetime, target: datetime | None, to_percent: Scale) -> SafeString | str:
@@ -209,13 +231,14 @@ def _render_target_tick(start: datetime, target: datetime | None, to_percent: Sc
     return format_html(
         '<rect class="tick" x="{}%" y="18" width="2" height="20"/>{}',
         to_percent(target),
-        _render_text(to_percent(target), 52, label),
+        _render_text(to_percent(target), BOTTOM_LABEL_Y, label),
     )
 
 
 def _render_end_labels(start: datetime, end: datetime) -> SafeString:
-    start_label = _render_text(0, 52, format_html("{} started", times.render_svg_time(start)), anchor="start")
-    end_label = _render_text(100, 52, times.render_svg_time(end), css="strong", anchor="end")
+    start_text = format_html("{} started", times.render_svg_time(start))
+    start_label = _render_text(0, BOTTOM_LABEL_Y, start_text, anchor="start")
+    end_label = _render_text(100, BOTTOM_LABEL_Y, times.render_svg_time(end), css="strong", anchor="end")
     return start_label + format_html(
         '<svg x="100%" overflow="visible"><rect class="tick" x="-2" y="18" width="2" height="20"/></svg>{}', end_label
     )
@@ -238,21 +261,26 @@ def _build_rail_aria_label(
 def impact_bar(segments: Iterable[Mapping[str, Any]], start: datetime, end: datetime) -> SafeString:
     """Draw a component's status between two times. Each segment is `{state, since, until}`."""
     to_percent = _build_scale(start, end)
-    spans = [
-        (str(segment["state"]), to_percent(segment["since"]), to_percent(segment.get("until") or end))
-        for segment in segments
-    ]
     total_seconds = (end - start).total_seconds()
-    descriptions = [
-        f"{state} for {formatting.duration((end_x - start_x) / 100 * total_seconds)}" for state, start_x, end_x in spans
-    ]
-    rects = [
-        (state, start_x, round(end_x - start_x, 2), HATCHED_FILL if state == "partly" else "")
-        for state, start_x, end_x in spans
-    ]
+    descriptions = []
+    rects = SafeString()
+    for segment in segments:
+        state = str(segment["state"])
+        start_x = to_percent(segment["since"])
+        end_x = to_percent(segment.get("until") or end)
+        width_percent = end_x - start_x
+        visible_seconds = width_percent / 100 * total_seconds
+        descriptions.append(f"{state} for {formatting.duration(visible_seconds)}")
+        rects += format_html(
+            '<rect data-impact="{state}" x="{x}%" width="{width}%" height="12"{fill}/>',
+            state=state,
+            x=start_x,
+            width=round(width_percent, 2),
+            fill=HATCHED_FILL if state == "partly" else "",
+        )
     return format_html(
         '<svg class="impact" width="100%" height="12" role="img" aria-label="{}">'
         '<rect class="track" width="100%" height="12"/>{}</svg>',
         "; ".join(descriptions) or ALL_THE_TIME,
-        format_html_join("", '<rect data-impact="{}" x="{}%" width="{}%" height="12"{}/>', rects),
+        rects,
     )

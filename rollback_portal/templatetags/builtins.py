@@ -55,23 +55,24 @@ register.filter("split", formatting.split)
 def html_attributes(theme: str = "") -> SafeString:
     """Render the `html` element's attributes: language, theme, the viewer's time zone and the server time."""
     now = timezone.now()
+    theme_attribute = format_html(' data-theme="{}"', theme) if theme in ("light", "dark") else ""
     return format_html(
         'lang="en" data-zone="{}" data-zone-name="{}" data-now="{}"{}',
         timezone.get_current_timezone_name(),
         times.get_zone_name(now),
         now.isoformat(timespec="milliseconds"),
-        format_html(' data-theme="{}"', theme) if theme in ("light", "dark") else "",
+        theme_attribute,
     )
 
 
 @register.simple_tag(takes_context=True)
 def csrf_token(context: template.Context) -> str:
     """Render the CSRF token and the organisation in which the form was opened. Overrides Django's tag."""
-    origin = form_origin.render_hidden_field(getattr(context, "request", None))
+    organisation_field = form_origin.render_hidden_field(getattr(context, "request", None))
     token = context.get("csrf_token")
-    return (
-        format_html('<input type="hidden" name="csrfmiddlewaretoken" value="{}">{}', token, origin) if token else origin
-    )
+    if not token:
+        return organisation_field
+    return format_html('<input type="hidden" name="csrfmiddlewaretoken" value="{}">{}', token, organisation_field)
 
 
 @register.simple_tag
@@ -125,19 +126,19 @@ def progress_indicators(indicators: Iterable[object]) -> dict[str, object]:
 @register.inclusion_tag("parts/_field.html")
 def field(field: BoundField) -> dict[str, object]:
     """Render a form field with its label, hint and error."""
-    described_by = [f"{field.auto_id}_hint"] if field.help_text else []
-    described_by += [f"{field.auto_id}_error"] if field.errors else []
-    kind = getattr(field.field.widget, "input_type", "") or type(field.field.widget).__name__.lower()
-    is_checkbox = isinstance(field.field.widget, CheckboxInput)
-    choices = (
-        [subwidget.data for subwidget in field.subwidgets]
-        if kind in ("radio", "checkbox") and not is_checkbox
-        else None
-    )
-    widget = field.as_widget(attrs=_build_aria_attributes(field, described_by)) if choices is None else ""
+    widget = field.field.widget
+    kind = getattr(widget, "input_type", "") or type(widget).__name__.lower()
+    is_checkbox = isinstance(widget, CheckboxInput)
+    is_choice_group = kind in ("radio", "checkbox") and not is_checkbox
+    if is_choice_group:  # the template renders each choice itself
+        choices = [subwidget.data for subwidget in field.subwidgets]
+        widget_html = ""
+    else:
+        choices = None
+        widget_html = field.as_widget(attrs=_build_aria_attributes(field))
     return {
         "field": field,
-        "widget": widget,
+        "widget": widget_html,
         "choices": choices,
         "kind": kind,
         "is_checkbox": is_checkbox,
@@ -145,9 +146,19 @@ def field(field: BoundField) -> dict[str, object]:
     }
 
 
-def _build_aria_attributes(field: BoundField, described_by: list[str]) -> dict[str, str | bool]:
-    attributes: dict[str, str | bool] = {"aria-describedby": " ".join(described_by)} if described_by else {}
-    return {**attributes, "aria-invalid": "true"} if field.errors else attributes
+def _build_aria_attributes(field: BoundField) -> dict[str, str | bool]:
+    described_by = []
+    if field.help_text:
+        described_by.append(f"{field.auto_id}_hint")
+    if field.errors:
+        described_by.append(f"{field.auto_id}_error")
+
+    attributes: dict[str, str | bool] = {}
+    if described_by:
+        attributes["aria-describedby"] = " ".join(described_by)
+    if field.errors:
+        attributes["aria-invalid"] = "true"
+    return attributes
 
 
 @register.inclusion_tag("parts/_form.html")

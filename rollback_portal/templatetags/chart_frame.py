@@ -8,6 +8,13 @@ from typing import Any
 TOP_MARGIN, PLOT_HEIGHT, BOTTOM_MARGIN = 46.0, 126.0, 24.0  # px; the margins hold event and time labels
 MAX_POINTS = 300
 GRID_STEPS = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 25]  # percent between grid lines
+GRID_ROWS = 4
+TOP_MARGIN_WITHOUT_EVENTS = 16.0
+# Fractions of the time that the readings span.
+MAX_EVENT_LEAD = 0.4  # how long before the first reading an event is still drawn
+LEFT_PADDING = 0.02
+RIGHT_PADDING = 0.07
+RIGHT_PADDING_AFTER_FALL = 0.15
 
 Point = tuple[datetime, float | None]
 
@@ -43,7 +50,8 @@ class ChartFrame:
 def downsample(points: Sequence[Point]) -> list[Point]:
     """Reduce the readings to about MAX_POINTS, always keeping the latest."""
     step = max(1, len(points) // MAX_POINTS)
-    return [*points[:-1:step], points[-1]]
+    *earlier_points, latest_point = points
+    return [*earlier_points[::step], latest_point]
 
 
 def build_frame(
@@ -54,17 +62,33 @@ def build_frame(
     max_value: float | None,
 ) -> ChartFrame:
     """Choose scales that fit the readings, limit and events. Events long before the readings are left out."""
-    span = max(now - points[0][0], timedelta(minutes=2))
-    event_times = [event["at"] for event in events if event["at"] >= points[0][0] - span * 0.4]
-    start = min([points[0][0], *[timestamp - span * 0.02 for timestamp in event_times]])
+    first_reading_at, _ = points[0]
+    last_reading_at, _ = points[-1]
+    span = max(now - first_reading_at, timedelta(minutes=2))
+
+    start = first_reading_at
+    earliest_event_at = first_reading_at - span * MAX_EVENT_LEAD
+    for event in events:
+        if event["at"] >= earliest_event_at:
+            start = min(start, event["at"] - span * LEFT_PADDING)
+
     values = [value for _, value in points if value is not None]
-    is_falling = bool(values) and values[-1] < 0.6 * max(values)
-    peak = max([*values, (limit or 0) * 1.4, 0.3])
-    step = next((step for step in GRID_STEPS if step * 4 >= peak), 25)
-    right_padding = span * (0.15 if is_falling else 0.07)
+    # Once the line has fallen well below its peak, leave room to label the latest value on its right.
+    has_fallen = bool(values) and values[-1] < 0.6 * max(values)
+    right_padding = RIGHT_PADDING_AFTER_FALL if has_fallen else RIGHT_PADDING
     return ChartFrame(
         start=start,
-        end=max(now, points[-1][0]) + right_padding,
-        max_value=max_value or (100 if step == 25 else step * 4),  # the grid has four rows
-        top=TOP_MARGIN if events else 16.0,
+        end=max(now, last_reading_at) + span * right_padding,
+        max_value=max_value or _choose_max_value(values, limit),
+        top=TOP_MARGIN if events else TOP_MARGIN_WITHOUT_EVENTS,
     )
+
+
+def _choose_max_value(values: Sequence[float], limit: float | None) -> float:
+    """Return the lowest round top of the value axis, up to 100, that fits the values and leaves room over the limit."""
+    limit_with_headroom = limit * 1.4 if limit else 0
+    peak = max([*values, limit_with_headroom])
+    for step in GRID_STEPS:
+        if step * GRID_ROWS >= peak:
+            return step * GRID_ROWS
+    return 100

@@ -117,9 +117,11 @@ class RunnerHostingProvider(BaseHostingProvider):
         findings = [Finding("ok" if is_healthy else "warning", status.summary, "live")]
         if status.pin:
             findings.append(Finding("warning", status.pin.reason, "hold"))
-        count = sum(entry.ready and entry.reference != status.current for entry in status.deployments)
-        message = f"Other releases available as rollback targets: {count or 'none yet'}."
-        return [*findings, Finding("ok" if count else "warning", message, "targets")]
+        targets = [release for release in status.deployments if release.ready and release.reference != status.current]
+        target_count = str(len(targets)) if targets else "none yet"
+        message = f"Other releases available as rollback targets: {target_count}."
+        findings.append(Finding("ok" if targets else "warning", message, "targets"))
+        return findings
 
     def get_handler(self, action: str) -> ActionHandler:
         if action == DRAIN_RELEASE.name:
@@ -136,11 +138,15 @@ class RunnerHostingProvider(BaseHostingProvider):
         """Ask the runner whether it can switch to the release."""
         try:
             data = self._read(access, "preflight", release=call.parameters["deployment"])
-        except ProviderError as error:  # nothing is resolved here, and the runner checks again before it starts
+        except ProviderError as error:  # a warning is enough, because the runner checks again before it starts
             return ResolvedParameters(notes=(("warning", f"The release could not be checked. {error}"),))
         try:
-            notes = [("ok" if level == "ok" else "warning", str(text)) for level, text in data.get("notes", ())]
-            return ResolvedParameters(notes=notes, refusals=[str(text) for text in data.get("refusals", ())])
+            notes = []
+            for reported_level, text in data.get("notes", ()):
+                level = "ok" if reported_level == "ok" else "warning"
+                notes.append((level, str(text)))
+            refusals = [str(text) for text in data.get("refusals", ())]
+            return ResolvedParameters(notes=notes, refusals=refusals)
         except (TypeError, ValueError):
             return ResolvedParameters(notes=(("warning", "The runner returned an invalid check of the release."),))
 
@@ -150,8 +156,10 @@ class RunnerHostingProvider(BaseHostingProvider):
         """Compare the current release with the call's. A release with a problem is never the desired state."""
         status = self._fetch_status(access)
         reference = status.resolve(call.parameters["deployment"])
+        is_live_and_healthy = status.current == reference and not status.problem
+        # A roll-forward is not complete while an earlier rollback's hold on the server still blocks its release.
         must_lift_hold = call.action == PROMOTE.name and status.blocked_release == reference
-        is_desired = status.current == reference and not status.problem and not must_lift_hold
+        is_desired = is_live_and_healthy and not must_lift_hold
         state = ObservedState.DESIRED if is_desired else ObservedState.OTHER
         return Observation(state, status.summary, {"live": status.current}, as_of=datetime.now(UTC))
 
@@ -169,14 +177,21 @@ class RunnerHostingProvider(BaseHostingProvider):
     def _run_switch(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Run the rollback job once and wait for its result."""
         arguments = {"release": call.parameters["deployment"]}
-        job = Job(self.runner_kind, _get_target_name(access), "rollback", arguments, False, attempt.deadline_seconds)
+        job = Job(
+            self.runner_kind,
+            _get_target_name(access),
+            "rollback",
+            arguments,
+            read_only=False,
+            timeout_seconds=attempt.deadline_seconds,
+        )
         result = runner_jobs.get_runner(access).run(job, attempt)
         return runner_jobs.classify_unfinished_job(result) or _classify_exit(result)
 
     def call_seconds(self, access: ConnectionConfig, call: ActionCall) -> float:
-        """Return the time limit in the runner's configuration."""
+        """Return the target's time limit from the runner's configuration, plus time for delivering the job."""
         if call.action == DRAIN_RELEASE.name:
-            return 0.0
+            return 0.0  # the default limit applies
         try:
             target = runner_jobs.describe_target(access, self.runner_kind, _get_target_name(access))
         except ProviderError:  # `resolve_parameters` reports why the target is unknown
@@ -194,10 +209,10 @@ class RunnerHostingProvider(BaseHostingProvider):
     def live_and_pinned(self, access: ConnectionConfig) -> tuple[LiveRelease, ProductionPin | None]:
         """Return the results of `live` and `pinned` from one job."""
         status = self._fetch_status(access)
-        source = f"runner “{runner_jobs.get_runner(access).get_status().name}”"
+        runner_name = runner_jobs.get_runner(access).get_status().name
         live = LiveRelease(
             status.current,
-            source,
+            source=f"runner “{runner_name}”",
             deployments=status.deployments,
             problem=status.problem,
             moving_to=status.pending_release,
@@ -205,20 +220,35 @@ class RunnerHostingProvider(BaseHostingProvider):
         return live, status.pin
 
     def _read(self, access: ConnectionConfig, operation: str, **arguments: str) -> Mapping[str, Any]:
-        job = Job(self.runner_kind, _get_target_name(access), operation, arguments, True, READ_TIMEOUT_SECONDS)
+        job = Job(
+            self.runner_kind,
+            _get_target_name(access),
+            operation,
+            arguments,
+            read_only=True,
+            timeout_seconds=READ_TIMEOUT_SECONDS,
+        )
         return runner_jobs.read_from_runner(access, job)
 
     def _fetch_status(self, access: ConnectionConfig) -> TargetStatus:
         data = self._read(access, "status")
         try:
             deployments = tuple(_parse_release(release) for release in data["releases"][:MAX_RELEASES])
-            current, hold = sanitise_text(data["current"]), data.get("hold")
-            status = TargetStatus(current, str(data["detail"]), str(data.get("problem") or ""), deployments)
+            status = TargetStatus(
+                current=sanitise_text(data["current"]),
+                detail=str(data["detail"]),
+                problem=str(data.get("problem") or ""),
+                deployments=deployments,
+            )
+            hold = data.get("hold")  # set while the server is pinned to a release
             if not hold:
                 return status
-            blocked, pending = sanitise_text(hold["blocked_release"]), sanitise_text(hold.get("pending_release"))
-            pin = ProductionPin(pending or current, parse_timestamp(hold["since"]), str(hold["reason"]))
-            return replace(status, pin=pin, blocked_release=blocked, pending_release=pending)
+
+            blocked_release = sanitise_text(hold["blocked_release"])
+            pending_release = sanitise_text(hold.get("pending_release"))  # pinned, but not running
+            pinned_release = pending_release or status.current
+            pin = ProductionPin(pinned_release, parse_timestamp(hold["since"]), str(hold["reason"]))
+            return replace(status, pin=pin, blocked_release=blocked_release, pending_release=pending_release)
         except (KeyError, TypeError, AttributeError):
             raise InvalidResponseError("The runner returned an invalid list of releases.") from None
 
@@ -229,19 +259,22 @@ def _get_target_name(access: ConnectionConfig) -> str:
 
 def _parse_release(release: Mapping[str, Any]) -> HostedDeployment:
     is_available = bool(release["available"])
+    has_served = release.get("served")  # None if unknown
+    aliases = release.get("aliases", ())[:MAX_ALIASES]
+    image_names = release.get("images_to_pull", ())[:MAX_IMAGES]
     return HostedDeployment(
         reference=sanitise_text(release["reference"]),
         created_at=parse_timestamp(release.get("created_at") or ""),
         ready=is_available,
-        served_production=None if release.get("served") is None else bool(release["served"]),
+        served_production=None if has_served is None else bool(has_served),
         is_candidate=is_available,
         version=sanitise_text(release.get("version")),
-        aliases=tuple(map(sanitise_text, release.get("aliases", ())[:MAX_ALIASES])),
+        aliases=tuple(sanitise_text(alias) for alias in aliases),
         commit=sanitise_text(release.get("commit")),
         image_digest=sanitise_text(release.get("image_digest")),
         never_healthy=bool(release.get("never_healthy")),
         needs_download=bool(release.get("needs_download")),
-        images=tuple(ContainerImage(str(name)) for name in release.get("images_to_pull", ())[:MAX_IMAGES]),
+        images=tuple(ContainerImage(str(name)) for name in image_names),
     )
 
 
@@ -253,10 +286,11 @@ def _classify_exit(result: JobResult) -> Outcome:
     message = result.message or f"The rollback command exited with code {result.exit_code}."
     if result.data.get("changed") is True:
         return Outcome(OutcomeKind.REJECTED, message, needs_operator=True, evidence=evidence, partial=True)
-    last_output = "".join(f" Last output: “{line}”." for line in evidence["output"][-1:])
+    if output_lines := evidence["output"]:
+        message += f" Last output: “{output_lines[-1]}”."
     return Outcome(
         OutcomeKind.AMBIGUOUS,
-        f"{message}{last_output} {UNKNOWN_EFFECT_MESSAGE}",
+        f"{message} {UNKNOWN_EFFECT_MESSAGE}",
         needs_operator=True,
         evidence=evidence,
     )

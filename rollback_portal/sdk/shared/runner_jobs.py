@@ -36,8 +36,11 @@ def describe_target(access: ConnectionConfig, kind: JobKind, name: str) -> Mappi
         return dict(targets[name])
     if status.unavailable_reason:
         raise NotSentError(status.unavailable_reason, cause=UNREACHABLE)
-    alternatives = f" It has: {sanitise_text(', '.join(targets))}." if targets else ""
-    raise ProviderError(f"The configuration of runner “{status.name}” has no [{kind}.{name}] table.{alternatives}")
+    message = f"The configuration of runner “{status.name}” has no [{kind}.{name}] table."
+    if targets:
+        target_names = sanitise_text(", ".join(targets))
+        message += f" It has: {target_names}."
+    raise ProviderError(message)
 
 
 def read_from_runner(access: ConnectionConfig, job: Job) -> Mapping[str, Any]:
@@ -46,9 +49,8 @@ def read_from_runner(access: ConnectionConfig, job: Job) -> Mapping[str, Any]:
     if result.status is JobStatus.FINISHED and not result.exit_code:
         return result.data
     is_unreachable = result.status in (JobStatus.NOT_STARTED, JobStatus.SILENT)
-    raise ProviderError(
-        result.message or f"The runner could not read “{job.target}”.", cause=UNREACHABLE if is_unreachable else None
-    )
+    message = result.message or f"The runner could not read “{job.target}”."
+    raise ProviderError(message, cause=UNREACHABLE if is_unreachable else None)
 
 
 def build_evidence(result: JobResult) -> dict[str, Any]:

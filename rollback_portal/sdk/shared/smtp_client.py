@@ -55,11 +55,12 @@ class SmtpClient(smtplib.SMTP):
         """
         if not self.is_encrypted:
             raise smtplib.SMTPNotSupportedError("OAuth requires an encrypted connection.")
-        self._select_mechanisms(("XOAUTH2",))
+        self._select_mechanisms(("XOAUTH2",))  # raises unless the server offers it
         for _ in range(2):
             token = get_access_token(token_request)
             self.secrets += (token,)
-            code, reply = self._send_auth("XOAUTH2", f"user={user}\1auth=Bearer {token}\1\1".encode())
+            credentials = f"user={user}\1auth=Bearer {token}\1\1"  # XOAUTH2 separates its fields with Ctrl-A
+            code, reply = self._send_auth("XOAUTH2", credentials.encode())
             if code == AUTH_CONTINUE:  # Google sends error details as a challenge and expects an empty response
                 code, reply = self.docmd("")
             if code == AUTH_SUCCEEDED:
@@ -80,11 +81,13 @@ class SmtpClient(smtplib.SMTP):
     def _select_mechanisms(self, supported: tuple[str, ...]) -> list[str]:
         self.ehlo_or_helo_if_needed()
         offered = self.esmtp_features.get("auth", "").upper().split()
-        if mechanisms := [mechanism for mechanism in supported if mechanism in offered]:
+        mechanisms = [mechanism for mechanism in supported if mechanism in offered]
+        if mechanisms:
             return mechanisms
         raise smtplib.SMTPNotSupportedError(f"The server does not offer AUTH {' or '.join(supported)}.")
 
     def _send_password(self, mechanism: str, user: bytes, password: bytes) -> tuple[int, bytes]:
+        """Run a PLAIN, LOGIN or CRAM-MD5 exchange, and return the server's last reply."""
         if mechanism == "PLAIN":
             return self._send_auth(mechanism, b"\0" + user + b"\0" + password)
         code, reply = self.docmd("AUTH", mechanism)
@@ -92,12 +95,17 @@ class SmtpClient(smtplib.SMTP):
             return code, reply
         if mechanism == "LOGIN":
             code, reply = self._respond(user)
-            return self._respond(password) if code == AUTH_CONTINUE else (code, reply)
+            if code != AUTH_CONTINUE:
+                return code, reply
+            return self._respond(password)
+
+        # CRAM-MD5: the reply is a challenge, which is answered with its HMAC.
         try:
             challenge = b64decode(reply)
         except ValueError:
             return self.docmd("*")  # cancels the exchange
-        return self._respond(user + b" " + hmac.new(password, challenge, "md5").hexdigest().encode())
+        digest = hmac.new(password, challenge, "md5").hexdigest()
+        return self._respond(user + b" " + digest.encode())
 
     def _send_auth(self, mechanism: str, response: bytes) -> tuple[int, bytes]:
         """Send the response with the command if it fits, and otherwise on its own line (RFC 4954, section 4)."""
@@ -105,7 +113,9 @@ class SmtpClient(smtplib.SMTP):
         if len(command) + len("\r\n") <= MAX_COMMAND_BYTES:
             return self.docmd(command)
         code, reply = self.docmd("AUTH", mechanism)
-        return self._respond(response) if code == AUTH_CONTINUE else (code, reply)
+        if code != AUTH_CONTINUE:
+            return code, reply
+        return self._respond(response)
 
     def _respond(self, response: bytes) -> tuple[int, bytes]:
         return self.docmd(b64encode(response).decode())

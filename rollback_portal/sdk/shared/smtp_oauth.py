@@ -27,7 +27,8 @@ def build_token_request(smtp_host: str, options: Mapping[str, str]) -> TokenRequ
     method = options.get("authentication") or PASSWORD
     if method == PASSWORD:
         return None
-    if missing_names := [f"“{name}”" for name in REQUIRED_OPTIONS[method] if not options.get(name)]:
+    missing_names = [f"“{name}”" for name in REQUIRED_OPTIONS[method] if not options.get(name)]
+    if missing_names:
         raise NotSentError(
             f"{method.title()} authentication requires {', '.join(missing_names)}. Nothing was sent.",
             cause=ErrorCause(ErrorCategory.CREDENTIALS),
@@ -40,7 +41,7 @@ def build_token_request(smtp_host: str, options: Mapping[str, str]) -> TokenRequ
             {**client, "grant_type": "refresh_token", "refresh_token": options["refresh_token"]},
             "Check the client ID and client secret. If the refresh token has expired or was revoked, create a new one.",
         )
-    tld = "us" if smtp_host.lower().endswith(".office365.us") else "com"  # GCC High has its own cloud
+    tld = "us" if smtp_host.lower().endswith(".office365.us") else "com"  # the US government cloud (GCC High)
     tenant = quote(options["tenant"], safe="")
     return TokenRequest(
         "Microsoft Entra ID",

@@ -65,14 +65,18 @@ class SmtpReply:
         if self.code < 500:
             affects_session = self.command == "MAIL" or self.code == SERVICE_CLOSING
             return ReplyKind.UNAVAILABLE if affects_session else ReplyKind.DEFERRED
+
         status = self.enhanced_status
-        if self.command == "MAIL" or self.code == AUTH_REQUIRED or status in SENDER_STATUSES:
+        has_sender_error_code = self.code == AUTH_REQUIRED or status in SENDER_STATUSES
+        if self.command == "MAIL" or has_sender_error_code:
             return ReplyKind.SENDER_REJECTED
         if self.command == "DATA" and status in SENDER_MAILBOX_STATUSES:
             return ReplyKind.SENDER_REJECTED
         if self.command == "RCPT" and status in UNKNOWN_MAILBOX_STATUSES:
             return ReplyKind.UNKNOWN_MAILBOX
-        if status in UNKNOWN_MAILBOX_STATUSES | MAILBOX_STATE_STATUSES or status.startswith(CONTENT_STATUS_PREFIXES):
+        is_mailbox_problem = status in UNKNOWN_MAILBOX_STATUSES or status in MAILBOX_STATE_STATUSES
+        is_content_problem = status.startswith(CONTENT_STATUS_PREFIXES)
+        if is_mailbox_problem or is_content_problem:
             return ReplyKind.EMAIL_REJECTED
         return ReplyKind.UNCLASSIFIED_REJECTION
 

@@ -46,9 +46,10 @@ class StatusPageProvider(Provider):
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
         """Return the call that restores the component's previous status, or None."""
+        if call.action != "component_status":
+            return None
         previous_status = baseline.identity.get("status")
-        is_known = previous_status in self.component_states
-        if call.action != "component_status" or not is_known or previous_status == call.parameters["status"]:
+        if previous_status not in self.component_states or previous_status == call.parameters["status"]:
             return None
         return ActionCall("component_status", {**call.parameters, "status": previous_status})
 
@@ -132,9 +133,11 @@ def _validate_parameters(parameters: Mapping[str, Any], states: Collection[str])
         if len(parameters.get(name) or "") > max_length:
             errors.append(f"“{name}” must be at most {max_length} characters.")
     components = parameters.get("components")
-    if components is not None and not isinstance(components, dict):
+    if components is None:
+        return errors
+    if not isinstance(components, dict):
         return [*errors, "“components” must map names to states."]
-    for name, state in (components or {}).items():
+    for name, state in components.items():
         if state not in states:
             errors.append(
                 f"Invalid state “{sanitise_text(state)}” for “{sanitise_text(name)}”: expected one of "

@@ -24,4 +24,5 @@ def fit_title(title: str, description: str, max_length: int) -> TitledText:
     line = " ".join(title.split())
     if len(line) <= max_length:
         return TitledText(line, description)
-    return TitledText(shorten_title(line, max_length), "\n\n".join(filter(None, (line, description))))
+    full_description = f"{line}\n\n{description}" if description else line
+    return TitledText(shorten_title(line, max_length), full_description)

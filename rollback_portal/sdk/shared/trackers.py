@@ -98,8 +98,11 @@ def build_issue_status_check(help_texts: TrackerHelpTexts, roles: tuple[str, ...
 
 def build_issue_status_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     """Return the call that restores an issue's previous status, or None if the call did not change it."""
+    if call.action != SET_ISSUE_STATUS_ACTION:
+        return None
+    had_other_status = baseline.state is ObservedState.OTHER
     previous_status = baseline.identity.get("status")
-    if call.action != SET_ISSUE_STATUS_ACTION or baseline.state is not ObservedState.OTHER or not previous_status:
+    if not had_other_status or not previous_status:
         return None
     return ActionCall(SET_ISSUE_STATUS_ACTION, {**call.parameters, "status": previous_status})
 
