@@ -24,6 +24,7 @@ def install() -> None:
 
 
 def _start_watchdog() -> None:
+    """Start a thread that receives Python's unraisable exceptions, which include failures to start a thread."""
     # The dying thread cannot run Python code, but it can put an item on a queue for a thread that is already running.
     reports: SimpleQueue[sys.UnraisableHookArgs] = SimpleQueue()
     threading.Thread(
@@ -36,8 +37,11 @@ def _exit_on_failed_thread_start(
     failures: SimpleQueue[sys.UnraisableHookArgs], default_hook: Callable[[sys.UnraisableHookArgs], object]
 ) -> None:
     """Exit the process if a report is about a thread that failed to start. Pass other reports to `default_hook`."""
-    while unraisable := failures.get():
-        if "in thread started by" in (unraisable.err_msg or ""):
-            os.write(sys.__stderr__.fileno() if sys.__stderr__ else 2, OUT_OF_MEMORY_MESSAGE)
+    while True:
+        unraisable = failures.get()
+        message = unraisable.err_msg or ""
+        if "in thread started by" in message:  # CPython's wording for this failure
+            stderr_fd = sys.__stderr__.fileno() if sys.__stderr__ else 2
+            os.write(stderr_fd, OUT_OF_MEMORY_MESSAGE)
             os._exit(EXIT_OUT_OF_MEMORY)
         default_hook(unraisable)

@@ -39,7 +39,7 @@ class Rejection:
 def get_request_limit(request: HttpRequest) -> int | None:
     """Return how many bytes to buffer for a request to a connection's webhook URL, or None for any other request.
 
-    A signature covers the body, so it cannot be verified any earlier.
+    The limit applies to unauthenticated requests too, because a signature can only be verified with the whole body.
     """
     try:
         match = resolve(request.path_info)
@@ -47,8 +47,10 @@ def get_request_limit(request: HttpRequest) -> int | None:
         return None
     if match.func is not receive_webhook:
         return None
-    provider, source = match.kwargs["provider"], match.kwargs["source"]
-    return webhooks.get_body_limit(provider) if webhooks.connection_exists(provider, source) else None
+    provider = match.kwargs["provider"]
+    if not webhooks.connection_exists(provider, match.kwargs["source"]):
+        return None
+    return webhooks.get_body_limit(provider)
 
 
 @login_not_required
@@ -60,22 +62,30 @@ def receive_webhook(request: HttpRequest, provider: str, source: str) -> HttpRes
     result = _receive(request, provider, source)
     if isinstance(result, Rejection):
         response = _build_error_response(scheme, result)
-        is_unauthenticated = result.reason == RejectionReason.UNAUTHENTICATED
-        if is_unauthenticated and (challenge := scheme.get_challenge(request.headers, request.GET.dict())):
+        challenge = ""
+        if result.reason == RejectionReason.UNAUTHENTICATED:
+            challenge = scheme.get_challenge(request.headers, request.GET.dict())
+        if challenge:
             response["WWW-Authenticate"] = challenge  # not recorded: the sender now retries with its credentials
         else:
-            rejections.record(provider, source, result.reason, result.private_detail or " ".join(result.messages))
+            detail = result.private_detail or " ".join(result.messages)
+            rejections.record(provider, source, result.reason, detail)
         return response
-    reply = json.dumps({"taken": result.is_new}) if result.reply is None else result.reply
-    return HttpResponse(reply, status=scheme.success_status, content_type="application/json" if reply else "text/plain")
+
+    reply = result.reply
+    if reply is None:  # the sender expects no particular body
+        reply = json.dumps({"taken": result.is_new})
+    content_type = "application/json" if reply else "text/plain"
+    return HttpResponse(reply, status=scheme.success_status, content_type=content_type)
 
 
 def _receive(request: HttpRequest, provider: str, source: str) -> webhooks.DeliveryResult | Rejection:
+    """Verify and process a delivery. Return its result, or the reason for rejecting it."""
     limit = webhooks.get_body_limit(provider)
     body = request.read(limit + 1)
-    # The body for an unknown source is truncated earlier. Content-Length gives it the same response as a known one.
-    content_length = request.headers.get("Content-Length", "")
-    if len(body) > limit or (content_length.isdecimal() and int(content_length) > limit):
+    # Check Content-Length too: the body for an unknown source was already truncated, and the response must be the same
+    # as for a known source.
+    if len(body) > limit or _get_content_length(request) > limit:
         message = f"The request body must not exceed {limit} bytes."
         return Rejection(RejectionReason.TOO_LARGE, 413, "too_large", [message])
     if request.headers.get("Content-Encoding", "identity").lower() != "identity":
@@ -104,7 +114,13 @@ def _receive(request: HttpRequest, provider: str, source: str) -> webhooks.Deliv
         return Rejection(RejectionReason.BUSY, 503, "busy", [message], retry_after=RETRY_AFTER_SECONDS)
 
 
+def _get_content_length(request: HttpRequest) -> int:
+    header = request.headers.get("Content-Length", "")
+    return int(header) if header.isdecimal() else 0
+
+
 def _build_error_response(scheme: WebhookScheme, rejection: Rejection) -> HttpResponse:
+    """Return the error in the sender's own format if its scheme has one, and otherwise as problem+json."""
     response: HttpResponse
     if native_error := scheme.format_error(rejection.status, rejection.code, rejection.messages):
         status, body = native_error

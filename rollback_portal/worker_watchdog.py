@@ -42,7 +42,10 @@ def diagnose_hang(poller: Poller) -> str:
 
     A run that is within its deadline postpones the restart, which would interrupt its provider request.
     """
-    if poller.stopping.is_set() or any(seconds <= 0 for seconds in lease.list_overdue_seconds()):
+    if poller.stopping.is_set():
+        return ""
+    has_run_within_deadline = any(seconds <= 0 for seconds in lease.list_overdue_seconds())
+    if has_run_within_deadline:
         return ""
     if self_test.has_stuck_run():
         return "A run is stuck past its deadline"
@@ -54,6 +57,7 @@ def diagnose_hang(poller: Poller) -> str:
 
 
 def _watch(poller: Poller) -> None:
+    """Keep the liveness file fresh, and exit the process once several checks in a row find it hung."""
     failed_checks = 0
     while True:
         if settings.WORKER_LIVENESS_FILE:
@@ -61,14 +65,20 @@ def _watch(poller: Poller) -> None:
                 liveness.report_alive(Path(settings.WORKER_LIVENESS_FILE))
         time.sleep(liveness.INTERVAL_SECONDS)
         reason = diagnose_hang(poller)
-        failed_checks = failed_checks + 1 if reason else 0
+        if reason:
+            failed_checks += 1
+        else:
+            failed_checks = 0
         if failed_checks >= MIN_FAILED_CHECKS and _is_database_reachable():
             logger.critical("%s. Exiting so that this worker can be restarted.\n%s", reason, _format_thread_stacks())
             os._exit(EXIT_HUNG)
 
 
 def _is_database_reachable() -> bool:
-    """A stalled Postgres blocks every thread too, and a restart would only lose the outcomes that wait to be stored."""
+    """Return whether Postgres accepts a connection.
+
+    If it does not, that explains the stall, and a restart would only lose the outcomes that wait to be stored.
+    """
     try:
         open_raw_connection("default").close()  # bounded by connect_timeout
     except psycopg.OperationalError as error:
@@ -84,8 +94,10 @@ def _format_thread_stacks() -> str:
     frames = sys._current_frames()
     if was_enabled:
         gc.enable()
-    return "\n".join(
-        f"Thread {thread.name}:\n{''.join(traceback.format_stack(frames[thread.ident]))}"
-        for thread in threading.enumerate()
-        if thread.ident in frames
-    )
+
+    sections = []
+    for thread in threading.enumerate():
+        if thread.ident in frames:
+            stack = "".join(traceback.format_stack(frames[thread.ident]))
+            sections.append(f"Thread {thread.name}:\n{stack}")
+    return "\n".join(sections)

@@ -21,6 +21,10 @@ DEFAULT_WIDTH_PX = 640.0  # approximate; only used to keep labels apart
 LINE_HEIGHT_PX = 13.0
 LATEST_LABEL_WIDTH = 14.0  # percent of a phone's width, for the value and its unit
 TIME_AXIS_STEPS = [60, 120, 300, 600, 900, 1800, 3600, 7200, 21600, 43200, 86400]  # seconds between labels
+MAX_TIME_LABELS = 5
+CHARACTER_WIDTH_PX = 6.6  # an estimate
+LABEL_PADDING_PX = 8
+MARKER_GAP_PX = 4
 
 
 def error_chart(
@@ -44,25 +48,29 @@ def error_chart(
     if not points:
         return mark_safe('<p class="note chart-none">No data yet.</p>')  # nosec B308 B703 # constant markup
     now = now or timezone.now()
-    points, sorted_events = downsample(points), sorted(events, key=lambda event: event["at"])
-    frame = build_frame(points, sorted_events, limit, now, upper)
+    points = downsample(points)
+    sorted_events = sorted(events, key=lambda event: event["at"])
+    frame = build_frame(points, sorted_events, limit, now, max_value=upper)
+    visible_events = [event for event in sorted_events if frame.start <= event["at"] <= frame.end]
+    event_markers = _render_event_markers(visible_events, frame, chart_width=across)
+    latest_value = _render_latest_value(points, frame, unit) if is_current else SafeString()
+    last_reading_at, _ = points[-1]
     return format_html(
-        '<figure class="chart" id="{0}"><svg width="100%" height="{1}" role="img" aria-labelledby="{0}-title {0}-desc">'
-        '<title id="{0}-title">{2}</title><desc id="{0}-desc">{3}</desc>{4}{5}{6}{7}{8}{9}</svg>{10}</figure>',
-        id,
-        frame.height,
-        title,
-        _build_description(points, sorted_events, limit, unit),
-        _render_future_area(frame, points[-1][0]),
-        _render_grid(frame, unit, limit),
-        _render_line(points, frame, limit),
-        _render_limit(frame, limit, unit),
-        _render_time_axis(frame),
-        _render_event_markers(
-            [event for event in sorted_events if frame.start <= event["at"] <= frame.end], frame, across
-        )
-        + (_render_latest_value(points, frame, unit) if is_current else SafeString("")),
-        _render_table(points, sorted_events, unit, title),
+        '<figure class="chart" id="{id}">'
+        '<svg width="100%" height="{height}" role="img" aria-labelledby="{id}-title {id}-desc">'
+        '<title id="{id}-title">{title}</title><desc id="{id}-desc">{description}</desc>'
+        "{future_area}{grid}{line}{limit}{time_axis}{annotations}</svg>{table}</figure>",
+        id=id,
+        height=frame.height,
+        title=title,
+        description=_build_description(points, sorted_events, limit, unit),
+        future_area=_render_future_area(frame, last_reading_at),
+        grid=_render_grid(frame, unit, limit),
+        line=_render_line(points, frame, limit),
+        limit=_render_limit(frame, limit, unit),
+        time_axis=_render_time_axis(frame),
+        annotations=event_markers + latest_value,
+        table=_render_table(points, sorted_events, unit, title),
     )
 
 
@@ -72,27 +80,31 @@ def _with_unit(number: str, unit: str) -> str:
 
 
 def _render_future_area(frame: ChartFrame, now: datetime) -> SafeString:
+    """Shade the chart to the right of `now`, extending slightly above the plot."""
+    overhang_px = 6
     return format_html(
-        '<rect class="future" x="{}%" y="{}" width="{}%" height="{}"/>',
-        frame.x(now),
-        frame.top - 6,
-        round(100 - frame.x(now), 2),
-        PLOT_HEIGHT + 6,
+        '<rect class="future" x="{x}%" y="{y}" width="{width}%" height="{height}"/>',
+        x=frame.x(now),
+        y=frame.top - overhang_px,
+        width=round(100 - frame.x(now), 2),
+        height=PLOT_HEIGHT + overhang_px,
     )
 
 
 def _render_grid(frame: ChartFrame, unit: str, limit: float | None) -> SafeString:
     """Render the grid lines and their values, omitting a value that would overlap the limit's label."""
-    limit_y = frame.y(limit) if limit is not None else -LINE_HEIGHT_PX
-    rows = []
+    lines = SafeString()
     for quarter in (1, 2, 3):
         value = frame.max_value * quarter / 4
         y = frame.y(value)
-        overlaps_limit = abs(y - limit_y) < LINE_HEIGHT_PX
-        rows.append((y, y - 5, "" if overlaps_limit else _with_unit(f"{value:g}", unit)))
-    lines = format_html_join(
-        "", '<rect class="hairline" y="{}" width="100%" height="1"/><text x="0" y="{}">{}</text>', rows
-    )
+        overlaps_limit = limit is not None and abs(y - frame.y(limit)) < LINE_HEIGHT_PX
+        label = "" if overlaps_limit else _with_unit(f"{value:g}", unit)
+        lines += format_html(
+            '<rect class="hairline" y="{y}" width="100%" height="1"/><text x="0" y="{label_y}">{label}</text>',
+            y=y,
+            label_y=y - 5,
+            label=label,
+        )
     return lines + format_html('<rect class="base" y="{}" width="100%" height="1"/>', frame.bottom)
 
 
@@ -103,27 +115,35 @@ def _render_line(points: Sequence[Point], frame: ChartFrame, limit: float | None
         if value is None:
             segments.append([])
         else:
-            segments[-1].append((round(frame.x(timestamp) * 10, 1), value))
-    path = "".join("M" + " ".join(f"{x} {frame.y(value)}" for x, value in segment) for segment in segments if segment)
-    area = (
-        "".join(_build_area_path(segment, frame, limit) for segment in segments if len(segment) > 1)
-        if limit is not None
-        else ""
-    )
+            x = round(frame.x(timestamp) * 10, 1)  # from percent to the view box's 1000 units
+            segments[-1].append((x, value))
+
+    line_path = ""
+    area_path = ""
+    for segment in segments:
+        if segment:
+            line_path += "M" + " ".join(f"{x} {frame.y(value)}" for x, value in segment)
+        if limit is not None and len(segment) > 1:
+            area_path += _build_area_path(segment, frame, limit)
     return format_html(
-        '<svg y="0" width="100%" height="{0}" viewBox="0 0 1000 {0}" preserveAspectRatio="none">'
-        '<path class="above" d="{1}"/><path class="line" d="{2}" vector-effect="non-scaling-stroke"/></svg>',
-        frame.height,
-        area,
-        path,
+        '<svg y="0" width="100%" height="{height}" viewBox="0 0 1000 {height}" preserveAspectRatio="none">'
+        '<path class="above" d="{area}"/><path class="line" d="{line}" vector-effect="non-scaling-stroke"/></svg>',
+        height=frame.height,
+        area=area_path,
+        line=line_path,
     )
 
 
-def _build_area_path(segment: Sequence[tuple[float, float]], frame: ChartFrame, limit: float | None) -> str:
+def _build_area_path(segment: Sequence[tuple[float, float]], frame: ChartFrame, limit: float) -> str:
     """Return the SVG path of the area between a line segment and the threshold below it."""
-    floor = limit or 0
-    edge = " ".join(f"{x} {frame.y(max(value, floor))}" for x, value in segment)
-    return f"M{segment[0][0]} {frame.y(floor)} {edge} {segment[-1][0]} {frame.y(floor)}Z"
+    start_x, _ = segment[0]
+    end_x, _ = segment[-1]
+    limit_y = frame.y(limit)
+    top_edge = []
+    for x, value in segment:
+        y = frame.y(max(value, limit))
+        top_edge.append(f"{x} {y}")
+    return f"M{start_x} {limit_y} {' '.join(top_edge)} {end_x} {limit_y}Z"
 
 
 def _render_limit(frame: ChartFrame, limit: float | None, unit: str) -> SafeString | str:
@@ -140,17 +160,27 @@ def _render_limit(frame: ChartFrame, limit: float | None, unit: str) -> SafeStri
 
 def _render_time_axis(frame: ChartFrame) -> SafeString:
     """Render up to about five time labels, at round times counted from local midnight."""
-    seconds = (frame.end - frame.start).total_seconds()
-    step = next((step for step in TIME_AXIS_STEPS if seconds / step <= 5), TIME_AXIS_STEPS[-1])
+    total_seconds = (frame.end - frame.start).total_seconds()
+    fitting_steps = [step for step in TIME_AXIS_STEPS if total_seconds / step <= MAX_TIME_LABELS]
+    step_seconds = min(fitting_steps, default=max(TIME_AXIS_STEPS))
     midnight = timezone.localtime(frame.start).replace(hour=0, minute=0, second=0, microsecond=0)
-    first_index = int((frame.start - midnight).total_seconds() // step) + 1
-    tick_times = [midnight + timedelta(seconds=step * index) for index in range(first_index, first_index + 7)]
-    visible_ticks = [timestamp for timestamp in tick_times if 4 <= frame.x(timestamp) <= 97]
-    return format_html_join(
-        "",
-        '<text x="{}%" y="{}" text-anchor="middle">{}</text>',
-        ((frame.x(tick), frame.height - 6, times.render_svg_time(tick)) for tick in visible_ticks),
-    )
+    seconds_since_midnight = (frame.start - midnight).total_seconds()
+    first_index = int(seconds_since_midnight // step_seconds) + 1
+
+    labels = SafeString()
+    candidate_count = MAX_TIME_LABELS + 2  # those outside the chart are skipped
+    for index in range(first_index, first_index + candidate_count):
+        tick_time = midnight + timedelta(seconds=step_seconds * index)
+        x = frame.x(tick_time)
+        is_clear_of_edges = 4 <= x <= 97  # percent
+        if is_clear_of_edges:
+            labels += format_html(
+                '<text x="{x}%" y="{y}" text-anchor="middle">{time}</text>',
+                x=x,
+                y=frame.height - 6,
+                time=times.render_svg_time(tick_time),
+            )
+    return labels
 
 
 class _LabelPosition(NamedTuple):
@@ -162,16 +192,26 @@ class _LabelPosition(NamedTuple):
 
 def _render_event_markers(events: Sequence[Mapping[str, Any]], frame: ChartFrame, chart_width: float) -> SafeString:
     """Render event markers with labels on two alternating rows. A label that does not fit is only in the table."""
-    free_from, markers = [0.0, 0.0], []
+    free_from = [0.0, 0.0]  # for each row, the pixel at which its free space starts
+    markers = []
     for index, event in enumerate(events):
-        x, suffix = frame.x(event["at"]), event.get("rest", "")
-        # Estimated label width in pixels: 6.6 per character, plus padding.
-        width = 6.6 * len(f"{event['label']} {suffix} 00:00") + 8
-        next_x = frame.x(events[index + 1]["at"]) if index + 1 < len(events) else 200.0
-        x_px, prefer_left = x * chart_width / 100, (next_x - x) * chart_width / 100 < width
-        position = _place_label(x_px, width, index % 2, free_from, chart_width, prefer_left=prefer_left)
+        x = frame.x(event["at"])  # percent
+        x_px = x * chart_width / 100
+        suffix = event.get("rest", "")
+        label_length = len(f"{event['label']} {suffix} 00:00")
+        label_width = CHARACTER_WIDTH_PX * label_length + LABEL_PADDING_PX
+
+        is_last = index == len(events) - 1
+        next_x = 200.0 if is_last else frame.x(events[index + 1]["at"])  # 200% is far beyond the right edge
+        gap_px = (next_x - x) * chart_width / 100
+        preferred_row = index % 2
+        position = _place_label(
+            x_px, label_width, preferred_row, free_from, chart_width, prefer_left=gap_px < label_width
+        )
         if position:
-            free_from[position.row] = x_px + (width if position.anchor == "start" else 4)
+            extends_right = position.anchor == "start"
+            used_width = label_width if extends_right else MARKER_GAP_PX
+            free_from[position.row] = x_px + used_width
         markers.append(_render_event_marker(event, x, position, frame))
     return mark_safe("".join(markers))  # noqa: S308  # nosec B308 B703 # joined from escaped pieces
 
@@ -179,13 +219,15 @@ def _render_event_markers(events: Sequence[Mapping[str, Any]], frame: ChartFrame
 def _place_label(
     x: float, width: float, preferred_row: int, free_from: Sequence[float], chart_width: float, *, prefer_left: bool
 ) -> _LabelPosition | None:
-    """Return the position at which a label fits. `prefer_left` is set if the next event is close."""
-    sides = ("end", "start") if prefer_left else ("start", "end")
-    for side, row in product(sides, (preferred_row, 1 - preferred_row)):
-        left_edge = x if side == "start" else x - width
-        overflows = side == "start" and x + width > chart_width
+    """Return the row and anchor at which a label fits, or None. `free_from` is where each row's free space starts."""
+    anchors = ("end", "start") if prefer_left else ("start", "end")
+    other_row = 1 - preferred_row
+    for anchor, row in product(anchors, (preferred_row, other_row)):
+        extends_right = anchor == "start"
+        left_edge = x if extends_right else x - width
+        overflows = extends_right and x + width > chart_width
         if left_edge >= free_from[row] and not overflows:
-            return _LabelPosition(row, side)
+            return _LabelPosition(row, anchor)
     return None
 
 
@@ -193,34 +235,45 @@ def _render_event_marker(
     event: Mapping[str, Any], x: float, position: _LabelPosition | None, frame: ChartFrame
 ) -> SafeString:
     """Render an event's vertical line and, if it has a `position`, its label in long and phone-sized forms."""
-    y = 28 if position and position.row == 1 else 12
+    is_on_second_row = position is not None and position.row == 1
+    label_y = 28 if is_on_second_row else 12
     line = format_html(
-        '<line class="event{0}" x1="{1}%" x2="{1}%" y1="{2}" y2="{3}"/>',
-        " dotted" if event.get("dotted") else "",
-        x,
-        y - 10,
-        frame.bottom,
+        '<line class="{css}" x1="{x}%" x2="{x}%" y1="{top}" y2="{bottom}"/>',
+        css="event dotted" if event.get("dotted") else "event",
+        x=x,
+        top=label_y - 10,
+        bottom=frame.bottom,
     )
     if position is None:
         return line
-    label, suffix = str(event["label"]), event.get("rest", "")
-    short_label = event.get("short") or label.split(" ")[-1 if event.get("dotted") else 0].capitalize()
-    label_html = format_html(
-        '<tspan class="strong wide-only">{}</tspan><tspan class="strong phone-only">{}</tspan>'
-        '<tspan class="wide-only">{} {}</tspan>',
-        label,
-        short_label if not label.startswith("v") else label,
-        f" {suffix}" if suffix else "",
-        times.render_svg_time(event["at"]),
-    )
+
+    suffix = event.get("rest", "")
     return line + format_html(
-        '<text x="{}%" y="{}" dx="{}" text-anchor="{}" class="event-word">{}</text>',
-        x,
-        y,
-        6 if position.anchor == "start" else -6,
-        position.anchor,
-        label_html,
+        '<text x="{x}%" y="{y}" dx="{dx}" text-anchor="{anchor}" class="event-word">'
+        '<tspan class="strong wide-only">{label}</tspan><tspan class="strong phone-only">{short_label}</tspan>'
+        '<tspan class="wide-only">{suffix} {time}</tspan></text>',
+        x=x,
+        y=label_y,
+        dx=6 if position.anchor == "start" else -6,
+        anchor=position.anchor,
+        label=str(event["label"]),
+        short_label=_get_short_label(event),
+        suffix=f" {suffix}" if suffix else "",
+        time=times.render_svg_time(event["at"]),
     )
+
+
+def _get_short_label(event: Mapping[str, Any]) -> str:
+    """Return an event's label for phones: a version in full, else its `short` form, else one word of its label."""
+    label = str(event["label"])
+    if label.startswith("v"):  # such as v2.31.0
+        return label
+    if event.get("short"):
+        return str(event["short"])
+    words = label.split(" ")
+    # A dotted event's label, such as "Rollback sent", has its key word at the end.
+    key_word = words[-1] if event.get("dotted") else words[0]
+    return key_word.capitalize()
 
 
 def _render_latest_value(points: Sequence[Point], frame: ChartFrame, unit: str) -> SafeString | str:
@@ -228,29 +281,33 @@ def _render_latest_value(points: Sequence[Point], frame: ChartFrame, unit: str) 
     timestamp, value = points[-1]
     if value is None:
         return ""
-    x, y = frame.x(timestamp), frame.y(value)
-    fits_right = 100 - x > 10
-    dx, dy, anchor = (10, 4, "start") if fits_right else (-6, -12, "end")
-    # A label on the left goes above the line leading to the point, however steeply that has just fallen.
-    line_ys = (
-        []
-        if fits_right
-        else [
-            frame.y(reading)
-            for reading_at, reading in points
-            if reading is not None and frame.x(reading_at) > x - LATEST_LABEL_WIDTH
-        ]
-    )
+    x = frame.x(timestamp)
+    y = frame.y(value)
+
+    label_y = y
+    fits_right = 100 - x > 10  # the label needs a tenth of the chart's width
+    if fits_right:
+        anchor = "start"
+        dx, dy = 10, 4
+    else:
+        anchor = "end"
+        dx, dy = -6, -12
+        # Raise a label on the left above the part of the line that it would cover.
+        for reading_at, reading in points:
+            if reading is not None and frame.x(reading_at) > x - LATEST_LABEL_WIDTH:
+                label_y = min(label_y, frame.y(reading))
+
+    number = f"{value:.1f}".removesuffix(".0")
     return format_html(
-        '<circle class="now" cx="{0}%" cy="{1}" r="4"/>'
-        '<text class="strong now-word" x="{0}%" y="{6}" dx="{2}" dy="{3}" text-anchor="{4}">{5}</text>',
-        x,
-        y,
-        dx,
-        dy,
-        anchor,
-        _with_unit(f"{value:.1f}".removesuffix(".0"), unit),
-        min(line_ys, default=y),
+        '<circle class="now" cx="{x}%" cy="{y}" r="4"/>'
+        '<text class="strong now-word" x="{x}%" y="{label_y}" dx="{dx}" dy="{dy}" text-anchor="{anchor}">{text}</text>',
+        x=x,
+        y=y,
+        label_y=label_y,
+        dx=dx,
+        dy=dy,
+        anchor=anchor,
+        text=_with_unit(number, unit),
     )
 
 
@@ -258,31 +315,42 @@ def _build_description(
     points: Sequence[Point], events: Sequence[Mapping[str, Any]], limit: float | None, unit: str
 ) -> str:
     """Return the chart's text alternative for screen readers."""
-    value = points[-1][1]
-    facts = [f"last value {_with_unit(f'{value:.1f}', unit)}" if value is not None else "no current data"]
+    facts = []
+    _, last_value = points[-1]
+    if last_value is None:
+        facts.append("no current data")
+    else:
+        facts.append("last value " + _with_unit(f"{last_value:.1f}", unit))
     if limit is not None:
-        facts.append(f"threshold {_with_unit(f'{limit:g}', unit)}")
+        facts.append("threshold " + _with_unit(f"{limit:g}", unit))
     facts += [f"{event['label']} at {timezone.localtime(event['at']):%H:%M}" for event in events]
     if events:
-        facts.append(f"times are in {times.get_zone_name(events[0]['at'])}")
+        zone_name = times.get_zone_name(events[0]["at"])
+        facts.append(f"times are in {zone_name}")
     return "; ".join(facts) + "."
 
 
+class _TableRow(NamedTuple):
+    timestamp: datetime
+    text: str
+
+
 def _render_table(points: Sequence[Point], events: Sequence[Mapping[str, Any]], unit: str, title: str) -> SafeString:
+    """Render the events and a sample of the readings, always including the latest, as a collapsed table."""
     step = max(1, len(points) // MAX_TABLE_ROWS)
-    rows = [
-        (timestamp, "no data" if value is None else _with_unit(f"{value:.1f}", unit))
-        for timestamp, value in [*points[:-1:step], points[-1]]
-    ]
-    rows += [(event["at"], f"{event['label']} {event.get('rest', '')}") for event in events]
-    body = format_html_join(
-        "",
-        '<tr><th scope="row">{}</th><td>{}</td></tr>',
-        (
-            (times.render_timestamp(timestamp, "short"), text)
-            for timestamp, text in sorted(rows, key=lambda row: row[0])
-        ),
-    )
+    *earlier_points, latest_point = points
+    sampled_points = [*earlier_points[::step], latest_point]
+    rows = []
+    for timestamp, value in sampled_points:
+        text = "no data" if value is None else _with_unit(f"{value:.1f}", unit)
+        rows.append(_TableRow(timestamp, text))
+    for event in events:
+        suffix = event.get("rest", "")
+        rows.append(_TableRow(event["at"], f"{event['label']} {suffix}"))
+    rows.sort(key=lambda row: row.timestamp)
+
+    cells = [(times.render_timestamp(row.timestamp, "short"), row.text) for row in rows]
+    body = format_html_join("", '<tr><th scope="row">{}</th><td>{}</td></tr>', cells)
     return format_html(
         '<details class="as-table"><summary>View as table</summary><table class="table">'
         '<caption class="visually-hidden">{}</caption><thead><tr><th scope="col">Time</th>'

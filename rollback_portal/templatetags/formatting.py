@@ -5,7 +5,7 @@ import unicodedata
 from collections.abc import Mapping
 from datetime import timedelta
 
-from django.utils.html import format_html, format_html_join
+from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from apps.core.parsing.whitespace import is_printable
@@ -46,8 +46,8 @@ def format_age(value: object) -> str:
 
 def format_clock(value: object) -> str:
     """Format a duration as `2:48`, or as `1:02:48` from one hour."""
-    seconds = int(to_seconds(value))
-    hours, remainder = divmod(seconds, HOUR)
+    total_seconds = int(to_seconds(value))
+    hours, remainder = divmod(total_seconds, HOUR)
     minutes, seconds = divmod(remainder, MINUTE)
     return f"{hours}:{minutes:02d}:{seconds:02d}" if hours else f"{minutes}:{seconds:02d}"
 
@@ -55,7 +55,8 @@ def format_clock(value: object) -> str:
 def plural(count: object, forms: str) -> str:
     """Return the count with the matching form: `7 steps` for 7 and `step,steps`."""
     singular, plural_form = forms.split(",", 1)
-    return f"{count} {singular if str(count) == '1' else plural_form}"
+    noun = singular if str(count) == "1" else plural_form
+    return f"{count} {noun}"
 
 
 def percent(value: object) -> str:
@@ -78,8 +79,12 @@ def short_hash(value: object) -> str:
 
 def initials(name: object) -> str:
     """Return `PN` for Priya Nair, or one letter for a single word."""
-    name_parts = str(name or "").split()
-    return "".join(word[0] for word in (name_parts[:1] + name_parts[1:][-1:])).upper() or "?"
+    letters = [word[0].upper() for word in str(name or "").split()]
+    if not letters:
+        return "?"
+    if len(letters) == 1:
+        return letters[0]
+    return letters[0] + letters[-1]
 
 
 def visible(text: object) -> str:
@@ -89,15 +94,22 @@ def visible(text: object) -> str:
     emoji in text that has nothing else to escape.
     """
     raw_text = str(text or "")
-    is_safe = raw_text.isprintable() or is_printable(raw_text.replace("\n", " ").replace("\t", " "))
-    return raw_text if is_safe else "".join(map(_escape_invisible, raw_text))
+    if raw_text.isprintable():
+        return raw_text
+    single_line = raw_text.replace("\n", " ").replace("\t", " ")
+    if is_printable(single_line):  # unlike str.isprintable(), this accepts joined emoji
+        return raw_text
+    return "".join(_escape_invisible(character) for character in raw_text)
 
 
 def inline_code(text: object) -> SafeString:
-    """Like `visible`, but render names in backticks as code. Everything else is escaped."""
-    parts = CODE_SPAN_RE.split(visible(text))  # text and code alternate
-    fragments = [format_html("<code>{}</code>", part) if index % 2 else part for index, part in enumerate(parts)]
-    return format_html_join("", "{}", ((fragment,) for fragment in fragments))
+    """Return the text as HTML with invisible characters escaped, and with names in backticks as `code` elements."""
+    html = SafeString()
+    for index, part in enumerate(CODE_SPAN_RE.split(visible(text))):
+        is_code = index % 2 == 1  # split() alternates between plain text and the captured spans
+        template = "<code>{}</code>" if is_code else "{}"
+        html += format_html(template, part)
+    return html
 
 
 def sorted_items(mapping: Mapping[str, object]) -> list[tuple[str, object]]:

@@ -260,7 +260,10 @@ MARKS: dict[str, dict[str, Mark]] = {
 def get_mark(state: object, kind: str) -> Mark:
     """Return the mark of a state. An unlisted state gets the unknown mark, labelled with its name."""
     name = str(getattr(state, "value", state))
-    return MARKS[kind].get(name) or Mark("unknown", "person", name.replace("_", " ").capitalize() or "Unknown")
+    if name in MARKS[kind]:
+        return MARKS[kind][name]
+    label = name.replace("_", " ").capitalize()
+    return Mark(UNKNOWN.shape, UNKNOWN.tone, label or UNKNOWN.label)
 
 
 def icon(name: str, size: int = 16) -> SafeString:

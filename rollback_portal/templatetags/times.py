@@ -22,10 +22,16 @@ def get_zone_name(timestamp: datetime) -> str:
 
 def format_zone(timestamp: datetime) -> str:
     """Format the time zone as `AEST (UTC+10)`, or just `UTC`."""
-    offset = timezone.localtime(timestamp).strftime("%z")
-    hours = f"{offset[:1]}{int(offset[1:3])}{':' + offset[3:] if offset[3:] != '00' else ''}"
     name = get_zone_name(timestamp)
-    return name if name.startswith("UTC") else f"{name} (UTC{hours})"
+    if name.startswith("UTC"):
+        return name
+    offset = timezone.localtime(timestamp).strftime("%z")  # such as +0530
+    sign = offset[0]
+    hours = int(offset[1:3])
+    minutes = offset[3:]
+    if minutes == "00":
+        return f"{name} (UTC{sign}{hours})"
+    return f"{name} (UTC{sign}{hours}:{minutes})"
 
 
 def format_timestamp(timestamp: datetime, style: str, now: datetime) -> str:
@@ -36,21 +42,23 @@ def format_timestamp(timestamp: datetime, style: str, now: datetime) -> str:
             return "just now"
         age = formatting.format_age(abs(now - timestamp))
         return f"in {age}" if timestamp > now else f"{age} ago"
-    if style == "old":
+    if style == "old":  # the age alone, without "ago"
         return formatting.format_age(now - timestamp)
     if style == "day":
         return f"{local.day} {local:%b %Y}"
     if style == "full":
         return f"{local.day} {local:%b %Y}, {local:%H:%M:%S} {get_zone_name(timestamp)}"
-    text = (
-        f"{_format_date_prefix(local, now)}{local:%H:%M:%S}"
-        if style == "seconds"
-        else f"{_format_date_prefix(local, now)}{local:%H:%M}"
-    )
-    if style in ("short", "seconds"):
-        return text
-    text = f"{text} {get_zone_name(timestamp)}"
-    return f"{text} ({format_timestamp(timestamp, 'age', now)})" if style == "both" else text
+
+    date_prefix = _format_date_prefix(local, now)
+    if style == "seconds":
+        return f"{date_prefix}{local:%H:%M:%S}"
+    if style == "short":
+        return f"{date_prefix}{local:%H:%M}"
+    time_with_zone = f"{date_prefix}{local:%H:%M} {get_zone_name(timestamp)}"
+    if style == "both":  # the time and the age
+        age = format_timestamp(timestamp, "age", now)
+        return f"{time_with_zone} ({age})"
+    return time_with_zone
 
 
 def _format_date_prefix(local: datetime, now: datetime) -> str:
@@ -96,7 +104,8 @@ def elapsed(since: datetime | None, until: datetime | None = None) -> SafeString
         return "–"
     if until:
         return formatting.duration(until - since)
-    text = formatting.duration(int((timezone.now() - since).total_seconds()))
+    elapsed_seconds = int((timezone.now() - since).total_seconds())
+    text = formatting.duration(elapsed_seconds)
     return format_html('<elapsed-time since="{}">{}</elapsed-time>', format_iso(since), text)
 
 
