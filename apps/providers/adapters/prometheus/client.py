@@ -24,10 +24,10 @@ def build_auth_headers(access: ConnectionConfig) -> Mapping[str, str]:
     if access.credentials.get("token"):
         return {"Authorization": f"Bearer {require_credential(access, 'token', 'Prometheus')}"}
     if access.credentials.get("password"):
-        user_and_password = (
-            f"{access.settings.get('username', '')}:{require_credential(access, 'password', 'Prometheus')}"
-        )
-        return {"Authorization": f"Basic {base64.b64encode(user_and_password.encode()).decode()}"}
+        username = access.settings.get("username", "")
+        password = require_credential(access, "password", "Prometheus")
+        encoded = base64.b64encode(f"{username}:{password}".encode()).decode()
+        return {"Authorization": f"Basic {encoded}"}
     return {}
 
 
@@ -51,24 +51,26 @@ def query_value(
 
     Values that are compared must come from the same instant, because counters grow between queries.
     """
-    time_param = {"time": f"{same_time_as.as_of.timestamp():.3f}"} if same_time_as and same_time_as.as_of else {}
-    response = API.read(access, "/api/v1/query", {"query": expression, **time_param})
+    query = {"query": expression}
+    if same_time_as and same_time_as.as_of:
+        query["time"] = f"{same_time_as.as_of.timestamp():.3f}"
+    response = API.read(access, "/api/v1/query", query)
     if not response.ok:
         raise API.build_read_error(access, response, subject)
     body = response.json()
     if dig(body, "status") != "success":
         error_text = API.extract_error_text(access, response) or "invalid response"
         raise ProviderError(f"{subject} could not be read. Prometheus error: “{error_text}”.")
+
     secrets = extract_secrets(access.credentials)
-    warnings = [
-        sanitise_text(redact(str(warning), secrets))
-        for field in ("warnings", "infos")
-        for warning in dig(body, field) or []
-    ]
+    raw_warnings = dig(body, "warnings") or []
+    raw_infos = dig(body, "infos") or []
+    warnings = [sanitise_text(redact(str(text), secrets)) for text in [*raw_warnings, *raw_infos]]
     return _parse_reading(dig(body, "data", "resultType"), dig(body, "data", "result"), subject, warnings)
 
 
 def _parse_reading(result_type: object, result: object, subject: str, warnings: Sequence[str]) -> Reading:
+    """Convert a scalar, or a vector of at most one series, to a reading. Raises ProviderError otherwise."""
     if result_type not in ("vector", "scalar") or not isinstance(result, list):
         message = (
             f"{subject} returned result type “{sanitise_text(result_type or 'none')}”. Use an expression that "
@@ -82,11 +84,14 @@ def _parse_reading(result_type: object, result: object, subject: str, warnings: 
         raise ProviderError(message)
     if not result:
         return Reading(None, "no matching series", warnings=warnings)
-    sample = result if result_type == "scalar" else dig(result, 0, "value")
-    timestamp, value = parse_finite(dig(sample, 0)), parse_finite(dig(sample, 1))
+
+    sample = result if result_type == "scalar" else dig(result, 0, "value")  # [timestamp, value]
+    timestamp = parse_finite(dig(sample, 0))
     if timestamp is None or not isinstance(sample, list):
         raise ProviderError(f"{subject} could not be read: Prometheus returned an invalid sample.")
-    reason = "" if value is not None else f"the result is {_describe_non_finite(dig(sample, 1))}"
+    raw_value = dig(sample, 1)
+    value = parse_finite(raw_value)
+    reason = "" if value is not None else f"the result is {_describe_non_finite(raw_value)}"
     return Reading(value, reason, parse_timestamp(timestamp, allow_epoch=True), warnings)
 
 

@@ -76,10 +76,12 @@ def _get_label_matchers(access: ConnectionConfig, parameters: Mapping[str, Any])
 
 
 def _build_selector(metric: str, matchers: str) -> str:
+    """Build a PromQL selector: `name{matchers}`, or `{"name",matchers}` if the name must be quoted."""
     matchers = matchers.rstrip(",")
     if UNQUOTED_NAME_RE.fullmatch(metric):
-        return f"{metric}{{{matchers}}}"
-    return f"{{{_quote_name(metric)}{',' if matchers else ''}{matchers}}}"
+        return metric + "{" + matchers + "}"
+    terms = f"{_quote_name(metric)},{matchers}" if matchers else _quote_name(metric)
+    return "{" + terms + "}"
 
 
 def _quote_name(name: str) -> str:

@@ -32,9 +32,9 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
         same_time_as=total,
     )
     if failures.value is None and failures.as_of is not None:  # the series exists, but its value is NaN or infinite
-        return _no_data_result(check, parameters, failures, "")
+        return _no_data_result(check, parameters, failures, default_reason="")
     percentage = 100 * (failures.value or 0) / total.value
-    return _build_result(check, parameters, percentage, total, round(total.value))
+    return _build_result(check, parameters, percentage, total, samples=round(total.value))
 
 
 def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
@@ -51,10 +51,9 @@ def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapp
         same_time_as=observations,
     )
     if p95.value is None:
-        return _no_data_result(check, parameters, p95, "")
-    return _build_result(
-        check, parameters, p95.value * expressions.get_milliseconds_factor(access), p95, round(observations.value)
-    )
+        return _no_data_result(check, parameters, p95, default_reason="")
+    milliseconds = p95.value * expressions.get_milliseconds_factor(access)
+    return _build_result(check, parameters, milliseconds, p95, samples=round(observations.value))
 
 
 def measure_expression(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
@@ -62,8 +61,8 @@ def measure_expression(check: Check, access: ConnectionConfig, parameters: Mappi
     expression = parameters["query"].replace(expressions.WINDOW_PLACEHOLDER, expressions.format_window(parameters))
     reading = query_value(access, expression, "The expression")
     if reading.value is None:
-        return _no_data_result(check, parameters, reading, "")
-    return _build_result(check, parameters, reading.value, reading, None)
+        return _no_data_result(check, parameters, reading, default_reason="")
+    return _build_result(check, parameters, reading.value, reading, samples=None)
 
 
 def _build_result(

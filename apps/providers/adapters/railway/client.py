@@ -48,8 +48,10 @@ def run_query(access: ConnectionConfig, query: str, variables: Mapping[str, obje
     response = API.read(access, GRAPHQL_PATH, method="POST", body={"query": query, "variables": dict(variables)})
     if not response.ok:
         raise API.build_read_error(access, response, subject)
-    if isinstance(data := dig(response.json(), "data"), dict):
+    data = dig(response.json(), "data")
+    if isinstance(data, dict):
         return QueryResult(data, response)
+
     error_text = _extract_error_text(access, response)
     if not error_text:
         raise InvalidResponseError("Railway returned a response with no data.")

@@ -59,6 +59,5 @@ def get_current_key(world: World, request: Request) -> Response:
 @ROUTES.add("GET", "/api/projects/{project}/", "/api/environments/{project}/")
 def get_project(world: World, request: Request, project: str) -> Response:
     project_record = require_project_access(world, request, project, "query:read")
-    return json_response(
-        200, {"id": int(world.state("posthog")["keys"][request.bearer_token()]), "name": project_record["name"]}
-    )
+    project_id = world.state("posthog")["keys"][request.bearer_token()]  # `project` may be "@current"
+    return json_response(200, {"id": int(project_id), "name": project_record["name"]})

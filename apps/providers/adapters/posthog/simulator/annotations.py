@@ -32,13 +32,14 @@ def create_annotation(world: World, request: Request, project: str) -> Response:
     project_record = require_project_access(world, request, project, "annotation:write")
     body = request.json_object()
     content = body.get("content")
-    if not isinstance(content, str) or not content or len(content) > MAX_CONTENT_LENGTH:
+    if not isinstance(content, str) or not 1 <= len(content) <= MAX_CONTENT_LENGTH:
         detail = (
             f"Ensure this field has at most {MAX_CONTENT_LENGTH} characters."
             if content
             else "This field may not be blank."
         )
         raise HttpError(json_response(400, build_error_body("validation_error", "invalid_input", detail, "content")))
+
     optional_fields = {name: body[name] for name in ("date_marker", "scope") if body.get(name)}
     new_annotation = build_annotation(len(project_record["annotations"]) + 1, content, world.now(), **optional_fields)
     project_record["annotations"].append(new_annotation)
@@ -64,9 +65,7 @@ def update_annotation(world: World, request: Request, project: str, number: str)
 
 
 def _get_annotation_or_404(project: dict[str, Any], annotation_id: str) -> dict[str, Any]:
-    record: dict[str, Any] | None = next(
-        (candidate for candidate in project["annotations"] if str(candidate["id"]) == annotation_id), None
-    )
-    if record is None:
-        raise HttpError(json_response(404, build_error_body("invalid_request", "not_found", "Not found.")))
-    return record
+    for record in project["annotations"]:
+        if str(record["id"]) == annotation_id:
+            return record
+    raise HttpError(json_response(404, build_error_body("invalid_request", "not_found", "Not found.")))

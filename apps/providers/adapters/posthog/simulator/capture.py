@@ -30,7 +30,8 @@ def capture_events(world: World, request: Request) -> Response:
 
 def decompress_body(request: Request) -> bytes:
     """Return the request body, decompressed if it is gzipped. Raises a malformed-request error on bad gzip."""
-    if "gzip" not in (request.headers.get("content-encoding", ""), request.query_param("compression")):
+    is_gzipped = request.headers.get("content-encoding") == "gzip" or request.query_param("compression") == "gzip"
+    if not is_gzipped:
         return request.body
     try:
         return gzip.decompress(request.body)

@@ -27,12 +27,9 @@ def list_flags(world: World, request: Request, project: str) -> Response:
 
 @ROUTES.add("GET", FLAGS_PATH + "{number}/")
 def get_flag(world: World, request: Request, project: str, number: str) -> Response:
-    return json_response(
-        200,
-        _serialize_flag(
-            *_get_flag_or_404(require_project_access(world, request, project, "feature_flag:read"), number)
-        ),
-    )
+    project_record = require_project_access(world, request, project, "feature_flag:read")
+    flag_key, flag = _get_flag_or_404(project_record, number)
+    return json_response(200, _serialize_flag(flag_key, flag))
 
 
 @ROUTES.add("PATCH", FLAGS_PATH + "{number}/")

@@ -16,8 +16,8 @@ from .seed import format_timestamp
 ROUTES = Routes()
 SECONDS_PER_UNIT = {"second": 1, "minute": 60, "hour": 3600, "day": 86400}
 SELECT_RE = re.compile(
-    r"select\s+(?P<wanted>.+?)\s+from\s+events(?:\s+where\s+(?P<where>.+?))?"
-    r"(?:\s+group\s+by\s+(?P<by>\w+))?(?:\s+order\s+by\s+.+?)?(?:\s+limit\s+\d+)?",
+    r"select\s+(?P<columns>.+?)\s+from\s+events(?:\s+where\s+(?P<where>.+?))?"
+    r"(?:\s+group\s+by\s+(?P<group_by>\w+))?(?:\s+order\s+by\s+.+?)?(?:\s+limit\s+\d+)?",
     re.IGNORECASE | re.DOTALL,
 )
 LCP_TO_P95_RATIO = 5  # simulated LCP as a multiple of the p95 response time
@@ -30,16 +30,16 @@ def run_query(world: World, request: Request, project: str) -> Response:
     query = request.json_object().get("query")
     if not isinstance(query, dict) or query.get("kind") != "HogQLQuery":
         raise _validation_error("Query must be a HogQLQuery.", "query")
+
     settings = world.settings("posthog")
-    payload = {
-        **_execute_query(world, project_record["slug"], _bind_placeholders(query)),
-        **_build_cache_fields(world, settings["cached"]),
-    }
+    result = _execute_query(world, project_record["slug"], _bind_placeholders(query))
+    payload = {**result, **_build_cache_fields(world, settings["cached"])}
     if not settings["async_queries"]:
         return json_response(200, payload)
+
     pending_queries = world.state("posthog").setdefault("waiting", {})
     query_id = uuid4().hex
-    pending_queries[query_id] = {"polls": 0, "told": payload}
+    pending_queries[query_id] = {"polls": 0, "told": payload}  # "told" is the result that polling returns
     return json_response(
         202, {"query_status": {"id": query_id, "team_id": int(project), "complete": False, "query_async": True}}
     )
@@ -54,11 +54,9 @@ def get_query_status(world: World, request: Request, project: str, name: str) ->
         raise HttpError(json_response(404, build_error_body("invalid_request", "not_found", "Query not found.")))
     pending_query["polls"] += 1
     complete = pending_query["polls"] > 1
-    query_status = {"id": name, "team_id": int(project), "complete": complete, "error": False}
-    return json_response(
-        200 if complete else 202,
-        {"query_status": {**query_status, "results": pending_query["told"] if complete else None}},
-    )
+    results = pending_query["told"] if complete else None
+    query_status = {"id": name, "team_id": int(project), "complete": complete, "error": False, "results": results}
+    return json_response(200 if complete else 202, {"query_status": query_status})
 
 
 def _build_cache_fields(world: World, cached: bool) -> dict[str, object]:
@@ -71,51 +69,71 @@ def _bind_placeholders(query: dict[str, Any]) -> str:
     values = query.get("values") or {}
 
     def quote_value(match: re.Match[str]) -> str:
-        if match[1] not in values:
-            raise _validation_error(f"Placeholder {{{match[1]}}} is not available in this context.", "query")
-        escaped = str(values[match[1]]).replace("\\", "\\\\").replace("'", "\\'")
+        name = match[1]
+        if name not in values:
+            raise _validation_error(f"Placeholder {{{name}}} is not available in this context.", "query")
+        escaped = str(values[name]).replace("\\", "\\\\").replace("'", "\\'")
         return f"'{escaped}'"
 
     return re.sub(r"\{(\w+)\}", quote_value, str(query.get("query") or "")).strip()
 
 
 def _execute_query(world: World, slug: str, hogql: str) -> dict[str, object]:
+    """Evaluate a HogQL query against the organisation's simulated traffic."""
     if hogql.lower() == "select 1":
         return {"results": [[1]], "columns": ["1"], "types": [["1", "UInt8"]]}
     match = SELECT_RE.fullmatch(hogql)
     if not match:
         raise _validation_error(f"Syntax error near: {hogql[:40]}", "query")
-    where = match["where"] or ""
-    interval_match = re.search(r"interval\s+(\d+)\s+(second|minute|hour|day)", where, re.IGNORECASE)
-    window_seconds = int(interval_match[1]) * SECONDS_PER_UNIT[interval_match[2].lower()] if interval_match else 86400
-    until = world.now() // 60 * 60
-    minute_stats = [] if "$host = 'nobody" in where else list(iter_minutes(world, slug, until - window_seconds, until))
-    columns = _parse_columns(match["wanted"])
-    groups = [[minute] for minute in minute_stats] if match["by"] else [minute_stats]
+
+    minute_stats = _select_minutes(world, slug, where=match["where"] or "")
+    columns = _parse_columns(match["columns"])
+    # Any GROUP BY is taken to mean one row per minute.
+    groups = [[minute] for minute in minute_stats] if match["group_by"] else [minute_stats]
     rows = [[_evaluate_column(expression, group) for expression in columns] for group in groups]
     return {"results": rows, "columns": columns, "types": [[name, "Nullable"] for name in columns]}
 
 
+def _select_minutes(world: World, slug: str, where: str) -> list[MinuteStats]:
+    """Return the complete minutes in the WHERE clause's interval, by default the last day."""
+    if "$host = 'nobody" in where:  # a simulated host without traffic
+        return []
+    window_seconds = SECONDS_PER_UNIT["day"]
+    if interval_match := re.search(r"interval\s+(\d+)\s+(second|minute|hour|day)", where, re.IGNORECASE):
+        amount, unit = interval_match.groups()
+        window_seconds = int(amount) * SECONDS_PER_UNIT[unit.lower()]
+    minute_start = world.now() // 60 * 60
+    return list(iter_minutes(world, slug, minute_start - window_seconds, minute_start))
+
+
 def _parse_columns(select_list: str) -> list[str]:
     """Split the select list at top-level commas and strip aliases."""
-    parts, depth = [""], 0
+    columns = [""]
+    depth = 0
     for character in select_list:
-        depth += (character == "(") - (character == ")")
-        if character == "," and not depth:
-            parts.append("")
+        if character == "(":
+            depth += 1
+        elif character == ")":
+            depth -= 1
+        if character == "," and depth == 0:
+            columns.append("")
         else:
-            parts[-1] += character
-    return [re.sub(r"\)\s+(?:as\s+)?\w+$", ")", part.strip()) for part in parts]
+            columns[-1] += character
+    alias_pattern = r"\)\s+(?:as\s+)?\w+$"  # ") as total" or ") total"
+    return [re.sub(alias_pattern, ")", column.strip()) for column in columns]
 
 
 def _evaluate_column(expression: str, minute_stats: list[MinuteStats]) -> object:
+    """Evaluate a HogQL aggregate over the minutes. Supported expressions are recognised by their prefix."""
     normalised = re.sub(r"\s+", " ", expression)
     if normalised == "now()" or normalised.startswith(("max(timestamp", "toStartOfMinute(timestamp")):
         return format_timestamp(minute_stats[-1].start) if minute_stats else None
+
     event_match = re.search(r"event = '([^']*)'", normalised)
+    event = event_match[1] if event_match else ""
     counters: list[tuple[str, Callable[[MinuteStats], float]]] = [
-        ("count()", lambda minute: _count_events(minute, "")),
-        ("countIf(", lambda minute: _count_events(minute, event_match[1] if event_match else "")),
+        ("count()", lambda minute: _count_events(minute, event="")),  # all events
+        ("countIf(", lambda minute: _count_events(minute, event)),
         ("uniq(person_id)", lambda minute: minute.unique_users),
         ("uniq(distinct_id)", lambda minute: minute.unique_users),
         ("uniq($session_id)", lambda minute: minute.unique_users),
@@ -124,12 +142,16 @@ def _evaluate_column(expression: str, minute_stats: list[MinuteStats]) -> object
     for prefix, counter in counters:
         if normalised.startswith(prefix):
             return int(sum(map(counter, minute_stats)))
+
     if normalised.startswith("quantileIf(0.95)(toFloat(properties.$web_vitals_"):
-        return max((minute.p95_ms for minute in minute_stats), default=0) * LCP_TO_P95_RATIO if minute_stats else None
+        if not minute_stats:
+            return None
+        return max(minute.p95_ms for minute in minute_stats) * LCP_TO_P95_RATIO
     raise _validation_error(f"Unsupported function call or unknown field: {expression}", "query")
 
 
 def _count_events(minute: MinuteStats, event: str) -> float:
+    """Return how often `event` occurred in a simulated minute, or the total of all events if it is empty."""
     count_by_event = {
         "$pageview": minute.requests // 3,
         "$exception": minute.failures,

@@ -22,45 +22,44 @@ def get_project_token(organisation: Organisation) -> str:
 def build_initial_state(epoch: float) -> State:
     """Seed one project per organisation."""
     projects = {}
-    for project_index, organisation in enumerate(ORGANISATIONS):
+    project_by_key = {}
+    project_by_token = {}
+    for project_number, organisation in enumerate(ORGANISATIONS, start=FIRST_PROJECT_ID):
+        project_id = str(project_number)
+        project_by_key[get_api_key(organisation)] = project_id
+        project_by_token[get_project_token(organisation)] = project_id
         promoted_releases = [release for release in organisation.releases if release.state == "PROMOTED"]
         release_annotations = [
             build_annotation(index, release.version, epoch - release.age)
             for index, release in enumerate(promoted_releases, start=1)
         ]
-        projects[str(FIRST_PROJECT_ID + project_index)] = {
+        projects[project_id] = {
             "slug": organisation.slug,
             "name": organisation.project_name,
             "annotations": release_annotations,
             "flags": {
-                name: {"id": 900 + index, "active": active}
-                for index, (name, active) in enumerate(organisation.flags.items())
+                name: {"id": flag_id, "active": active}
+                for flag_id, (name, active) in enumerate(organisation.flags.items(), start=900)
             },
             "captured": 0,
         }
     return {
         "simulation": default_settings(async_queries=False, cached=False, scopes=SCOPES, page=100),
-        "keys": {
-            get_api_key(organisation): str(FIRST_PROJECT_ID + index) for index, organisation in enumerate(ORGANISATIONS)
-        },
-        "tokens": {
-            get_project_token(organisation): str(FIRST_PROJECT_ID + index)
-            for index, organisation in enumerate(ORGANISATIONS)
-        },
+        "keys": project_by_key,
+        "tokens": project_by_token,
         "projects": projects,
     }
 
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    project_id = state["keys"][get_api_key(organisation)]
+    project = state["projects"][project_id]
     return {
-        "settings": {"project_id": state["keys"][get_api_key(organisation)]},
+        "settings": {"project_id": project_id},
         "credentials": {"api_key": get_api_key(organisation)},
         "objects": {
             "project_token": get_project_token(organisation),
-            "annotations": [
-                annotation["content"]
-                for annotation in state["projects"][state["keys"][get_api_key(organisation)]]["annotations"]
-            ],
+            "annotations": [annotation["content"] for annotation in project["annotations"]],
             "flags": list(organisation.flags),
         },
     }

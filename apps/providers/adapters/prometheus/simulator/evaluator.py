@@ -8,6 +8,8 @@ from .series import QueryContext, select_series
 
 Labels = dict[str, str]
 Vector = list[tuple[Labels, float]]
+LabelKey = tuple[tuple[str, str], ...]  # labels in hashable form
+LOOKBACK_SECONDS = 300  # a series without a sample in this period is stale
 RANGE_FUNCTIONS = ("rate", "increase", "count_over_time")
 
 
@@ -24,53 +26,67 @@ def evaluate(node: Expression, context: QueryContext) -> float | Vector:
     if node.name in AGGREGATES:
         return _evaluate_aggregation(node, context)
     if node.name in ("+", "-", "*", "/"):
-        return _evaluate_binary(node.name, *(evaluate(operand, context) for operand in node.operands))
+        lhs, rhs = node.operands
+        return _evaluate_binary(node.name, evaluate(lhs, context), evaluate(rhs, context))
     return _evaluate_function(node, context)
 
 
 def evaluate_range(selector: Selector, context: QueryContext) -> list[tuple[Labels, list[tuple[float, float]]]]:
     """Return a range selector's samples per series, one per minute, oldest first."""
-    samples_by_labels: dict[tuple[tuple[str, str], ...], list[tuple[float, float]]] = {}
-    for seconds_ago in range(int(selector.window) // 60 * 60, -1, -60):
-        earlier_context = context.shifted_back(seconds_ago)
-        for labels, value in _evaluate_instant_selector(Selector(selector.name, selector.matchers), earlier_context):
-            samples_by_labels.setdefault(tuple(sorted(labels.items())), []).append((earlier_context.timestamp, value))
+    instant_selector = Selector(selector.name, selector.matchers)
+    window_minutes = int(selector.window) // 60
+    samples_by_labels: dict[LabelKey, list[tuple[float, float]]] = {}
+    for minutes_ago in reversed(range(window_minutes + 1)):
+        earlier_context = context.shifted_back(minutes_ago * 60)
+        for labels, value in _evaluate_instant_selector(instant_selector, earlier_context):
+            sample = (earlier_context.timestamp, value)
+            samples_by_labels.setdefault(to_label_key(labels), []).append(sample)
     return [(dict(labels), samples) for labels, samples in samples_by_labels.items()]
 
 
+def to_label_key(labels: Labels) -> LabelKey:
+    return tuple(sorted(labels.items()))
+
+
 def _evaluate_function(node: Operation, context: QueryContext) -> float | Vector:
+    """Evaluate a PromQL function call. A vector is a list of (labels, value) pairs."""
     if node.name in RANGE_FUNCTIONS:
         return _evaluate_range_function(node, context)
     if node.name == "vector" and len(node.operands) == 1:
-        return [({}, _require_scalar(evaluate(node.operands[0], context)))]
+        value = _require_scalar(evaluate(node.operands[0], context))
+        return [({}, value)]
     if node.name == "scalar" and len(node.operands) == 1:
         operand = evaluate(node.operands[0], context)
-        return operand[0][1] if isinstance(operand, list) and len(operand) == 1 else math.nan
+        if not isinstance(operand, list) or len(operand) != 1:
+            return math.nan
+        _labels, value = operand[0]
+        return value
     if node.name == "histogram_quantile" and len(node.operands) == 2:
-        buckets = evaluate(node.operands[1], context)
-        return _histogram_quantile(
-            _require_scalar(evaluate(node.operands[0], context)), buckets if isinstance(buckets, list) else []
-        )
+        quantile_node, buckets_node = node.operands
+        buckets = evaluate(buckets_node, context)
+        quantile = _require_scalar(evaluate(quantile_node, context))
+        return _histogram_quantile(quantile, buckets) if isinstance(buckets, list) else []
     raise ParseError(f'1:1: parse error: unknown function with name "{node.name}"')
 
 
 def _evaluate_instant_selector(selector: Selector, context: QueryContext) -> Vector:
+    """Return the current value of each matching series, or nothing if there is no recent data."""
     if selector.window:
         raise ParseError("1:1: parse error: expected type instant vector, got range vector")
-    if not context.get_window_minutes(300):
+    if not context.get_window_minutes(LOOKBACK_SECONDS):
         return []
-    return [
-        (
-            series.labels,
-            sum(map(series.increment, context.get_minutes_since_midnight()))
-            if series.gauge_value is None
-            else series.gauge_value,
-        )
-        for series in select_series(context, selector.name, selector.matchers)
-    ]
+
+    vector: Vector = []
+    for series in select_series(context, selector.name, selector.matchers):
+        value = series.gauge_value
+        if value is None:  # a counter, which resets at midnight
+            value = sum(series.increment(minute) for minute in context.get_minutes_since_midnight())
+        vector.append((series.labels, value))
+    return vector
 
 
 def _evaluate_range_function(node: Operation, context: QueryContext) -> Vector:
+    """Evaluate `rate`, `increase` or `count_over_time` for each series of a range selector."""
     selector = node.operands[0] if node.operands else None
     if not isinstance(selector, Selector) or not selector.window:
         message = f'1:1: parse error: expected type range vector in call to function "{node.name}", got instant vector'
@@ -78,24 +94,24 @@ def _evaluate_range_function(node: Operation, context: QueryContext) -> Vector:
     minute_stats = context.get_window_minutes(selector.window)
     if not minute_stats:
         return []
-    if node.name == "count_over_time":
-        sample_count = 60 / context.world.settings("prometheus")["scrape_seconds"] * len(minute_stats)
-        return [
-            (_drop_metric_name(series.labels), sample_count)
-            for series in select_series(context, selector.name, selector.matchers)
-        ]
-    divisor = selector.window if node.name == "rate" else 1
-    return [
-        (_drop_metric_name(series.labels), sum(map(series.increment, minute_stats)) / divisor)
-        for series in select_series(context, selector.name, selector.matchers)
-    ]
+
+    vector: Vector = []
+    for series in select_series(context, selector.name, selector.matchers):
+        if node.name == "count_over_time":
+            scrapes_per_minute = 60 / context.world.settings("prometheus")["scrape_seconds"]
+            value = scrapes_per_minute * len(minute_stats)
+        else:
+            increase = float(sum(series.increment(minute) for minute in minute_stats))
+            value = increase / selector.window if node.name == "rate" else increase
+        vector.append((_drop_metric_name(series.labels), value))
+    return vector
 
 
 def _evaluate_aggregation(node: Operation, context: QueryContext) -> Vector:
     operand = evaluate(node.operands[0], context)
     if not isinstance(operand, list):
         raise ParseError("1:1: parse error: expected type instant vector in aggregation expression, got scalar")
-    groups: dict[tuple[tuple[str, str], ...], list[float]] = {}
+    groups: dict[LabelKey, list[float]] = {}
     for labels, value in operand:
         group_key = tuple((name, labels[name]) for name in node.group_by if name in labels)
         groups.setdefault(group_key, []).append(value)
@@ -118,16 +134,22 @@ def _evaluate_binary(operator: str, lhs: float | Vector, rhs: float | Vector) ->
         return [(_drop_metric_name(labels), _apply_operator(operator, lhs, value)) for labels, value in rhs]
     assert isinstance(lhs, list)
     assert isinstance(rhs, list)
-    rhs_by_labels = {tuple(sorted(_drop_metric_name(labels).items())): value for labels, value in rhs}
+    return _combine_vectors(operator, lhs, rhs)
+
+
+def _combine_vectors(operator: str, lhs: Vector, rhs: Vector) -> Vector:
+    """Apply the operator to series with the same labels, ignoring metric names. Unmatched series are dropped."""
+    rhs_by_labels = {to_label_key(_drop_metric_name(labels)): value for labels, value in rhs}
     if len(rhs_by_labels) < len(rhs):
         raise EvaluationError("found duplicate series for the match group on the right hand-side of the operation")
-    lhs_samples = [(_drop_metric_name(labels), value) for labels, value in lhs]
-    pairs = ((labels, value, rhs_by_labels.get(tuple(sorted(labels.items())))) for labels, value in lhs_samples)
-    return [
-        (labels, _apply_operator(operator, value, rhs_value))
-        for labels, value, rhs_value in pairs
-        if rhs_value is not None
-    ]
+
+    vector = []
+    for lhs_labels, lhs_value in lhs:
+        labels = _drop_metric_name(lhs_labels)
+        rhs_value = rhs_by_labels.get(to_label_key(labels))
+        if rhs_value is not None:
+            vector.append((labels, _apply_operator(operator, lhs_value, rhs_value)))
+    return vector
 
 
 def _apply_operator(operator: str, lhs: float, rhs: float) -> float:
@@ -139,12 +161,12 @@ def _apply_operator(operator: str, lhs: float, rhs: float) -> float:
 
 
 def _histogram_quantile(quantile: float, buckets: Vector) -> Vector:
-    groups: dict[tuple[tuple[str, str], ...], list[tuple[float, float]]] = {}
-    for labels, value in buckets:
-        group_key = tuple(
-            sorted((name, label_value) for name, label_value in labels.items() if name not in ("le", "__name__"))
-        )
-        groups.setdefault(group_key, []).append((float(labels.get("le", "nan").replace("+Inf", "inf")), value))
+    """Return the quantile of each histogram. Its buckets differ only in the label `le`, their upper bound."""
+    groups: dict[LabelKey, list[tuple[float, float]]] = {}
+    for labels, count in buckets:
+        histogram_labels = _drop_metric_name(labels)
+        upper_bound = float(histogram_labels.pop("le", "nan"))
+        groups.setdefault(to_label_key(histogram_labels), []).append((upper_bound, count))
     return [
         (dict(group_key), _interpolate_quantile(quantile, sorted(bucket_counts)))
         for group_key, bucket_counts in groups.items()
@@ -152,19 +174,22 @@ def _histogram_quantile(quantile: float, buckets: Vector) -> Vector:
 
 
 def _interpolate_quantile(quantile: float, bucket_counts: list[tuple[float, float]]) -> float:
-    total = bucket_counts[-1][1]
-    if not total or bucket_counts[-1][0] != math.inf:
+    """Interpolate linearly within sorted (upper bound, cumulative count) buckets. NaN if they are empty or invalid."""
+    last_bound, total = bucket_counts[-1]
+    if not total or last_bound != math.inf:
         return math.nan
-    previous_count, lower_bound = 0.0, 0.0
+
+    rank = quantile * total
+    previous_count = 0.0
+    lower_bound = 0.0
     for upper_bound, count in bucket_counts:
-        if count >= quantile * total:
-            return (
-                lower_bound
-                if upper_bound == math.inf
-                else lower_bound
-                + (upper_bound - lower_bound) * (quantile * total - previous_count) / (count - previous_count)
-            )
-        previous_count, lower_bound = count, upper_bound
+        if count >= rank:
+            if upper_bound == math.inf:
+                return lower_bound
+            bucket_width = upper_bound - lower_bound
+            return lower_bound + bucket_width * (rank - previous_count) / (count - previous_count)
+        previous_count = count
+        lower_bound = upper_bound
     return math.nan
 
 

@@ -17,10 +17,12 @@ __all__ = ["ROUTES"]
 def list_series(world: World, request: Request) -> Response:
     """List the labels of every series that matches one of the selectors."""
     context = QueryContext(world, get_organisation_slug(world, request), world.now())
+    selectors = request.query.get("match[]") or request.query.get("match")
+    if not selectors:
+        selectors = [request.form().get("match[]", "")]
+
     label_sets = []
-    for selector_text in (
-        request.query.get("match[]") or request.query.get("match") or [request.form().get("match[]", "")]
-    ):
+    for selector_text in selectors:
         try:
             tree = parse_expression(selector_text)
         except ParseError as error:
@@ -46,7 +48,8 @@ def get_metadata(world: World, request: Request) -> Response:
 @ROUTES.add("GET", "/api/v1/targets")
 def list_targets(world: World, request: Request) -> Response:
     """List the single scrape target, with the interval from `scrape_seconds`."""
-    labels = next(iter_series(QueryContext(world, get_organisation_slug(world, request), world.now()))).labels
+    context = QueryContext(world, get_organisation_slug(world, request), world.now())
+    labels = next(iter_series(context)).labels  # the first series, `up`, has only the target's labels
     scrape_seconds = world.settings("prometheus")["scrape_seconds"]
     target_labels = {name: value for name, value in labels.items() if name != "__name__"}
     target = {
@@ -55,29 +58,24 @@ def list_targets(world: World, request: Request) -> Response:
         "health": "up",
         "lastError": "",
         "scrapePool": target_labels["job"],
-    }
-    scrape_fields = {
         "scrapeInterval": f"{scrape_seconds}s",
         "scrapeUrl": f"http://{target_labels['instance']}/metrics",
         "scrapeTimeout": "10s",
     }
-    return success_response(world, {"activeTargets": [{**target, **scrape_fields}], "droppedTargets": []})
+    return success_response(world, {"activeTargets": [target], "droppedTargets": []})
 
 
 @ROUTES.add("GET", "/api/v1/rules")
 def list_rules(world: World, request: Request) -> Response:
     """List the single alerting rule."""
     firing_alerts = _get_firing_alerts(world, request)
-    rule_fields = {
+    rule = {
         "name": "HighErrorRate",
         "query": ALERT_RULE_QUERY,
         "duration": 0,
         "labels": {},
         "annotations": {},
         "health": "ok",
-    }
-    rule = {
-        **rule_fields,
         "type": "alerting",
         "state": "firing" if firing_alerts else "inactive",
         "alerts": firing_alerts,

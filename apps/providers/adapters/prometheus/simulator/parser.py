@@ -51,8 +51,11 @@ class _TokenStream:
         return self.tokens[self.position].text if self.position < len(self.tokens) else ""
 
     def consume(self, *expected: str, kind: str = "") -> str:
+        """Return the next token's text and advance. Raises ParseError unless it matches `expected` and `kind`."""
         token = self.tokens[self.position] if self.position < len(self.tokens) else _Token("end", "end of input")
-        if (expected and token.text not in expected) or (kind and token.kind != kind):
+        has_wrong_text = bool(expected) and token.text not in expected
+        has_wrong_kind = bool(kind) and token.kind != kind
+        if has_wrong_text or has_wrong_kind:
             raise ParseError(f"{self.position + 1}: parse error: unexpected {token.text}")
         self.position += 1
         return token.text
@@ -60,7 +63,8 @@ class _TokenStream:
 
 def parse_expression(text: str) -> Expression:
     """Parse PromQL into a tree. Raises ParseError."""
-    tokens, position = [], 0
+    tokens = []
+    position = 0
     while position < len(text.rstrip()):
         match = TOKEN_RE.match(text, position)
         if not match:
@@ -68,28 +72,34 @@ def parse_expression(text: str) -> Expression:
         kind = str(match.lastgroup)
         tokens.append(_Token(kind, match[kind]))
         position = match.end()
+
     stream = _TokenStream(tokens)
     tree = _parse_sum(stream)
     if stream.peek():
-        stream.consume("end of input")
+        stream.consume("end of input")  # raises ParseError for the leftover token
     return tree
 
 
 def _parse_sum(stream: _TokenStream) -> Expression:
     tree = _parse_product(stream)
     while stream.peek() in ("+", "-"):
-        tree = Operation(stream.consume(), (tree, _parse_product(stream)))
+        operator = stream.consume()
+        rhs = _parse_product(stream)
+        tree = Operation(operator, (tree, rhs))
     return tree
 
 
 def _parse_product(stream: _TokenStream) -> Expression:
     tree = _parse_primary(stream)
     while stream.peek() in ("*", "/"):
-        tree = Operation(stream.consume(), (tree, _parse_primary(stream)))
+        operator = stream.consume()
+        rhs = _parse_primary(stream)
+        tree = Operation(operator, (tree, rhs))
     return tree
 
 
 def _parse_primary(stream: _TokenStream) -> Expression:
+    """Parse a parenthesised expression, a negation, a number, an aggregation, a function call or a selector."""
     if stream.peek() == "(":
         stream.consume()
         tree = _parse_sum(stream)
@@ -100,7 +110,7 @@ def _parse_primary(stream: _TokenStream) -> Expression:
         return Operation("*", (-1.0, _parse_primary(stream)))
     if stream.peek()[:1].isdigit():
         return float(stream.consume(kind="number"))
-    name = "" if stream.peek() == "{" else stream.consume(kind="name")
+    name = "" if stream.peek() == "{" else stream.consume(kind="name")  # a selector may omit the metric name
     if name in AGGREGATES:
         return _parse_aggregation(stream, name)
     return _parse_function_call(stream, name) if stream.peek() == "(" else _parse_selector(stream, name)
@@ -111,7 +121,9 @@ def _parse_aggregation(stream: _TokenStream, name: str) -> Operation:
     stream.consume("(")
     operand = _parse_sum(stream)
     stream.consume(")")
-    return Operation(name, (operand,), group_by or _parse_by_clause(stream))
+    if not group_by:  # the clause may also follow the operand
+        group_by = _parse_by_clause(stream)
+    return Operation(name, (operand,), group_by)
 
 
 def _parse_by_clause(stream: _TokenStream) -> tuple[str, ...]:
@@ -140,23 +152,35 @@ def _parse_function_call(stream: _TokenStream, name: str) -> Operation:
 
 
 def _parse_selector(stream: _TokenStream, name: str) -> Selector:
+    """Parse the optional `{matchers}` and `[window]` that follow a metric name."""
     matchers: list[tuple[str, str, str]] = []
     if stream.peek() == "{":
         stream.consume()
         while stream.peek() != "}":
-            is_quoted = stream.peek()[:1] in ("'", '"', "`")
-            label = stream.consume(kind="text")[1:-1] if is_quoted else stream.consume(kind="name")
+            is_quoted = stream.peek().startswith(("'", '"', "`"))
+            label = _parse_string(stream) if is_quoted else stream.consume(kind="name")
             if is_quoted and stream.peek() in (",", "}"):
                 name = label  # a lone quoted string is the metric
             else:
                 operator = stream.consume("=", "!=", "=~", "!~")
-                matchers.append((label, operator, stream.consume(kind="text")[1:-1]))
+                value = _parse_string(stream)
+                matchers.append((label, operator, value))
             if stream.peek() == ",":
                 stream.consume()
         stream.consume("}")
-    if stream.peek() != "[":
-        return Selector(name, tuple(matchers))
-    stream.consume()
-    window = stream.consume(kind="duration")
+    window = _parse_window(stream) if stream.peek() == "[" else 0.0
+    return Selector(name, tuple(matchers), window)
+
+
+def _parse_string(stream: _TokenStream) -> str:
+    return stream.consume(kind="text")[1:-1]  # without the quotes
+
+
+def _parse_window(stream: _TokenStream) -> float:
+    """Parse a range such as `[5m]` into seconds."""
+    stream.consume("[")
+    duration = stream.consume(kind="duration")
     stream.consume("]")
-    return Selector(name, tuple(matchers), float(window[:-1]) * SECONDS_PER_UNIT[window[-1]])
+    amount = float(duration[:-1])
+    unit = duration[-1]
+    return amount * SECONDS_PER_UNIT[unit]

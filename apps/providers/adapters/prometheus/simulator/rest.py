@@ -1,5 +1,6 @@
 """Query API routes: instant and range queries, label names and values, build info and health."""
 
+import math
 import time
 from datetime import datetime
 from typing import Any
@@ -9,8 +10,8 @@ from apps.providers.simulation.organisations import ORGANISATIONS
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .evaluator import EvaluationError, evaluate, evaluate_range
-from .parser import ParseError, Selector, parse_expression
+from .evaluator import EvaluationError, LabelKey, evaluate, evaluate_range, to_label_key
+from .parser import SECONDS_PER_UNIT, ParseError, Selector, parse_expression
 from .series import QueryContext, iter_series
 
 ROUTES = Routes()
@@ -24,44 +25,44 @@ def instant_query(world: World, request: Request) -> Response:
     eval_time = _parse_time(world, _get_param(request, "time"))
     result_type, result = _execute_query(world, request, eval_time)
     clock_offset = _get_clock_offset(world)
-    if result_type == "matrix":
-        rows = [
-            {
-                "metric": labels,
-                "values": [[sample_time - clock_offset, _format_sample_value(value)] for sample_time, value in samples],
-            }
-            for labels, samples in result
-        ]
-        return success_response(world, {"resultType": "matrix", "result": rows})
+
+    def format_sample(sample_time: float, value: float) -> list[object]:
+        return [sample_time - clock_offset, _format_sample_value(value)]
+
     if result_type == "scalar":
-        return success_response(
-            world, {"resultType": "scalar", "result": [eval_time - clock_offset, _format_sample_value(result)]}
-        )
-    vector = [
-        {"metric": labels, "value": [eval_time - clock_offset, _format_sample_value(value)]} for labels, value in result
-    ]
-    return success_response(world, {"resultType": "vector", "result": vector})
+        formatted = format_sample(eval_time, result)
+    elif result_type == "vector":
+        formatted = [{"metric": labels, "value": format_sample(eval_time, value)} for labels, value in result]
+    else:
+        formatted = []
+        for labels, samples in result:
+            values = [format_sample(sample_time, value) for sample_time, value in samples]
+            formatted.append({"metric": labels, "values": values})
+    return success_response(world, {"resultType": result_type, "result": formatted})
 
 
 @ROUTES.add("GET", "/api/v1/query_range")
 @ROUTES.add("POST", "/api/v1/query_range", mutates=False)
 def range_query(world: World, request: Request) -> Response:
     """Evaluate an expression at each step of a time range."""
-    start, end = (_parse_time(world, _get_param(request, name)) for name in ("start", "end"))
+    start = _parse_time(world, _get_param(request, "start"))
+    end = _parse_time(world, _get_param(request, "end"))
     step = _parse_duration(_get_param(request, "step"))
     if step <= 0 or (end - start) / step > MAX_POINTS:
         raise api_error(400, "bad_data", "exceeded maximum resolution of 11,000 points per timeseries")
-    values_by_labels: dict[tuple[tuple[str, str], ...], list[object]] = {}
-    for step_index in range(int((end - start) // step) + 1):
+
+    values_by_labels: dict[LabelKey, list[object]] = {}
+    point_count = int((end - start) // step) + 1
+    for step_index in range(point_count):
         eval_time = start + step_index * step
         result_type, result = _execute_query(world, request, eval_time)
         if result_type == "matrix":
             raise api_error(400, "bad_data", 'invalid expression type "range vector" for range query')
-        vector = result if result_type == "vector" else [({}, result)]
+        vector = result if result_type == "vector" else [({}, result)]  # a scalar is one series without labels
         for labels, value in vector:
-            values_by_labels.setdefault(tuple(sorted(labels.items())), []).append(
-                [eval_time - _get_clock_offset(world), _format_sample_value(value)]
-            )
+            sample = [eval_time - _get_clock_offset(world), _format_sample_value(value)]
+            values_by_labels.setdefault(to_label_key(labels), []).append(sample)
+
     matrix = [{"metric": dict(labels), "values": values} for labels, values in values_by_labels.items()]
     return success_response(world, {"resultType": "matrix", "result": matrix})
 
@@ -128,33 +129,39 @@ def _parse_time(world: World, text: str) -> float:
     """Parse a client timestamp and convert it to simulated time. The default is now."""
     if not text:
         return round(world.now(), 3)
+    is_epoch_seconds = text.replace(".", "", 1).isdigit()
     try:
-        client_time = float(text) if text.replace(".", "", 1).isdigit() else datetime.fromisoformat(text).timestamp()
+        client_time = float(text) if is_epoch_seconds else datetime.fromisoformat(text).timestamp()
     except ValueError:
         raise api_error(400, "bad_data", f'cannot parse "{text}" to a valid timestamp') from None
     return client_time + _get_clock_offset(world)
 
 
 def _parse_duration(text: str) -> float:
-    seconds_per_unit = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+    """Parse a duration such as "5m" or "30" into seconds."""
+    unit = text[-1:]
     try:
-        return float(text[:-1]) * seconds_per_unit[text[-1:]] if text[-1:] in seconds_per_unit else float(text)
+        if unit in SECONDS_PER_UNIT:
+            return float(text.removesuffix(unit)) * SECONDS_PER_UNIT[unit]
+        return float(text)
     except ValueError:
         raise api_error(400, "bad_data", f'cannot parse "{text}" to a valid duration') from None
 
 
 def _format_sample_value(value: float) -> str:
-    if value != value:
+    if math.isnan(value):
         return "NaN"
-    if value in (float("inf"), float("-inf")):
+    if math.isinf(value):
         return "+Inf" if value > 0 else "-Inf"
     return f"{value:.12g}"
 
 
 def success_response(world: World, data: object) -> Response:
     """Wrap `data` in Prometheus' response envelope, with any configured warnings."""
-    warnings = world.settings("prometheus")["warnings"]
-    return json_response(200, {"status": "success", "data": data, **({"warnings": warnings} if warnings else {})})
+    body = {"status": "success", "data": data}
+    if warnings := world.settings("prometheus")["warnings"]:
+        body["warnings"] = warnings
+    return json_response(200, body)
 
 
 def api_error(status: int, error_type: str, message: str) -> HttpError:

@@ -34,7 +34,8 @@ class QueryContext:
 
     def get_minutes_since_midnight(self) -> list[MinuteStats]:
         """Return every complete minute since midnight, when the counters reset."""
-        return self.get_window_minutes(self.timestamp // 60 * 60 - self.timestamp // SECONDS_PER_DAY * SECONDS_PER_DAY)
+        minute_start = self.timestamp // 60 * 60
+        return self.get_window_minutes(minute_start % SECONDS_PER_DAY)
 
 
 @dataclass(frozen=True)
@@ -50,14 +51,16 @@ def iter_series(context: QueryContext) -> Iterator[Series]:
     """Yield all series of the context's organisation."""
     service = get_organisation(context.slug).project_name
     common_labels = {"job": service, "service": service, "instance": f"{service}:8080"}
-    yield Series({"__name__": "up", **common_labels}, lambda minute: 0.0, 1.0)
+    yield Series({"__name__": "up", **common_labels}, increment=lambda minute: 0.0, gauge_value=1.0)
+
     status_label = context.world.settings("prometheus")["status_label"]
     for code, increment in (("200", _count_successes), ("500", _count_failures)):
         yield Series({"__name__": "http_requests_total", **common_labels, status_label: code}, increment)
+
     name = "http_request_duration_seconds"
     yield Series({"__name__": f"{name}_count", **common_labels}, _count_requests)
     for le in BUCKETS:
-        le_label = "+Inf" if le == math.inf else str(le)  # always has a decimal point since v3
+        le_label = "+Inf" if le == math.inf else str(le)  # Prometheus 3 writes bounds as "1.0", not "1"
         yield Series({"__name__": f"{name}_bucket", **common_labels, "le": le_label}, partial(_count_within_bucket, le))
 
 
@@ -69,12 +72,13 @@ def select_series(context: QueryContext, name: str, matchers: Iterable[tuple[str
         "=~": lambda value, expected: bool(re.fullmatch(expected, value)),
         "!~": lambda value, expected: not re.fullmatch(expected, value),
     }
-    return [
-        series
-        for series in iter_series(context)
-        if name in ("", series.labels["__name__"])
-        and all(predicates[operator](series.labels.get(label, ""), expected) for label, operator, expected in matchers)
-    ]
+
+    def is_selected(labels: dict[str, str]) -> bool:
+        if name and labels["__name__"] != name:
+            return False
+        return all(predicates[operator](labels.get(label, ""), expected) for label, operator, expected in matchers)
+
+    return [series for series in iter_series(context) if is_selected(series.labels)]
 
 
 def _count_successes(minute: MinuteStats) -> float:
@@ -95,5 +99,9 @@ def _count_within_bucket(le: float, minute: MinuteStats) -> float:
     Durations are uniform up to the p95, and the rest are uniform between the p95 and twice the p95.
     """
     p95 = minute.p95_ms / 1000
-    fraction = P95_QUANTILE * le / p95 if le <= p95 else min(1.0, P95_QUANTILE + (1 - P95_QUANTILE) * (le - p95) / p95)
+    if le <= p95:
+        fraction = P95_QUANTILE * le / p95
+    else:
+        tail_fraction = (1 - P95_QUANTILE) * (le - p95) / p95
+        fraction = min(1.0, P95_QUANTILE + tail_fraction)
     return minute.requests * fraction
