@@ -57,41 +57,58 @@ class Service:
 
 
 def read_state(access: ConnectionConfig) -> HostState[Service]:
-    """Read the service with one request. A second is needed only if the variables alone identify a copy."""
+    """Read the service's deployments as releases, and determine which serve and which is meant to."""
     ids = {name: access.settings.get(name, "").strip() for name in ID_SETTINGS}
     data, response = run_query(access, STATE_QUERY, ids, "The service")
     instance = data["serviceInstance"]
     active_ids = {node["id"] for node in instance["activeDeployments"] if node["status"] in SERVING_STATUSES}
-    nodes = [*(edge["node"] for edge in data["deployments"]["edges"]), *instance["activeDeployments"]]
-    unique_nodes = {node["id"]: node for node in nodes if node["status"] not in IGNORED_STATUSES}
-    deployments = sorted(unique_nodes.values(), key=lambda node: require_timestamp(node["createdAt"], "Railway"))
+    listed = [edge["node"] for edge in data["deployments"]["edges"]]
+    deployments = _sort_deployments([*listed, *instance["activeDeployments"]])
     active = [node for node in deployments if node["id"] in active_ids]
-    groups = _group_deployments(deployments, {})
-    if ambiguous_ids := _list_ambiguous_ids(groups, [*active, *deployments[-1:]]):
-        groups = _group_deployments(deployments, fetch_variables(access, ambiguous_ids))
+
+    # A release is a deployment and its rollback copies. Its reference is the ID of the original, which comes first.
+    groups = _resolve_groups(access, deployments, active)
     references = {node["id"]: group[0]["id"] for group in groups for node in group}
     serving = {references[node["id"]] for node in active}
     desired = _find_desired(deployments, active)
     has_failed = desired is not None and desired["status"] == "FAILED"
     desired_reference = references[desired["id"]] if desired else ""
-    retention_hours = IMAGE_RETENTION_HOURS.get(
-        dig(instance, "latestDeployment", "service", "project", "subscriptionType")
+
+    plan = dig(instance, "latestDeployment", "service", "project", "subscriptionType")
+    retention_hours = IMAGE_RETENTION_HOURS.get(plan)
+    service = Service(
+        rollback_ids={references[node["id"]]: node["id"] for node in deployments if node["canRollback"]},
+        active_id=active[-1]["id"] if active else "",
+        request_limit=_parse_count(response.headers.get("x-ratelimit-limit", "")),
+        remaining_requests=_parse_count(response.headers.get("x-ratelimit-remaining", "")),
     )
     return HostState(
         releases=tuple(_build_release(group, active_ids, retention_hours) for group in reversed(groups)),
         serving={reference: 100 / len(serving) for reference in sorted(serving)},
         desired=desired_reference,
-        resource=Service(
-            {references[node["id"]]: node["id"] for node in deployments if node["canRollback"]},
-            active[-1]["id"] if active else "",
-            _parse_count(response.headers.get("x-ratelimit-limit", "")),
-            _parse_count(response.headers.get("x-ratelimit-remaining", "")),
-        ),
+        resource=service,
         is_rolling_out=len(serving) > 1 or any(node["status"] in PENDING_STATUSES for node in deployments),
         failures={desired_reference: "See the deployment's logs in Railway."} if has_failed else {},
         problem=_describe_problem(active[-1]) if active else "",
         is_complete=not data["deployments"]["pageInfo"]["hasNextPage"],
     )
+
+
+def _sort_deployments(nodes: Sequence[Deployment]) -> list[Deployment]:
+    """Return the deployments oldest first, without duplicates and without skipped or unapproved ones."""
+    by_id = {node["id"]: node for node in nodes if node["status"] not in IGNORED_STATUSES}
+    return sorted(by_id.values(), key=lambda node: require_timestamp(node["createdAt"], "Railway"))
+
+
+def _resolve_groups(
+    access: ConnectionConfig, deployments: Sequence[Deployment], active: Sequence[Deployment]
+) -> list[Group]:
+    """Group deployments with their copies. Variables are requested only if nothing else identifies a copy."""
+    groups = _group_deployments(deployments, variables={})
+    active_and_latest = [*active, *deployments[-1:]]
+    if ambiguous_ids := _list_ambiguous_ids(groups, active_and_latest):
+        return _group_deployments(deployments, fetch_variables(access, ambiguous_ids))
+    return groups
 
 
 def _find_desired(deployments: Sequence[Deployment], active: Sequence[Deployment]) -> Deployment | None:
@@ -114,7 +131,11 @@ def _describe_problem(node: Deployment) -> str:
 
 
 def _group_deployments(deployments: Sequence[Deployment], variables: Mapping[str, Variables]) -> list[Group]:
-    """Group deployments, oldest first. One that cannot be attributed with certainty is a release of its own."""
+    """Group each deployment with its later copies, oldest first. A group's first element is the original.
+
+    A copy has the same build, and either the same configuration or is a rollback. A deployment that does not match
+    exactly one group starts its own.
+    """
     groups: list[Group] = []
     for node in deployments:
         candidates = _list_same_build(groups, node)
@@ -132,9 +153,13 @@ def _group_deployments(deployments: Sequence[Deployment], variables: Mapping[str
 def _list_ambiguous_ids(groups: Sequence[Group], current: Sequence[Deployment]) -> list[str]:
     """Return the current rollbacks that could be a copy of several releases, together with those releases."""
     ids: list[str] = []
-    for index, (node, *_) in enumerate(groups):
-        if node in current and _is_rollback(node) and (candidates := _list_same_build(groups[:index], node)):
-            ids += [node["id"], *(group[0]["id"] for group in candidates)]
+    for index, group in enumerate(groups):
+        node = group[0]  # a rollback that matched no single release starts its own group
+        if node not in current or not _is_rollback(node):
+            continue
+        if candidates := _list_same_build(groups[:index], node):
+            ids.append(node["id"])
+            ids += [candidate[0]["id"] for candidate in candidates]
     return list(dict.fromkeys(ids))
 
 
@@ -143,6 +168,7 @@ def _list_same_build(groups: Sequence[Group], node: Deployment) -> list[Group]:
 
 
 def _is_same_build(first: Deployment, second: Deployment) -> bool:
+    """Compare the most specific build identifier that both deployments have."""
     for key in BUILD_KEYS:
         if _get_meta(first, key) and _get_meta(second, key):
             return _get_meta(first, key) == _get_meta(second, key)
@@ -151,8 +177,10 @@ def _is_same_build(first: Deployment, second: Deployment) -> bool:
 
 def _has_same_configuration(first: Deployment, second: Deployment, variables: Mapping[str, Variables]) -> bool:
     """Return True if the settings and the variables are known to be equal."""
-    known = variables.get(first["id"])
-    if known is None or None in known.values() or known != variables.get(second["id"]):
+    first_variables = variables.get(first["id"])
+    if first_variables is None or first_variables != variables.get(second["id"]):
+        return False
+    if None in first_variables.values():  # a sealed variable hides its value
         return False
     return bool(dig(first, "meta", "serviceManifest") == dig(second, "meta", "serviceManifest"))
 
@@ -170,26 +198,37 @@ def _get_meta(node: Deployment, key: str) -> str:
 
 
 def _build_release(group: Group, active_ids: set[str], retention_hours: int | None) -> HostedDeployment:
-    original = group[0]
+    """Build a release from a deployment and the copies that rollbacks made of it."""
+    original, *copies = group
     is_active = any(node["id"] in active_ids for node in group)
     retained = [node for node in group if node["canRollback"]]
-    tag = _get_meta(original, "image").partition("@")[0].rpartition("/")[2].partition(":")[2]
+    is_available = is_active or bool(retained)
+    expires_at = _get_expiry(retained[-1], retention_hours) if retained and not is_active else None
     return HostedDeployment(
         reference=original["id"],
         created_at=parse_timestamp(original["createdAt"]),
         ready=original["status"] in BUILT_STATUSES,
-        served_production=True if is_active or retained else None,  # a cancelled deployment is REMOVED too
+        # Otherwise unknown: Railway reports both replaced and cancelled deployments as REMOVED.
+        served_production=True if is_available else None,
         commit=_get_meta(original, "commitHash"),
         branch=_get_meta(original, "branch"),
         message=_get_meta(original, "commitMessage"),
         author=_get_meta(original, "commitAuthor"),
-        is_candidate=is_active or bool(retained),
-        expires_at=_get_expiry(retained[-1], retention_hours) if retained and not is_active else None,
-        version=tag if any(map(str.isdigit, tag)) else "",  # a tag such as `latest` names no version
-        aliases=tuple(node["id"] for node in group[1:]),
+        is_candidate=is_available,
+        expires_at=expires_at,
+        version=_parse_version(_get_meta(original, "image")),
+        aliases=tuple(node["id"] for node in copies),
         image_digest=_get_meta(original, "imageDigest"),
         never_healthy=all(node["status"] == "CRASHED" for node in group),
     )
+
+
+def _parse_version(image: str) -> str:
+    """Return the image's tag if it contains a digit. A tag such as `latest` names no version."""
+    without_digest, _, _ = image.partition("@")
+    _, _, name_and_tag = without_digest.rpartition("/")
+    _, _, tag = name_and_tag.partition(":")
+    return tag if any(character.isdigit() for character in tag) else ""
 
 
 def _get_expiry(node: Deployment, retention_hours: int | None) -> datetime | None:

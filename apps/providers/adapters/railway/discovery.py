@@ -45,14 +45,19 @@ def list_services(access: ConnectionConfig) -> list[DiscoveredResource]:
 
 
 def _iter_environments(access: ConnectionConfig) -> Iterator[tuple[Any, Any]]:
+    """Yield (project, environment) for each environment that the token can access."""
     if uses_project_token(access):
         token = run_query(access, TOKEN_QUERY, {}, "The token's project").data["projectToken"]
         yield token["project"], token["environment"]
         return
-    for workspace in run_query(access, WORKSPACES_QUERY, {}, "The workspaces").data["apiToken"]["workspaces"]:
+
+    api_token = run_query(access, WORKSPACES_QUERY, {}, "The workspaces").data["apiToken"]
+    for workspace in api_token["workspaces"]:
         data = run_query(access, PROJECTS_QUERY, {"workspace": workspace["id"]}, "The projects").data
-        for project in (edge["node"] for edge in data["projects"]["edges"]):
-            yield from ((project, edge["node"]) for edge in project["environments"]["edges"])
+        for project_edge in data["projects"]["edges"]:
+            project = project_edge["node"]
+            for environment_edge in project["environments"]["edges"]:
+                yield project, environment_edge["node"]
 
 
 def _build_resource(project: Any, environment: Any, instance: Any) -> DiscoveredResource:

@@ -141,6 +141,6 @@ def _compare_variables(access: ConnectionConfig, active_id: str, target_id: str)
         snapshots = variables.fetch_variables(access, (active_id, target_id))
     except ProviderError as error:
         return f"{unknown} {error}"
-    if not {active_id, target_id} <= snapshots.keys():
+    if active_id not in snapshots or target_id not in snapshots:
         return unknown
     return variables.describe_differences(snapshots[active_id], snapshots[target_id])

@@ -15,15 +15,20 @@ MAX_LISTED_NAMES = 20
 
 def fetch_variables(access: ConnectionConfig, deployment_ids: Sequence[str]) -> dict[str, Variables]:
     """Return the variables by deployment ID, with one request. Unreadable snapshots are left out."""
+    # Each deployment gets a GraphQL alias, which also names the query variable that holds its ID.
     ids_by_alias = {f"d{index}": deployment_id for index, deployment_id in enumerate(deployment_ids)}
     declarations = ", ".join(f"${alias}: String!" for alias in ids_by_alias)
     fields = " ".join(f"{alias}: deploymentSnapshot(deploymentId: ${alias}) {{ variables }}" for alias in ids_by_alias)
     data, _ = run_query(access, f"query Snapshots({declarations}) {{ {fields} }}", ids_by_alias, "The variables")
-    return {
-        deployment_id: {name: value for name, value in variables.items() if not name.startswith(GENERATED_PREFIXES)}
-        for alias, deployment_id in ids_by_alias.items()
-        if isinstance(variables := dig(data, alias, "variables"), dict)
-    }
+
+    variables_by_id: dict[str, Variables] = {}
+    for alias, deployment_id in ids_by_alias.items():
+        variables = dig(data, alias, "variables")
+        if isinstance(variables, dict):
+            variables_by_id[deployment_id] = {
+                name: value for name, value in variables.items() if not name.startswith(GENERATED_PREFIXES)
+            }
+    return variables_by_id
 
 
 def describe_differences(current: Variables, target: Variables) -> str:

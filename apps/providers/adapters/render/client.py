@@ -35,5 +35,6 @@ def list_event_details(access: ConnectionConfig, event_type: str, since: str) ->
     """Return the details of the service's events of one type, oldest first."""
     query = {"type": event_type, "startTime": since}
     entries = fetch_page(access, f"{get_service_path(access)}/events", "The service's events", query)
-    events = sorted((entry["event"] for entry in entries[::-1]), key=lambda event: event["timestamp"])
+    events = [entry["event"] for entry in reversed(entries)]  # Render lists newest first, and timestamps can tie
+    events.sort(key=lambda event: event["timestamp"])
     return [event["details"] for event in events]

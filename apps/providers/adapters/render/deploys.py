@@ -62,26 +62,25 @@ def read_service_state(access: ConnectionConfig) -> HostState[Service]:
     settings = API.read_json(access, path, "The service")
     deploys = [entry["deploy"] for entry in fetch_page(access, f"{path}/deploys", "The deploys")]
     service = Service(settings, {deploy["id"]: deploy for deploy in deploys})
+
+    # A rollback creates a copy of a deploy. `references` maps every deploy ID to that of its original.
     targets = _fetch_rollback_targets(access, deploys)
     references, moved_tags = _resolve_references(service, targets)
+    originals = [deploy for deploy in deploys if references[deploy["id"]] == deploy["id"]]
 
     live = next((references[deploy["id"]] for deploy in deploys if deploy["status"] == "live"), "")
     newer_deploys = list(takewhile(lambda deploy: deploy["status"] != "live", deploys))
     pending = next((references[deploy["id"]] for deploy in newer_deploys if _is_in_progress(deploy)), "")
-    latest_statuses = {references[deploy["id"]]: deploy["status"] for deploy in reversed(newer_deploys)}
-    failures = {
-        reference: FAILURE_BY_STATUS[status]
-        for reference, status in latest_statuses.items()
-        if status in FAILURE_BY_STATUS and reference != live
-    }
-    if live in moved_tags and moved_tags[live] != pending:
-        failures[moved_tags[live]] = MOVED_TAG_MESSAGE
+
+    failures = _collect_failures(newer_deploys, references)
+    failures.pop(live, None)
+    # If a rollback pulled another image than its target had, that target has failed, unless it is being redeployed.
+    missed_target = moved_tags.get(live)
+    if missed_target and missed_target != pending:
+        failures[missed_target] = MOVED_TAG_MESSAGE
+
     return HostState(
-        releases=tuple(
-            _build_release(service, deploy, references)
-            for deploy in deploys
-            if references[deploy["id"]] == deploy["id"]
-        ),
+        releases=tuple(_build_release(service, deploy, references) for deploy in originals),
         serving={live: 100} if live and not service.is_suspended else {},
         desired=pending or live,
         resource=service,
@@ -93,18 +92,33 @@ def read_service_state(access: ConnectionConfig) -> HostState[Service]:
     )
 
 
+def _collect_failures(deploys: Sequence[Json], references: Mapping[str, str]) -> dict[str, str]:
+    """Return a failure message for each reference whose latest deploy failed. `deploys` is ordered newest first."""
+    latest_statuses = {references[deploy["id"]]: deploy["status"] for deploy in reversed(deploys)}
+    return {
+        reference: FAILURE_BY_STATUS[status]
+        for reference, status in latest_statuses.items()
+        if status in FAILURE_BY_STATUS
+    }
+
+
 def get_image_tag(deploy: Json) -> str:
     """Return the tag that names a deploy's image, or "" if it has no image or names it by digest."""
     image = dig(deploy, "image", "ref") or ""
     if not image or "@" in image:
         return ""
-    return image.rpartition("/")[2].partition(":")[2] or "latest"
+    _, _, name_and_tag = image.rpartition("/")
+    _, _, tag = name_and_tag.partition(":")
+    return tag or "latest"
 
 
 def has_different_digest(deploy: Json, other: Json) -> bool:
     """Return True if both deploys are known to run images, and not the same one."""
-    digests = {_get_digest(deploy), _get_digest(other)}
-    return len(digests) > 1 and "" not in digests
+    digest = _get_digest(deploy)
+    other_digest = _get_digest(other)
+    if not digest or not other_digest:
+        return False
+    return digest != other_digest
 
 
 def _get_digest(deploy: Json) -> str:
@@ -125,22 +139,27 @@ def _fetch_rollback_targets(access: ConnectionConfig, deploys: Sequence[Json]) -
     rollbacks = [deploy for deploy in deploys if deploy.get("trigger") == "rollback"]
     if not rollbacks:
         return {}
+
     targets = {}
     for rollback in rollbacks:
-        matches = [
-            deploy["id"]
-            for deploy in deploys[deploys.index(rollback) + 1 :]
-            if deploy.get("trigger") != "rollback"
-            and deploy["status"] in SERVED_STATUSES
-            and _get_source(deploy)
-            and _get_source(deploy) == _get_source(rollback)
-        ]
+        older_deploys = deploys[deploys.index(rollback) + 1 :]  # the list is ordered newest first
+        matches = [deploy["id"] for deploy in older_deploys if _could_be_target(deploy, rollback)]
         if len(matches) == 1:
             targets[rollback["id"]] = matches[0]
-    for details in list_event_details(access, "deploy_started", since=rollbacks[-1]["createdAt"]):
+
+    oldest_rollback = rollbacks[-1]
+    for details in list_event_details(access, "deploy_started", since=oldest_rollback["createdAt"]):
         if target_id := dig(details, "trigger", "rollbackTargetDeployId"):
             targets[details["deployId"]] = target_id
     return targets
+
+
+def _could_be_target(deploy: Json, rollback: Json) -> bool:
+    """Return True for an original deploy that has served, with the same commit or image as the rollback."""
+    if deploy.get("trigger") == "rollback" or deploy["status"] not in SERVED_STATUSES:
+        return False
+    source = _get_source(deploy)
+    return bool(source) and source == _get_source(rollback)
 
 
 def _get_source(deploy: Json) -> str:
@@ -155,34 +174,50 @@ class DeployReferences(NamedTuple):
 
 
 def _resolve_references(service: Service, targets: Mapping[str, str]) -> DeployReferences:
+    """Map each deploy to the original that it copies, or to itself. `targets` maps rollbacks to their target IDs."""
     references: dict[str, str] = {}
     moved_tags: dict[str, str] = {}
-    for deploy_id, deploy in reversed(list(service.deploys.items())):
-        original_id = references.get(targets.get(deploy_id, ""))
-        if original_id and has_different_digest(deploy, service.deploys[original_id]):
+    for deploy_id, deploy in reversed(list(service.deploys.items())):  # oldest first, so originals precede copies
+        target_id = targets.get(deploy_id, "")
+        original_id = references.get(target_id)
+        if not original_id:
+            references[deploy_id] = deploy_id
+        elif has_different_digest(deploy, service.deploys[original_id]):  # the tag has moved, so it is not a copy
+            references[deploy_id] = deploy_id
             moved_tags[deploy_id] = original_id
-            original_id = None
-        references[deploy_id] = original_id or deploy_id
+        else:
+            references[deploy_id] = original_id
     return DeployReferences(references, moved_tags)
 
 
 def _build_release(service: Service, deploy: Json, references: Mapping[str, str]) -> HostedDeployment:
-    deploy_id, has_served = deploy["id"], deploy["status"] in SERVED_STATUSES
-    dashboard_url, tag = service.settings.get("dashboardUrl"), get_image_tag(deploy)
+    deploy_id = deploy["id"]
+    has_served = deploy["status"] in SERVED_STATUSES
+    dashboard_url = service.settings.get("dashboardUrl")
     image = dig(deploy, "image", "ref")
-    is_tag_reused = tag and any(
-        get_image_tag(other) == tag and has_different_digest(deploy, other) for other in service.deploys.values()
-    )
+    commit_message = dig(deploy, "commit", "message") or ""
+    commit_subject, _, _ = commit_message.partition("\n")
+    copy_ids = [alias for alias, reference in references.items() if reference == deploy_id and alias != deploy_id]
     return HostedDeployment(
         reference=deploy_id,
         created_at=parse_timestamp(deploy.get("createdAt") or ""),
         ready=has_served,
         served_production=has_served,
         commit=sanitise_text(dig(deploy, "commit", "id")),
-        message=sanitise_text((dig(deploy, "commit", "message") or "").partition("\n")[0]),
+        message=sanitise_text(commit_subject),
         page=sanitise_url(f"{dashboard_url}/deploys/{deploy_id}"),
-        version="" if is_tag_reused or tag == "latest" else sanitise_text(tag),
-        aliases=tuple(alias for alias, reference in references.items() if reference == deploy_id != alias),
+        version=_get_version(service, deploy),
+        aliases=tuple(copy_ids),
         image_digest=sanitise_text(_get_digest(deploy)),
         images=(ContainerImage(image),) if image else (),
     )
+
+
+def _get_version(service: Service, deploy: Json) -> str:
+    """Return the deploy's image tag, or "" if it has none or the tag does not identify a single image."""
+    tag = get_image_tag(deploy)
+    if tag in ("", "latest"):
+        return ""
+    same_tag = [other for other in service.deploys.values() if get_image_tag(other) == tag]
+    is_tag_reused = any(has_different_digest(deploy, other) for other in same_tag)
+    return "" if is_tag_reused else sanitise_text(tag)

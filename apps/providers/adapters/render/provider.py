@@ -111,11 +111,10 @@ class Render(HostingProvider[Service]):
 
     def check_access(self, access: ConnectionConfig, state: HostState[Service]) -> list[Finding]:
         """Also warn if auto-deploy cannot be turned off and restored."""
-        warning = get_auto_deploy_warning(access, state.resource)
-        return [
-            *super().check_access(access, state),
-            *([Finding("warning", warning, "auto_deploy")] if warning else []),
-        ]
+        findings = super().check_access(access, state)
+        if warning := get_auto_deploy_warning(access, state.resource):
+            findings.append(Finding("warning", warning, "auto_deploy"))
+        return findings
 
     def should_hold(self, state: HostState[Service], action: str, reference: str) -> bool:
         """Hold releases only if the service has auto-deploy."""
@@ -123,19 +122,23 @@ class Render(HostingProvider[Service]):
 
     def switch(self, access: ConnectionConfig, state: HostState[Service], goal: Goal, changes: ChangeSender) -> None:
         """Set auto-deploy, then request the deploy. In this order, a push cannot replace the rollback."""
-        path, is_hold_only = get_service_path(access), goal.action == HOLD_RELEASES.name
+        path = get_service_path(access)
+        is_hold_only = goal.action == HOLD_RELEASES.name
         if is_hold_only and not state.resource.supports_auto_deploy:
             raise ChangeFailedError(rejected_outcome(f"{NO_AUTO_DEPLOY_MESSAGE} Nothing was changed."))
-        if state.is_held != goal.hold:
-            position, auto_deploy = ("off", "no") if goal.hold else ("on", "yes")
+
+        if state.is_held != goal.hold:  # new releases are held by turning auto-deploy off
+            position = "off" if goal.hold else "on"
+            expected_auto_deploy = "no" if goal.hold else "yes"
             changes.send(
                 "PATCH",
                 path,
                 body={"autoDeployTrigger": "off" if goal.hold else get_resume_trigger(access)},
                 operation=f"turn auto-deploy {position}",
                 done=f"Auto-deploy was turned {position}.",
-                confirms=lambda service: dig(service, "autoDeploy") == auto_deploy,
+                confirms=lambda service: dig(service, "autoDeploy") == expected_auto_deploy,
             )
+
         if not is_hold_only and not goal.is_requested(state):
             changes.send(
                 "POST",

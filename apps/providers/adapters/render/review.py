@@ -20,7 +20,11 @@ def review_switch(access: ConnectionConfig, state: HostState[Service], goal: Goa
     service = state.resource
     if service.is_suspended:
         return ResolvedParameters(refusals=(SUSPENDED_MESSAGE,))
-    warnings = [warning] if (warning := get_auto_deploy_warning(access, service)) else []
+
+    notes = [("ok", HOLD_MESSAGE)] if goal.hold else []
+    if auto_deploy_warning := get_auto_deploy_warning(access, service):
+        notes.append(("warning", auto_deploy_warning))
+
     risks: list[str] = []
     if not goal.is_requested(state):
         risks = [
@@ -29,9 +33,8 @@ def review_switch(access: ConnectionConfig, state: HostState[Service], goal: Goa
             *_list_image_risks(service, goal),
             *_list_scaling_risks(access, service, goal),
         ]
-        warnings += _list_deploy_warnings(state, goal)
-    notes = [("ok", HOLD_MESSAGE)] if goal.hold else []
-    return ResolvedParameters(notes=[*notes, *(("warning", warning) for warning in warnings)], risks=risks)
+        notes += [("warning", warning) for warning in _list_deploy_warnings(state, goal)]
+    return ResolvedParameters(notes=notes, risks=risks)
 
 
 def get_resume_trigger(access: ConnectionConfig) -> str:
@@ -40,10 +43,11 @@ def get_resume_trigger(access: ConnectionConfig) -> str:
 
 
 def get_auto_deploy_warning(access: ConnectionConfig, service: Service) -> str:
-    """Return why the hold would not work or not be undone exactly, or ""."""
+    """Return why a rollback could not turn auto-deploy off or later restore it exactly, or ""."""
     if not service.supports_auto_deploy:
         return NO_AUTO_DEPLOY_MESSAGE
-    trigger, resume_trigger = sanitise_text(service.auto_deploy_trigger), get_resume_trigger(access)
+    trigger = sanitise_text(service.auto_deploy_trigger)
+    resume_trigger = get_resume_trigger(access)
     if trigger in ("off", resume_trigger):
         return ""
     return (
@@ -68,18 +72,25 @@ def _list_image_risks(service: Service, goal: Goal) -> Iterator[str]:
 
 
 def _list_scaling_risks(access: ConnectionConfig, service: Service, goal: Goal) -> Iterator[str]:
+    """Yield a risk if the rollback restores a lower instance count."""
     details = service.settings.get("serviceDetails")
     current_count = dig(details, "numInstances")
     if not current_count or current_count == 1 or dig(details, "autoscaling", "enabled"):
         return
-    changes = list_event_details(access, "instance_count_changed", since=service.deploys[goal.reference]["createdAt"])
-    if changes and (earlier_count := int(changes[0]["fromInstances"])) < current_count:
+
+    target = service.deploys[goal.reference]
+    changes = list_event_details(access, "instance_count_changed", since=target["createdAt"])
+    if not changes:
+        return
+    earlier_count = int(changes[0]["fromInstances"])  # the count before the first change since the target
+    if earlier_count < current_count:
         yield f"The service shrinks from {current_count} instances to {earlier_count}, as in {goal.label}."
 
 
 def _list_deploy_warnings(state: HostState[Service], goal: Goal) -> Iterator[str]:
     service = state.resource
-    newer_count = sum(release.ready for release in state.releases[: state.releases.index(goal.release)])
+    newer_releases = state.releases[: state.releases.index(goal.release)]  # ordered newest first
+    newer_count = sum(1 for release in newer_releases if release.ready)
     if service.supports_auto_deploy and newer_count >= MIN_RETAINED_BUILDS:
         yield (
             f"{newer_count} builds are newer than {goal.label}. Render keeps a limited number, depending on the plan, "

@@ -40,7 +40,8 @@ def get_service(world: World, request: Request, service_id: str) -> Response:
 
 @routes.add("PATCH", "/v1/services/{service_id}")
 def update_service(world: World, request: Request, service_id: str) -> Response:
-    app, trigger = _get_app(world, service_id), request.json_object().get("autoDeployTrigger")
+    app = _get_app(world, service_id)
+    trigger = request.json_object().get("autoDeployTrigger")
     if trigger not in ("commit", "checksPass", "off"):
         return _build_error(ErrorDetails(400, "invalid autoDeployTrigger"))
     app.state["held"] = trigger == "off"
@@ -58,7 +59,8 @@ def list_deploys(world: World, request: Request, service_id: str) -> Response:
 
 @routes.add("POST", "/v1/services/{service_id}/rollback")
 def roll_back(world: World, request: Request, service_id: str) -> Response:
-    app, deploy_id = _get_app(world, service_id), request.json_object().get("deployId")
+    app = _get_app(world, service_id)
+    deploy_id = request.json_object().get("deployId")
     target = next((rollout for rollout in app.rollouts if _get_deploy_id(rollout) == deploy_id), None)
     if target is None:
         return _build_error(ErrorDetails(404, "deploy not found"))
@@ -71,18 +73,26 @@ def roll_back(world: World, request: Request, service_id: str) -> Response:
 
 @routes.add("GET", "/v1/services/{service_id}/events")
 def list_events(world: World, request: Request, service_id: str) -> Response:
-    app, event_type = _get_app(world, service_id), request.query_param("type")
+    """List the events of the requested type since `startTime` (by default an hour ago), newest first."""
+    app = _get_app(world, service_id)
+    event_type = request.query_param("type")
     start_time = request.query_param("startTime")
     since = datetime.fromisoformat(start_time).timestamp() if start_time else app.now - 3600
-    rollouts = app.rollouts if app.settings["has_deploy_events"] else []
-    events = {
-        "deploy_started": [(rollout["started"], _serialize_deploy_started(app, rollout)) for rollout in rollouts],
-        "instance_count_changed": app.state["scaling_events"][::-1],
-    }.get(event_type, [])
-    common_fields = {"serviceId": SERVICE_ID, "type": event_type}
+
+    events = []
+    if event_type == "deploy_started" and app.settings["has_deploy_events"]:
+        events = [(rollout["started"], _serialize_deploy_started(app, rollout)) for rollout in app.rollouts]
+    elif event_type == "instance_count_changed":
+        events = list(reversed(app.state["scaling_events"]))
+
     matches = [
-        {"id": f"evt-{timestamp * 1000:020.0f}", "timestamp": format_iso_millis(timestamp), "details": details}
-        | common_fields
+        {
+            "id": f"evt-{timestamp * 1000:020.0f}",
+            "timestamp": format_iso_millis(timestamp),
+            "details": details,
+            "serviceId": SERVICE_ID,
+            "type": event_type,
+        }
         for timestamp, details in events
         if timestamp >= since
     ]
@@ -97,7 +107,9 @@ def _get_app(world: World, service_id: str) -> HostedApp:
 
 def _paginate(request: Request, key: str, items: list[Record]) -> Response:
     entries = [{key: item, "cursor": str(position)} for position, item in enumerate(items, start=1)]
-    return json_response(200, entries[request.int_query_param("cursor", 0) :][: request.int_query_param("limit", 20)])
+    remaining = entries[request.int_query_param("cursor", 0) :]
+    limit = request.int_query_param("limit", 20)
+    return json_response(200, remaining[:limit])
 
 
 def _get_reference(app: HostedApp, release: Record) -> str:
@@ -144,19 +156,22 @@ def _serialize_service(app: HostedApp, request: Request) -> Record:
 
 
 def _serialize_deploy(app: HostedApp, rollout: Record) -> Record:
-    release, is_rollback = app.get_release(rollout["release"]), rollout["trigger"] == "rollback"
+    release = app.get_release(rollout["release"])
     deploy: Record = {
         "id": _get_deploy_id(rollout),
         "status": "live" if rollout is app.serving_rollout else STATUS_BY_ROLLOUT[app.get_status(rollout)],
         "trigger": "new_commit" if rollout["trigger"] == "deploy" else rollout["trigger"],
         "createdAt": format_iso_millis(rollout["started"]),
     }
-    if not (tag := app.settings["image_tag"]):
+
+    # The setting is "" for a Git-backed service, "version" for a tag per release, or else a tag shared by all.
+    tag = app.settings["image_tag"]
+    if not tag:
         return deploy | {"commit": {"id": release["commit"], "message": f"Release {release['version']}"}}
     if tag == "version":
         tag = release["version"]
-    elif is_rollback:
-        release = app.releases[0]  # the shared tag is pulled again
+    elif rollout["trigger"] == "rollback":
+        release = app.releases[0]  # the shared tag is pulled again, and now points to the newest release
     return deploy | {"image": {"ref": f"docker.io/example/{APP_NAME}:{tag}", "sha": release["digest"]}}
 
 

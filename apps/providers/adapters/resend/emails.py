@@ -30,6 +30,7 @@ from rollback_portal.sdk.shared.emails import (
 )
 
 TAG_NAME = "rollback_portal"
+MAX_TAG_LENGTH = 256
 INVALID_TAG_CHARS_RE = re.compile(r"[^A-Za-z0-9_-]")
 
 
@@ -40,6 +41,10 @@ def build_payloads(sender: str, reply_to: str, parameters: Mapping[str, Any], ma
     """
     unsubscribe_urls = map_unsubscribe_urls(parameters["to"], parameters.get("unsubscribe"))
     recipients = deduplicate_recipients(parameters["to"])
+    headers_by_email = {
+        normalise_email(email): build_unsubscribe_headers(url) for email, url in unsubscribe_urls.items()
+    }
+    tag_value = INVALID_TAG_CHARS_RE.sub("-", marker)[:MAX_TAG_LENGTH]
     message = AnymailMessage(
         subject=parameters["subject"],
         body=parameters["text"],
@@ -47,21 +52,19 @@ def build_payloads(sender: str, reply_to: str, parameters: Mapping[str, Any], ma
         to=recipients,
         reply_to=[reply_to] if reply_to else None,
         merge_data={},  # Anymail: send one email per recipient
-        merge_headers=CaseInsensitiveCasePreservingDict(
-            {
-                normalise_email(email): build_unsubscribe_headers(unsubscribe_url)
-                for email, unsubscribe_url in unsubscribe_urls.items()
-            }
-        ),
-        esp_extra={"tags": [{"name": TAG_NAME, "value": INVALID_TAG_CHARS_RE.sub("-", marker)[:256]}]},
+        merge_headers=CaseInsensitiveCasePreservingDict(headers_by_email),
+        esp_extra={"tags": [{"name": TAG_NAME, "value": tag_value}]},
     )
     if html := parameters.get("html"):
         message.attach_alternative(html, "text/html")
+
+    # Anymail only builds the payload and sends nothing, so it gets no API key.
     try:
         payload = ResendPayload(message, {}, EmailBackend(api_key="not-used", ignore_unsupported_features=False))
         emails: list[dict[str, Any]] = json.loads(payload.serialize_data())
     except AnymailError as error:
         raise ProviderError(f"Could not build the email: {sanitise_text(error)}") from None
+
     for email_payload, recipient in zip(emails, recipients, strict=True):
         if unsubscribe_url := unsubscribe_urls.get(recipient):
             email_payload["text"] += build_unsubscribe_footer(unsubscribe_url)

@@ -58,9 +58,8 @@ def classify_response(response: Response, error_text: str, email_count: int) -> 
 
 def _confirm_accepted(response: Response, email_count: int) -> Outcome:
     entries = dig(response.json(), "data")
-    email_ids = [
-        email_id for email_id in (dig(entry, "id") for entry in entries or []) if isinstance(email_id, str) and email_id
-    ]
+    reported_ids = [dig(entry, "id") for entry in entries or []]
+    email_ids = [email_id for email_id in reported_ids if isinstance(email_id, str) and email_id]
     if not isinstance(entries, list) or len(email_ids) != email_count:
         message = (
             f"Resend returned {response.status}, but confirmed {len(email_ids)} of {email_count} emails. "

@@ -9,7 +9,6 @@ from rollback_portal.sdk.outcomes import sanitise_text
 from rollback_portal.sdk.shared.emails import get_sender_domain
 
 TEST_DOMAIN = "resend.dev"
-QUOTA_HEADERS = ("x-resend-daily-quota", "x-resend-monthly-quota")
 
 
 def run_checks(access: ConnectionConfig) -> list[Finding]:
@@ -56,9 +55,7 @@ def _describe_limits(response: Response) -> list[Finding]:
             f"Rate limit for this team: {sanitise_text(limit)} requests per second. A batch counts as one request."
         )
         findings.append(Finding("ok", message, "limits"))
-    for header in QUOTA_HEADERS:
-        if usage := response.headers.get(header):
-            findings.append(
-                Finding("ok", f"Resend {header.split('-')[2]} quota: {sanitise_text(usage)} used.", "quota")
-            )
+    for period in ("daily", "monthly"):
+        if usage := response.headers.get(f"x-resend-{period}-quota"):
+            findings.append(Finding("ok", f"Resend {period} quota: {sanitise_text(usage)} used.", "quota"))
     return findings

@@ -98,8 +98,10 @@ class Resend(Provider):
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Send one all-or-nothing batch with an email per recipient."""
-        sender, reply_to = access.settings.get("sender", ""), access.settings.get("reply_to", "")
-        if not emails.get_sender_domain(sender) or (reply_to and not emails.get_sender_domain(reply_to)):
+        sender = access.settings.get("sender", "")
+        reply_to = access.settings.get("reply_to", "")
+        addresses = [sender, reply_to] if reply_to else [sender]
+        if not all(emails.get_sender_domain(address) for address in addresses):
             return rejected_outcome("The connection's sender or reply-to address is invalid. Nothing was sent.")
         headers = {"Idempotency-Key": build_idempotency_key(attempt), "x-batch-validation": "strict"}
         payloads = build_payloads(sender, reply_to, call.parameters, attempt.marker)

@@ -40,9 +40,10 @@ def _format_id(number: int) -> str:
 
 
 def _get_reference(app: HostedApp, release: Record) -> str:
-    """Return the ID of the release's first deployment that did not fail, if there is one."""
+    """Return the ID of the release's first deployment that did not fail, or else of its first one."""
     rollouts = [rollout for rollout in app.rollouts if rollout["release"] == release["number"]]
-    original = min(rollouts, key=lambda rollout: (rollout["result"] == RolloutStatus.FAILED, rollout["number"]))
+    without_failures = [rollout for rollout in rollouts if rollout["result"] != RolloutStatus.FAILED]
+    original = min(without_failures or rollouts, key=lambda rollout: rollout["number"])
     return _format_id(original["number"])
 
 
@@ -103,6 +104,7 @@ class Resolvers:
             raise FieldError("Cannot rollback this deployment")
         self.app.start_rollout({rollout["release"]: 100})
         self.request.record_effect("deployment_rolled_back", deployment=arguments["id"])
+        # Simulate an error that is returned although the rollback took effect.
         if message := self.app.settings["rollback_error"]:
             raise FieldError(message)
         return True
@@ -114,15 +116,18 @@ class Resolvers:
         raise FieldError("Deployment not found")
 
     def _serialize(self, rollout: Record) -> Record:
+        """Serialize a rollout as a Railway deployment. Its status last changed when a later rollout replaced it."""
         app = self.app
-        release, status = app.get_release(rollout["release"]), app.get_status(rollout)
+        release = app.get_release(rollout["release"])
+        status = app.get_status(rollout)
         is_active = rollout is app.serving_rollout
-        successors = [later["ends"] for later in app.rollouts if later["number"] > rollout["number"]]
+        later_end_times = [later["ends"] for later in app.rollouts if later["number"] > rollout["number"]]
+        updated_at = min(later_end_times, default=rollout["started"])
         return {
             "id": _format_id(rollout["number"]),
             "status": app.settings["active_status"] if is_active else STATUSES.get(status, "REMOVED"),
             "createdAt": format_iso_millis(rollout["started"]),
-            "statusUpdatedAt": format_iso_millis(min(successors, default=rollout["started"])),
+            "statusUpdatedAt": format_iso_millis(updated_at),
             "canRollback": status is RolloutStatus.SUCCEEDED and release["available"],
             "deploymentStopped": not is_active,
             "snapshotId": f"snapshot-{rollout['number']}",
@@ -180,6 +185,7 @@ def _seed(state: State) -> None:
 
 
 def _change_variables(world: World, params: dict[str, Any]) -> dict[str, object]:
+    """Control action: deploy the newest image again with other variables."""
     app = HostedApp(world, SLUG)
     previous = app.releases[0]
     release = add_release(app.state, params["version"], app.now, **params["variables"])

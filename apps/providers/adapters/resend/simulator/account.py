@@ -46,11 +46,14 @@ def authorize_request(world: World, request: Request) -> Response | None:
     key_record = world.state("resend")["keys"].get(api_key)
     if key_record is None:
         return build_error_response(403, "invalid_api_key", "API key is invalid")
-    if not key_record[1] and not (request.method == "POST" and request.path in SEND_PATHS):
+    _slug, has_full_access = key_record
+    is_send_request = request.method == "POST" and request.path in SEND_PATHS
+    if not has_full_access and not is_send_request:
         return build_error_response(401, "restricted_api_key", "This API key is restricted to only send emails")
     return None
 
 
 def get_team_slug(world: World, request: Request) -> str:
     """Return the slug of the organisation that owns the request's API key."""
-    return world.state("resend")["keys"][request.bearer_token()][0]
+    slug, _has_full_access = world.state("resend")["keys"][request.bearer_token()]
+    return slug
