@@ -44,16 +44,15 @@ def with_project_id(access: ConnectionConfig) -> ConnectionConfig:
     Servers older than summer 2026 only accept numeric ids: “Invalid project parameter. Values must be numbers.” Raises
     ProviderError, or AccessDeniedError if the project does not exist.
     """
-    slug, path = get_project_slug(access), f"{organisation_path(access)}/projects/"
-    project_id = next(
-        (dig(project, "id") for project in paginate(access, path, "The project list") if dig(project, "slug") == slug),
-        None,
-    )
-    if not str(project_id or "").isdecimal():
+    slug = get_project_slug(access)
+    projects = paginate(access, f"{organisation_path(access)}/projects/", "The project list")
+    project = next((candidate for candidate in projects if dig(candidate, "slug") == slug), None)
+    project_id = str(dig(project, "id") or "")
+    if not project_id.isdecimal():
         raise AccessDeniedError(
             f"Project {sanitise_text(slug)} not found in the organisation, or the token does not have access to it."
         )
-    return replace(access, settings={**access.settings, PROJECT_ID_SETTING: str(project_id)})
+    return replace(access, settings={**access.settings, PROJECT_ID_SETTING: project_id})
 
 
 def get_project_id(access: ConnectionConfig) -> str:
@@ -70,7 +69,8 @@ def release_path(access: ConnectionConfig, version: str) -> str:
 
 def get_version_error(version: str) -> str:
     """Return an error message if Sentry would reject this version, otherwise ""."""
-    if not version.strip() or version != version.strip() or not version.isprintable() or version in (".", ".."):
+    has_invalid_characters = version != version.strip() or not version.isprintable()
+    if has_invalid_characters or version in ("", ".", ".."):
         return f"Invalid release version “{sanitise_text(version)}”."
     if len(version) > MAX_VERSION_LENGTH:
         return f"The version must be at most {MAX_VERSION_LENGTH} characters."

@@ -36,10 +36,14 @@ class WindowTotal:
 
 def measure_error_count(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
     """Measure the number of error events in the window. Raises ProviderError."""
-    total = sum_window(parameters, fetch_bucket_counts(access, parameters, "errors", parameters.get("query") or ""))
+    counts = fetch_bucket_counts(access, parameters, "errors", parameters.get("query") or "")
+    total = sum_window(parameters, counts)
     if total is None:
         return evaluate_measurement(check, parameters, None)
-    if not total.events and parameters.get("below") is not None and not _has_recent_errors(access, parameters):
+
+    # Zero errors would pass an upper limit even if the application no longer reports any.
+    is_zero_against_limit = total.events == 0 and parameters.get("below") is not None
+    if is_zero_against_limit and not _has_recent_errors(access, parameters):
         message = "received no errors in the last 24 hours, so the application may have stopped reporting"
         return unknown_result(f"{check.title}: Sentry has {message}.")
     result = evaluate_measurement(
@@ -53,10 +57,12 @@ def fetch_bucket_counts(
 ) -> dict[float, float]:
     """Return each complete bucket's count, keyed by its start in epoch seconds. Raises ProviderError."""
     interval = _choose_interval(parameters)
+    # Request extra time, because the latest buckets may be incomplete.
+    period_seconds = _get_window_seconds(parameters) + MAX_INCOMPLETE_BUCKETS * interval
     query = {
         "dataset": dataset,
         "yAxis": "count()",
-        "statsPeriod": f"{math.ceil((_get_window_seconds(parameters) + MAX_INCOMPLETE_BUCKETS * interval) / 60)}m",
+        "statsPeriod": f"{math.ceil(period_seconds / 60)}m",
         "interval": interval,
         "project": get_project_id(access),
         "environment": parameters.get("environment") or access.settings.get("environment"),
@@ -64,14 +70,19 @@ def fetch_bucket_counts(
     }
     body = get_json(access, f"{organisation_path(access)}/events-timeseries/", query, "Recent event counts")
     time_series = dig(body, "timeSeries")
-    buckets = dig(time_series, 0, "values") if time_series != [] else []
+    if time_series == []:
+        return {}
+    buckets = dig(time_series, 0, "values")
     if not isinstance(buckets, list):
         raise ProviderError("Sentry returned an invalid time series.")
+
     counts = {}
     for bucket in buckets:
+        if dig(bucket, "incomplete") is True:
+            continue
         start_ms = parse_finite(dig(bucket, "timestamp"))
         count = parse_finite(dig(bucket, "value"))
-        if dig(bucket, "incomplete") is not True and start_ms is not None and count is not None:
+        if start_ms is not None and count is not None:
             counts[start_ms / 1000] = count
     return counts
 
@@ -81,21 +92,27 @@ def sum_window(parameters: Mapping[str, object], counts: Mapping[float, float]) 
 
     Raises ProviderError if even the latest bucket is stale.
     """
-    window_seconds, bucket_starts = _get_window_seconds(parameters), sorted(counts)
-    bucket_seconds = min(
-        (later - earlier for earlier, later in pairwise(bucket_starts)), default=_choose_interval(parameters)
-    )
+    window_seconds = _get_window_seconds(parameters)
+    bucket_starts = sorted(counts)
+    spacings = [later - earlier for earlier, later in pairwise(bucket_starts)]
+    bucket_seconds = min(spacings, default=_choose_interval(parameters))
     bucket_count = math.ceil(window_seconds / bucket_seconds)
     if bucket_seconds > window_seconds or len(bucket_starts) < bucket_count:
         return None
+
     window_starts = bucket_starts[-bucket_count:]
-    if window_starts[-1] - window_starts[0] > (bucket_count - 0.5) * bucket_seconds:
+    # Adjacent buckets span `bucket_count - 1` intervals. Half an interval more is allowed as tolerance.
+    max_span_seconds = (bucket_count - 0.5) * bucket_seconds
+    if window_starts[-1] - window_starts[0] > max_span_seconds:
         return None  # the series has gaps, so the total is unknown
+
     until = require_timestamp(window_starts[-1] + bucket_seconds, "Sentry")
-    if datetime.now(UTC) - until > timedelta(seconds=MAX_LAG_SECONDS + MAX_INCOMPLETE_BUCKETS * bucket_seconds):
+    max_age = timedelta(seconds=MAX_LAG_SECONDS + MAX_INCOMPLETE_BUCKETS * bucket_seconds)
+    if datetime.now(UTC) - until > max_age:
         message = f"Sentry's data is stale. The latest complete data point is from {until:%Y-%m-%d %H:%M} UTC."
         raise ProviderError(message)
-    return WindowTotal(sum(counts[start] for start in window_starts), bucket_count * bucket_seconds, until)
+    events = sum(counts[start] for start in window_starts)
+    return WindowTotal(events, seconds=bucket_count * bucket_seconds, until=until)
 
 
 def count_dropped_errors(access: ConnectionConfig, hours: int = 1) -> float:
@@ -136,17 +153,21 @@ def _get_window_seconds(parameters: Mapping[str, Any]) -> float:
 
 
 def _choose_interval(parameters: Mapping[str, object]) -> int:
-    return next(
-        (interval for interval in INTERVALS if _get_window_seconds(parameters) / interval <= MAX_BUCKETS), INTERVALS[-1]
-    )
+    """Return the shortest bucket length in seconds that covers the window with at most `MAX_BUCKETS` buckets."""
+    window_seconds = _get_window_seconds(parameters)
+    for interval in INTERVALS:
+        if window_seconds / interval <= MAX_BUCKETS:
+            return interval
+    return max(INTERVALS)
 
 
 def _account_for_dropped_errors(
     access: ConnectionConfig, parameters: Mapping[str, Any], result: CheckResult
 ) -> CheckResult:
     """Downgrade a passing `below` check to unknown if Sentry dropped errors, and add a note to the result."""
+    window_hours = math.ceil(float(parameters["window_minutes"]) / 60)
     try:
-        dropped_count = count_dropped_errors(access, max(1, math.ceil(float(parameters["window_minutes"]) / 60)))
+        dropped_count = count_dropped_errors(access, hours=max(1, window_hours))
     except ProviderError as error:
         message = f"Could not determine whether Sentry dropped errors: {error}"
         return replace(result, readings=(*result.readings, ("unknown", message)))
@@ -155,7 +176,8 @@ def _account_for_dropped_errors(
     message = (
         f"Sentry recently dropped {dropped_count:.0f} errors (quota or rate limit), so the actual count is higher."
     )
-    passed = None if result.passed and parameters.get("below") is not None else result.passed
+    passed_upper_limit = result.passed and parameters.get("below") is not None
+    passed = None if passed_upper_limit else result.passed
     return replace(
         result, passed=passed, message=f"{result.message} {message}", readings=(*result.readings, ("unknown", message))
     )

@@ -24,8 +24,9 @@ def measure_crash_free_rate(check: Check, access: ConnectionConfig, parameters: 
 
     The current hour is partial, so one extra hour is requested.
     """
+    window_hours = math.ceil(float(parameters["window_minutes"]) / 60)
     query = {
-        "statsPeriod": f"{math.ceil(float(parameters['window_minutes']) / 60) + 1}h",
+        "statsPeriod": f"{window_hours + 1}h",
         "interval": "1h",
         "includeSeries": 0,
         "project": get_project_id(access),
@@ -37,12 +38,18 @@ def measure_crash_free_rate(check: Check, access: ConnectionConfig, parameters: 
     groups = dig(body, "groups")
     if not isinstance(groups, list):
         raise ProviderError("Sentry returned invalid session statistics.")
-    session_count = int(parse_finite(dig(groups, 0, "totals", SESSION_COUNT_FIELD)) or 0)
-    rate = parse_finite(dig(groups, 0, "totals", CRASH_FREE_RATE_FIELD))
-    since, until = (parse_timestamp(str(dig(body, bound))) for bound in ("start", "end"))
-    window_seconds = (until - since).total_seconds() if since and until else None
-    as_of = min(until, datetime.now(UTC)) if until else None
-    percentage = 100 * rate if rate is not None and session_count else None
+
+    totals = dig(groups, 0, "totals")
+    session_count = int(parse_finite(dig(totals, SESSION_COUNT_FIELD)) or 0)
+    rate = parse_finite(dig(totals, CRASH_FREE_RATE_FIELD))
+    percentage = None
+    if rate is not None and session_count:
+        percentage = 100 * rate
+
+    start = parse_timestamp(str(dig(body, "start")))
+    end = parse_timestamp(str(dig(body, "end")))
+    window_seconds = (end - start).total_seconds() if start and end else None
+    as_of = min(end, datetime.now(UTC)) if end else None
     return evaluate_measurement(
         check, parameters, percentage, samples=session_count, window_seconds=window_seconds, as_of=as_of
     )

@@ -19,11 +19,8 @@ def classify_release(response: Response, error_text: str, version: str) -> Outco
             f"{UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
-    message = (
-        f"Release {version} {'already exists' if response.status == ALREADY_EXISTS_STATUS else 'was created'} in "
-        "Sentry."
-    )
-    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)
+    result = "already exists" if response.status == ALREADY_EXISTS_STATUS else "was created"
+    return Outcome(OutcomeKind.SUCCEEDED, f"Release {version} {result} in Sentry.", status=response.status)
 
 
 def classify_deploy(response: Response, error_text: str, version: str, environment: str) -> Outcome:

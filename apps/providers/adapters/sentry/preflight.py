@@ -27,15 +27,13 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Provider errors are reported as findings, not raised."""
     try:
         organisation_payload = get_json(access, f"{organisation_path(access)}/", subject="The organisation")
-        findings = [
-            Finding(
-                "ok",
-                f"Authenticated. Found organisation {sanitise_text(dig(organisation_payload, 'slug'))}.",
-                "sign-in",
-            )
+        slug = sanitise_text(dig(organisation_payload, "slug"))
+        return [
+            Finding("ok", f"Authenticated. Found organisation {slug}.", "sign-in"),
+            *_check_project_and_metrics(access),
+            _check_release_scope(organisation_payload),
+            *check_webhook_secret(access.credentials, "Sentry"),
         ]
-        findings += [*_check_project_and_metrics(access), _check_release_scope(organisation_payload)]
-        return [*findings, *check_webhook_secret(access.credentials, "Sentry")]
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in")]
 
@@ -69,7 +67,7 @@ def _check_release_scope(organisation_payload: object) -> Finding:
     scopes = dig(organisation_payload, "access")
     if not isinstance(scopes, list):
         return Finding("warning", UNKNOWN_SCOPES_MESSAGE, "project:releases")
-    if RELEASE_SCOPES & set(map(str, scopes)):
+    if any(str(scope) in RELEASE_SCOPES for scope in scopes):
         return Finding("ok", "The token can create releases and deploys.", "project:releases")
     message = "The token cannot create releases or deploys. Add the “project:releases” scope to its integration."
     return Finding("warning", message, "project:releases")

@@ -27,18 +27,19 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
     failure_counts = fetch_bucket_counts(
         access, parameters, "spans", _build_search(parameters, HAS_STATUS_FILTER, FAILED_FILTER)
     )
-    common_starts = request_counts.keys() & failure_counts.keys()  # fetched at different times
+    # The two series were fetched at different times, so use only the buckets that both have.
+    common_starts = request_counts.keys() & failure_counts.keys()
     total = sum_window(parameters, {start: request_counts[start] for start in common_starts})
     failures = sum_window(parameters, {start: failure_counts[start] for start in common_starts})
     if total and failures and total.events:
-        percentage, samples = 100 * failures.events / total.events, int(total.events)
+        percentage = 100 * failures.events / total.events
         return evaluate_measurement(
-            check, parameters, percentage, samples=samples, window_seconds=total.seconds, as_of=total.until
+            check, parameters, percentage, samples=int(total.events), window_seconds=total.seconds, as_of=total.until
         )
+
     # No request has a status. Distinguish "no traffic" from "traces without a status".
-    unfiltered_total = sum_window(
-        parameters, fetch_bucket_counts(access, parameters, "spans", _build_search(parameters))
-    )
+    unfiltered_counts = fetch_bucket_counts(access, parameters, "spans", _build_search(parameters))
+    unfiltered_total = sum_window(parameters, unfiltered_counts)
     if unfiltered_total and unfiltered_total.events:
         message = (
             f"{check.title}: cannot be calculated because none of the {unfiltered_total.events:.0f} requests "
@@ -50,9 +51,10 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
 
 def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
     """Measure the p95 request latency in milliseconds. Raises ProviderError."""
+    window_minutes = max(1, round(float(parameters["window_minutes"])))
     query = {
         "dataset": "spans",
-        "statsPeriod": f"{max(1, round(float(parameters['window_minutes'])))}m",
+        "statsPeriod": f"{window_minutes}m",
         "project": get_project_id(access),
         "environment": parameters.get("environment") or access.settings.get("environment"),
         "query": _build_search(parameters),
@@ -62,9 +64,8 @@ def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapp
     if not isinstance(rows, list):
         raise ProviderError("Sentry returned invalid latency data.")
     samples = int(parse_finite(dig(rows, 0, "count()")) or 0)
-    return evaluate_measurement(
-        check, parameters, parse_finite(dig(rows, 0, P95_DURATION_FIELD)) if samples else None, samples=samples
-    )
+    p95 = parse_finite(dig(rows, 0, P95_DURATION_FIELD)) if samples else None
+    return evaluate_measurement(check, parameters, p95, samples=samples)
 
 
 def _build_search(parameters: Mapping[str, Any], *filters: str) -> str:

@@ -20,12 +20,16 @@ class SentryHook(WebhookScheme):
 
     def alerts(self, payload: Mapping[str, object]) -> Sequence[Alert]:
         """Return the alert in the payload, or nothing for other event types."""
-        action, data = payload.get("action"), payload.get("data")
-        if isinstance(metric_alert := get_at_path(data, ("metric_alert",)), Mapping):
+        action = payload.get("action")
+        data = payload.get("data")
+        metric_alert = get_at_path(data, ("metric_alert",))
+        if isinstance(metric_alert, Mapping):
             return _parse_metric_alert(action, data, metric_alert)
-        if isinstance(event := get_at_path(data, ("event",)), Mapping):
+        event = get_at_path(data, ("event",))
+        if isinstance(event, Mapping):
             return _parse_issue_alert(event, data)
-        if isinstance(issue := get_at_path(data, ("issue",)), Mapping) and action == "resolved":
+        issue = get_at_path(data, ("issue",))
+        if isinstance(issue, Mapping) and action == "resolved":
             # The payload has no resolution time, so use the time of the issue's last event.
             return build_alert(
                 _build_issue_key(issue.get("id")), issue.get("title"), fires=False, at=issue.get("lastSeen")
@@ -36,8 +40,13 @@ class SentryHook(WebhookScheme):
 def _parse_metric_alert(action: object, data: object, metric_alert: Mapping[str, object]) -> Sequence[Alert]:
     rule = metric_alert.get("alert_rule")
     projects = get_at_path(rule, ("projects",))
-    labels = [("alertname", get_at_path(rule, ("name",))), ("environment", get_at_path(rule, ("environment",)))]
-    labels += [("severity", action), ("project", projects[0] if isinstance(projects, list) and projects else None)]
+    project = projects[0] if isinstance(projects, list) and projects else None
+    labels = [
+        ("alertname", get_at_path(rule, ("name",))),
+        ("environment", get_at_path(rule, ("environment",))),
+        ("severity", action),
+        ("project", project),
+    ]
     fires = action in FIRING_ACTIONS
     return build_alert(
         metric_alert.get("id"),
@@ -52,7 +61,9 @@ def _parse_metric_alert(action: object, data: object, metric_alert: Mapping[str,
 
 def _parse_issue_alert(event: Mapping[str, object], data: object) -> Sequence[Alert]:
     tags = event.get("tags")
-    labels = [tuple(tag) for tag in tags if isinstance(tag, list) and len(tag) == 2] if isinstance(tags, list) else []
+    labels = []
+    if isinstance(tags, list):  # of [name, value] pairs
+        labels = [tuple(tag) for tag in tags if isinstance(tag, list) and len(tag) == 2]
     labels += [("alertname", get_at_path(data, ("triggered_rule",))), ("severity", event.get("level"))]
     return build_alert(
         _build_issue_key(event.get("issue_id")),

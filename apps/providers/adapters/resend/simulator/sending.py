@@ -1,6 +1,5 @@
 """Email routes: send, batch send, status and cancel, with idempotency keys that last 24 hours."""
 
-import json
 import re
 import uuid
 from collections.abc import Callable, Sequence
@@ -37,23 +36,25 @@ def send_email(world: World, request: Request) -> Response:
 def send_batch(world: World, request: Request) -> Response:
     """Send up to 100 emails. Strict validation is all-or-nothing; permissive accepts the valid ones."""
     emails = request.json()
-    if not isinstance(emails, list) or not emails or len(emails) > MAX_BATCH_SIZE:
+    if not isinstance(emails, list) or not 1 <= len(emails) <= MAX_BATCH_SIZE:
         raise api_error(422, "validation_error", f"The batch must be an array of 1 to {MAX_BATCH_SIZE} emails.")
-    if request.headers.get("x-batch-validation", "strict") != "permissive":
-        return _run_idempotently(
-            world, request, lambda: {"data": [{"id": email_id} for email_id in _accept_emails(world, request, emails)]}
-        )
-    error_by_index = {index: problem.message for index, problem in enumerate(map(_find_problem, emails)) if problem}
-    valid_emails = [email for index, email in enumerate(emails) if index not in error_by_index]
-    errors = [{"index": index, "message": message} for index, message in error_by_index.items()]
-    return _run_idempotently(
-        world,
-        request,
-        lambda: {
-            "data": [{"id": email_id} for email_id in _accept_emails(world, request, valid_emails)],
-            "errors": errors,
-        },
-    )
+    is_permissive = request.headers.get("x-batch-validation") == "permissive"
+    if not is_permissive:
+        return _run_idempotently(world, request, lambda: _accept_batch(world, request, emails))
+
+    valid_emails = []
+    errors = []
+    for index, email in enumerate(emails):
+        if problem := _find_problem(email):
+            errors.append({"index": index, "message": problem.message})
+        else:
+            valid_emails.append(email)
+    return _run_idempotently(world, request, lambda: {**_accept_batch(world, request, valid_emails), "errors": errors})
+
+
+def _accept_batch(world: World, request: Request, emails: list[object]) -> dict[str, object]:
+    email_ids = _accept_emails(world, request, emails)
+    return {"data": [{"id": email_id} for email_id in email_ids]}
 
 
 @ROUTES.add("GET", "/emails/{key}")
@@ -65,10 +66,12 @@ def get_email(world: World, request: Request, key: str) -> Response:
 @ROUTES.add("GET", "/emails")
 def list_emails(world: World, request: Request) -> Response:
     """List the team's emails, newest first. `after` is an email id used as the cursor."""
-    team_emails = [
-        email for email in world.state("resend")["mails"].values() if email["team"] == get_team_slug(world, request)
-    ][::-1]
-    after_id, limit = request.query_param("after"), request.int_query_param("limit", 20)
+    slug = get_team_slug(world, request)
+    newest_first = reversed(world.state("resend")["mails"].values())
+    team_emails = [email for email in newest_first if email["team"] == slug]
+
+    after_id = request.query_param("after")
+    limit = request.int_query_param("limit", 20)
     ids = [email["id"] for email in team_emails]
     offset = ids.index(after_id) + 1 if after_id in ids else 0
     page = team_emails[offset : offset + limit]
@@ -96,11 +99,12 @@ def _run_idempotently(world: World, request: Request, handler: Callable[[], dict
         return json_response(200, handler())
     if not 1 <= len(idempotency_key) <= 256:
         raise api_error(400, "invalid_idempotency_key", "The key must be between 1-256 chars.")
+
     stored_responses = world.state("resend")["idempotency"]
     cache_key = f"{get_team_slug(world, request)} {request.path} {idempotency_key}"
     previous_request = stored_responses.get(cache_key)
     if previous_request and world.now() - previous_request["at"] < IDEMPOTENCY_TTL_SECONDS:
-        if world.settings("resend")["busy"] > 0:
+        if world.settings("resend")["busy"] > 0:  # the number of repeats still to be answered with "in progress"
             world.settings("resend")["busy"] -= 1
             message = "Same idempotency key used while original request is still in progress"
             raise api_error(409, "concurrent_idempotent_requests", message)
@@ -108,30 +112,35 @@ def _run_idempotently(world: World, request: Request, handler: Callable[[], dict
             message = "Same idempotency key used with a different request payload"
             raise api_error(409, "invalid_idempotent_request", message)
         return json_response(200, previous_request["answer"])
+
     payload = handler()
     stored_responses[cache_key] = {"at": world.now(), "digest": request.digest, "answer": payload}
     return json_response(200, payload)
 
 
 def _accept_emails(world: World, request: Request, emails: list[Any]) -> list[str]:
-    state, slug = world.state("resend"), get_team_slug(world, request)
+    """Validate all emails, then store them and return their IDs. One invalid email rejects them all."""
+    state = world.state("resend")
+    slug = get_team_slug(world, request)
     for email in emails:
         if problem := _find_problem(email):
             raise api_error(422, problem.name, problem.message)
         _require_verified_sender(world, slug, email["from"])
     _require_daily_quota(world, slug, emails)
+
     email_ids = []
+    recipients: list[str] = []
     for email in emails:
         email_id = str(uuid.uuid4())
         state["mails"][email_id] = {"id": email_id, "team": slug, "at": world.now(), "sent": email, "canceled": False}
         email_ids.append(email_id)
-    request.record_effect(
-        "send", mails=email_ids, to=[recipient for email in emails for recipient in _as_list(email["to"])]
-    )
+        recipients += _as_list(email["to"])
+    request.record_effect("send", mails=email_ids, to=recipients)
     return email_ids
 
 
 def _find_problem(email: object) -> EmailProblem | None:
+    """Return the first validation error of an email payload, or None."""
     if not isinstance(email, dict):
         return EmailProblem("validation_error", "Every email must be an object.")
     for field in ("from", "to", "subject"):
@@ -140,23 +149,26 @@ def _find_problem(email: object) -> EmailProblem | None:
     if not email.get("text") and not email.get("html"):
         return EmailProblem("missing_required_field", "Missing `html` or `text` field.")
     for field in ("from", "to", "cc", "bcc", "reply_to"):
-        if not all(
-            isinstance(mailbox, str) and EMAIL_RE.fullmatch(mailbox) for mailbox in _as_list(email.get(field) or [])
-        ):
+        mailboxes = _as_list(email.get(field) or [])
+        if not all(_matches(EMAIL_RE, mailbox) for mailbox in mailboxes):
             return EmailProblem("validation_error", f"Invalid `{field}` field. {EMAIL_FORMAT_MESSAGE}")
     if len(_as_list(email["to"])) > MAX_RECIPIENTS:
         return EmailProblem("validation_error", f"The `to` field must have at most {MAX_RECIPIENTS} items.")
     for tag in email.get("tags") or []:
-        if not all(isinstance(tag.get(part), str) and TAG_RE.fullmatch(tag[part]) for part in ("name", "value")):
+        if not _matches(TAG_RE, tag.get("name")) or not _matches(TAG_RE, tag.get("value")):
             return EmailProblem(
                 "validation_error", "Tags should only contain ASCII letters, numbers, underscores, or dashes."
             )
     return None
 
 
+def _matches(pattern: re.Pattern[str], value: object) -> bool:
+    return isinstance(value, str) and bool(pattern.fullmatch(value))
+
+
 def _require_verified_sender(world: World, slug: str, sender: str) -> None:
     team_domain = world.state("resend")["domains"][slug]["name"]
-    domain = sender.rstrip("> ").rpartition("@")[2].lower()
+    _, _, domain = sender.rstrip("> ").lower().rpartition("@")  # the sender may be "Name <address>"
     if domain != team_domain or world.settings("resend")["domain_status"] != "verified":
         message = (
             f"The {domain} domain is not verified. Please, add and verify your domain on https://resend.com/domains"
@@ -166,13 +178,16 @@ def _require_verified_sender(world: World, slug: str, sender: str) -> None:
 
 def _require_daily_quota(world: World, slug: str, emails: Sequence[object]) -> None:
     quota = world.settings("resend")["daily_quota"]
+    if not quota:  # unlimited
+        return
     window_start = world.now() - 24 * 3600
     recent_emails = [
         record["sent"]
         for record in world.state("resend")["mails"].values()
         if record["team"] == slug and record["at"] > window_start
     ]
-    if quota and sum(len(_as_list(email["to"])) for email in [*recent_emails, *emails]) > quota:
+    recipient_count = sum(len(_as_list(email["to"])) for email in [*recent_emails, *emails])
+    if recipient_count > quota:
         raise api_error(429, "daily_quota_exceeded", "You have reached your daily email sending quota.")
 
 
@@ -184,7 +199,7 @@ def _get_email_or_404(world: World, request: Request, email_id: str) -> dict[str
 
 
 def _serialize_email(world: World, email: dict[str, Any]) -> dict[str, object]:
-    payload = json.loads(json.dumps(email["sent"]))
+    payload = email["sent"]  # as the client submitted it
     return {
         "object": "email",
         "id": email["id"],
@@ -203,18 +218,19 @@ def _serialize_email(world: World, email: dict[str, Any]) -> dict[str, object]:
 
 
 def _get_last_event(world: World, email: dict[str, Any]) -> str:
-    if email["canceled"] or email["sent"].get("scheduled_at"):
-        return "canceled" if email["canceled"] else "scheduled"
+    """Return an email's simulated delivery status, which advances with its age."""
+    if email["canceled"]:
+        return "canceled"
+    if email["sent"].get("scheduled_at"):
+        return "scheduled"
     age_seconds = world.now() - email["at"]
     if age_seconds < 1:
         return "queued"
     if age_seconds < 3:
         return "sent"
-    return (
-        "bounced"
-        if any("bounced@resend.dev" in recipient for recipient in _as_list(email["sent"]["to"]))
-        else "delivered"
-    )
+    recipients = _as_list(email["sent"]["to"])
+    has_bounced = any("bounced@resend.dev" in recipient for recipient in recipients)
+    return "bounced" if has_bounced else "delivered"
 
 
 def _as_list(value: object) -> list[Any]:

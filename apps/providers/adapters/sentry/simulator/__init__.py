@@ -42,14 +42,15 @@ def error_response(error: ErrorDetails) -> Response:
 
 def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
     """Add the endpoint's rate limit headers to every response."""
-    for name, value in {
+    limits = {
         "limit": "40",
         "remaining": "39",
         "reset": str(int(time.time()) + RATE_LIMIT_WINDOW_SECONDS),
-    }.items():
+        "concurrentlimit": "25",
+        "concurrentremaining": "24",
+    }
+    for name, value in limits.items():
         response.headers.setdefault(f"x-sentry-rate-limit-{name}", value)
-    response.headers.setdefault("x-sentry-rate-limit-concurrentlimit", "25")
-    response.headers.setdefault("x-sentry-rate-limit-concurrentremaining", "24")
     return response
 
 

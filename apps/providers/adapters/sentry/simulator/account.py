@@ -41,7 +41,7 @@ def require_organisation(world: World, request: Request, organization: str) -> N
 
 def require_scope(world: World, *scopes: str) -> None:
     """Raise a 403 unless the token has at least one of the scopes."""
-    if not set(scopes) & set(world.settings("sentry")["scopes"]):
+    if not any(scope in world.settings("sentry")["scopes"] for scope in scopes):
         raise HttpError(json_response(403, {"detail": "You do not have permission to perform this action."}))
 
 
@@ -60,9 +60,8 @@ def get_auth_info(world: World, request: Request) -> Response:
 @ROUTES.add("GET", "/api/0/organizations/")
 def list_organisations(world: World, request: Request) -> Response:
     """List the token's single organisation."""
-    return json_response(
-        200, [{**_serialize_organisation(world.state("sentry")["tokens"][request.bearer_token()]), "features": []}]
-    )
+    slug = world.state("sentry")["tokens"][request.bearer_token()]
+    return json_response(200, [{**_serialize_organisation(slug), "features": []}])
 
 
 @ROUTES.add("GET", "/api/0/organizations/{organization}/")
@@ -78,32 +77,22 @@ def list_projects(world: World, request: Request, organization: str) -> Response
     require_organisation(world, request, organization)
     require_scope(world, *READ_SCOPES)
     team = {"id": "1", "slug": "product", "name": "Product"}
-    membership_fields = {
+    project = {
+        **serialize_project(organization),
         "access": [],
         "hasAccess": True,
         "isMember": True,
         "isBookmarked": False,
         "team": team,
         "teams": [team],
-    }
-    activity_fields = {
         "dateCreated": CREATED_AT,
         "firstEvent": CREATED_AT,
         "environments": ["production"],
         "latestRelease": None,
+        "features": ["releases"],
+        **PROJECT_DATA_FLAGS,
     }
-    return json_response(
-        200,
-        [
-            {
-                **serialize_project(organization),
-                **membership_fields,
-                **activity_fields,
-                "features": ["releases"],
-                **PROJECT_DATA_FLAGS,
-            }
-        ],
-    )
+    return json_response(200, [project])
 
 
 @ROUTES.add("GET", "/api/0/projects/{organization}/{name}/")
@@ -140,7 +129,7 @@ def matches_query_filters(world: World, request: Request, organization: str) -> 
     for requested_id in request.query.get("project", []):
         if not requested_id.removeprefix("-").isdecimal():
             raise HttpError(json_response(400, {"detail": "Invalid project parameter. Values must be numbers."}))
-        if requested_id not in (own_project["id"], "-1"):
+        if requested_id not in (own_project["id"], "-1"):  # -1 means all projects
             raise HttpError(json_response(403, {"detail": "You do not have permission to perform this action."}))
     return all(environment in ("production", "") for environment in request.query.get("environment", []))
 

@@ -22,26 +22,31 @@ def get_public_key(slug: str) -> str:
 @ROUTES.add("POST", "/api/{project}/envelope/")
 def ingest_envelope(world: World, request: Request, project: str) -> Response:
     """Accept an envelope and count its error events."""
-    auth_text = f"{request.headers.get('x-sentry-auth', '')} sentry_key={request.query_param('sentry_key')}"
-    key_match = PUBLIC_KEY_RE.search(auth_text)
-    slug = next(
-        (
-            organisation.slug
-            for organisation in ORGANISATIONS
-            if key_match and get_public_key(organisation.slug) == key_match[1]
-        ),
-        None,
-    )
-    if slug is None:
-        raise HttpError(json_response(403, {"detail": "bad sentry DSN public key"}))
-    lines = [_parse_line(line) for line in _decompress_body(request).split(b"\n") if line.strip()]
-    error_count = sum(line.get("type") == "event" and "length" in line for line in lines)
+    slug = _authenticate(request)
+    raw_lines = _decompress_body(request).split(b"\n")
+    lines = [_parse_line(line) for line in raw_lines if line.strip()]
+    # Each error has an item header with the type "event" and the length of its payload.
+    error_count = sum(1 for line in lines if line.get("type") == "event" and "length" in line)
     if error_count:
         minute = str(int(world.now() // 60 * 60))
-        counts = world.state("sentry").setdefault("sent", {}).setdefault(slug, {})
+        counts_by_organisation = world.state("sentry").setdefault("sent", {})
+        counts = counts_by_organisation.setdefault(slug, {})
         counts[minute] = counts.get(minute, 0) + error_count
         request.record_effect("events", errors=error_count)
-    return json_response(200, {"id": lines[0].get("event_id") if lines else None})
+    envelope_header = lines[0] if lines else {}
+    return json_response(200, {"id": envelope_header.get("event_id")})
+
+
+def _authenticate(request: Request) -> str:
+    """Return the slug of the organisation whose public key is in the header or the query. Raises a 403 otherwise."""
+    header = request.headers.get("x-sentry-auth", "")
+    query_key = request.query_param("sentry_key")
+    key_match = PUBLIC_KEY_RE.search(header) or PUBLIC_KEY_RE.search(f"sentry_key={query_key}")
+    public_key = key_match[1] if key_match else ""
+    for organisation in ORGANISATIONS:
+        if get_public_key(organisation.slug) == public_key:
+            return organisation.slug
+    raise HttpError(json_response(403, {"detail": "bad sentry DSN public key"}))
 
 
 def count_ingested_errors(world: World, slug: str, minute_start: int) -> int:

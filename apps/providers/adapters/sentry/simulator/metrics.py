@@ -1,5 +1,7 @@
 """Metric routes: events-timeseries, events and stats_v2."""
 
+from functools import partial
+
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.site_metrics import MinuteStats, iter_minutes
@@ -23,8 +25,9 @@ def get_timeseries(world: World, request: Request, organization: str) -> Respons
     bucket_seconds = request.int_query_param("interval", 300)
     if axis != "count()" or bucket_seconds < 60:
         raise bad_request(f"Invalid yAxis or interval: {axis}, {bucket_seconds}")
+
     since, until = parse_window(world, request)
-    search = request.query_param("query")
+    count_events = partial(_count_events, world, organization, dataset, request.query_param("query"))
     complete_until = world.now() - 60 * world.settings("sentry")["incomplete_minutes"]
     values = [
         {
@@ -32,15 +35,9 @@ def get_timeseries(world: World, request: Request, organization: str) -> Respons
             "value": int(count) if has_matching_data else 0,
             "incomplete": start + bucket_seconds > complete_until,
         }
-        for start, count in iter_buckets(
-            world,
-            organization,
-            since,
-            until,
-            bucket_seconds,
-            lambda minute: _count_events(world, organization, dataset, search, minute),
-        )
+        for start, count in iter_buckets(world, organization, since, until, bucket_seconds, count_events)
     ]
+
     meta = {"valueUnit": None, "valueType": "integer", "interval": bucket_seconds * 1000}
     series = {"values": values, "yAxis": axis, "meta": meta}
     return json_response(
@@ -57,14 +54,16 @@ def get_events_table(world: World, request: Request, organization: str) -> Respo
     fields = request.query.get("field", [])
     if not fields or len(fields) > 20:
         raise bad_request("You must specify between 1 and 20 fields.")
+
     minute_stats = list(iter_minutes(world, organization, since, until)) if has_matching_data else []
-    total = sum(
-        _count_events(world, organization, dataset, request.query_param("query"), minute) for minute in minute_stats
-    )
-    weighted_latency_sum = sum(minute.p95_ms * minute.requests for minute in minute_stats)
-    p95 = weighted_latency_sum / total if total and dataset == "spans" else None
+    search = request.query_param("query")
+    total = sum(_count_events(world, organization, dataset, search, minute) for minute in minute_stats)
+    p95 = None
+    if total and dataset == "spans":  # approximated by the request-weighted mean of each minute's p95
+        p95 = sum(minute.p95_ms * minute.requests for minute in minute_stats) / total
+
     rows = [{name: _get_field_value(name, total, p95) for name in fields}]
-    field_types = {name: "number" if "(" in name else "string" for name in fields}
+    field_types = {name: "number" if "(" in name else "string" for name in fields}  # function calls are numeric
     return json_response(200, {"data": rows, "meta": {"fields": field_types, "dataset": dataset}})
 
 
@@ -75,19 +74,19 @@ def get_outcome_stats(world: World, request: Request, organization: str) -> Resp
     require_scope(world, *READ_SCOPES)
     if request.query_param("field") != "sum(quantity)" or not request.query.get("groupBy"):
         raise bad_request("field and groupBy are required")
+
     since, until = parse_window(world, request)
-    since = since // 3600 * 3600
-    minute_stats = (
-        list(iter_minutes(world, organization, since, until))
-        if matches_query_filters(world, request, organization)
-        else []
-    )
+    since = since // 3600 * 3600  # rounded down to the hour
+    has_matching_data = matches_query_filters(world, request, organization)
+    minute_stats = list(iter_minutes(world, organization, since, until)) if has_matching_data else []
     accepted = sum(count_accepted_errors(world, organization, minute) for minute in minute_stats)
-    dropped = (
-        sum(minute.failures + count_ingested_errors(world, organization, minute.start) for minute in minute_stats)
-        - accepted
+    received = sum(
+        minute.failures + count_ingested_errors(world, organization, minute.start) for minute in minute_stats
     )
-    outcomes = {"accepted": accepted, **({"rate_limited": dropped} if dropped else {})}
+    outcomes = {"accepted": accepted}
+    if dropped := received - accepted:
+        outcomes["rate_limited"] = dropped
+
     groups = [
         {"by": {"outcome": outcome}, "totals": {"sum(quantity)": total}, "series": {"sum(quantity)": [total]}}
         for outcome, total in outcomes.items()
@@ -119,9 +118,12 @@ def _count_events(world: World, organization: str, dataset: str, search: str, mi
     settings = world.settings("sentry")
     if dataset == "errors":
         return count_accepted_errors(world, organization, minute)
-    if dataset != "spans" or not settings["traces"] or ("span.status" in search and not settings["statuses"]):
+    if dataset != "spans" or not settings["traces"]:
         return 0
-    return minute.failures if "!span.status:[ok,cancelled,unknown]" in search else minute.requests
+    if "span.status" in search and not settings["statuses"]:  # the simulated spans have no status
+        return 0
+    selects_failures = "!span.status:[ok,cancelled,unknown]" in search
+    return minute.failures if selects_failures else minute.requests
 
 
 def _get_field_value(field: str, total: float, p95: float | None) -> float | None:

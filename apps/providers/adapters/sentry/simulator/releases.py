@@ -24,12 +24,15 @@ def create_release(world: World, request: Request, organization: str, name: str 
     require_scope(world, *RELEASE_SCOPES)
     body = request.json_object()
     version = body.get("version")
-    projects = body.get("projects") or ([name] if name else [])
-    if not isinstance(version, str) or not version or len(version) > 200 or version.strip(" .") == "":
+    if not isinstance(version, str) or not _is_valid_version(version):
         message = "Invalid release version" if version else "This field is required."
         return json_response(400, {"version": [message]})
-    if not projects or set(projects) - {get_project_slug(organization)}:
+    projects = body.get("projects")
+    if not projects and name:  # the project is named in the URL
+        projects = [name]
+    if not projects or any(project != get_project_slug(organization) for project in projects):
         return json_response(400, {"projects": ["Invalid project ids or slugs"]})
+
     releases = world.state("sentry")["releases"][organization]
     already_exists = version in releases
     if not already_exists:
@@ -39,6 +42,10 @@ def create_release(world: World, request: Request, organization: str, name: str 
         request.record_effect("release_changed", version=version)
     _update_fields(releases[version], body)
     return json_response(208 if already_exists else 201, serialize_release(organization, releases[version]))
+
+
+def _is_valid_version(version: str) -> bool:
+    return len(version) <= 200 and version.strip(" .") != ""
 
 
 @ROUTES.add("GET", RELEASES_PATH, PROJECT_RELEASES_PATH)
@@ -86,11 +93,13 @@ def create_deploy(world: World, request: Request, organization: str, version: st
     require_scope(world, *RELEASE_SCOPES)
     body = request.json_object()
     environment = body.get("environment")
-    if not isinstance(environment, str) or not 0 < len(environment) <= 64 or len(body.get("name") or "") > 64:
+    is_name_too_long = len(body.get("name") or "") > 64
+    if not isinstance(environment, str) or not 0 < len(environment) <= 64 or is_name_too_long:
         return json_response(400, {"environment": ["This field is required and has at most 64 characters."]})
-    deploy_id = 1000 + sum(
-        len(record["deploys"]) for record in world.state("sentry")["releases"][organization].values()
-    )
+
+    releases = world.state("sentry")["releases"][organization].values()
+    deploy_count = sum(len(record["deploys"]) for record in releases)
+    deploy_id = 1000 + deploy_count  # above the IDs of the seeded deploys
     optional_fields = {
         field: body[field] for field in ("name", "url", "dateStarted", "dateFinished") if body.get(field)
     }
@@ -103,9 +112,8 @@ def create_deploy(world: World, request: Request, organization: str, version: st
 @ROUTES.add("GET", RELEASE_PATH + "deploys/")
 def list_deploys(world: World, request: Request, organization: str, version: str) -> Response:
     """Return a page of a release's deploys, newest first."""
-    return paginated_response(
-        world, request, list(reversed(_get_release_or_404(world, request, organization, version)["deploys"]))
-    )
+    release = _get_release_or_404(world, request, organization, version)
+    return paginated_response(world, request, list(reversed(release["deploys"])))
 
 
 def serialize_release(organization: str, record: dict[str, Any]) -> dict[str, object]:
@@ -138,16 +146,19 @@ def serialize_release(organization: str, record: dict[str, Any]) -> dict[str, ob
 def paginated_response(world: World, request: Request, items: Sequence[object]) -> Response:
     """Return one page of `items`, with previous and next cursors in the `Link` header."""
     page_size = min(request.int_query_param("per_page", 100), world.settings("sentry")["page"])
-    offset = int((request.query_param("cursor") or "0:0:0").split(":")[1])
-    link_prefix = f"<{request.base_url}{request.original_path}?cursor="
-    previous_cursor, next_cursor = f"0:{max(0, offset - page_size)}:1", f"0:{offset + page_size}:0"
-    has_more = str(len(items) > offset + page_size).lower()
-    link = (
-        f'{link_prefix}{previous_cursor}>; rel="previous"; results="{str(offset > 0).lower()}"; '
-        f'cursor="{previous_cursor}", '
-        f'{link_prefix}{next_cursor}>; rel="next"; results="{has_more}"; cursor="{next_cursor}"'
-    )
-    return json_response(200, items[offset : offset + page_size], link=link)
+    cursor = request.query_param("cursor") or "0:0:0"  # value:offset:is_previous
+    offset = int(cursor.split(":")[1])
+    previous_offset = max(0, offset - page_size)
+    next_offset = offset + page_size
+    previous_link = _format_link(request, "previous", f"0:{previous_offset}:1", has_results=offset > 0)
+    next_link = _format_link(request, "next", f"0:{next_offset}:0", has_results=next_offset < len(items))
+    return json_response(200, items[offset:next_offset], link=f"{previous_link}, {next_link}")
+
+
+def _format_link(request: Request, relation: str, cursor: str, *, has_results: bool) -> str:
+    url = f"{request.base_url}{request.original_path}?cursor={cursor}"
+    results = "true" if has_results else "false"
+    return f'<{url}>; rel="{relation}"; results="{results}"; cursor="{cursor}"'
 
 
 def _update_fields(record: dict[str, Any], body: dict[str, object]) -> None:

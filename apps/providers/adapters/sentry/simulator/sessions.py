@@ -20,25 +20,28 @@ def get_session_stats(world: World, request: Request, organization: str) -> Resp
     require_organisation(world, request, organization)
     require_scope(world, *READ_SCOPES)
     fields = request.query.get("field", [])
-    if not fields or set(fields) - set(SUPPORTED_FIELDS):
-        raise bad_request(f'Invalid field: "{", ".join(sorted(set(fields) - set(SUPPORTED_FIELDS)))}"')
+    unsupported_fields = sorted(set(fields) - set(SUPPORTED_FIELDS))
+    if not fields or unsupported_fields:
+        names = ", ".join(unsupported_fields)
+        raise bad_request(f'Invalid field: "{names}"')
     if parse_period(request.query_param("interval", "1h")) < SECONDS_PER_HOUR:
         raise bad_request("The interval has to be a multiple of the minimum interval of one hour.")
-    if parse_period(request.query_param("statsPeriod", "24h")) < SECONDS_PER_HOUR:
+    period_hours = parse_period(request.query_param("statsPeriod", "24h")) // SECONDS_PER_HOUR
+    if period_hours < 1:
         raise bad_request("Your interval and date range would create too few results.")
+
     now = parse_window(world, request).until
-    until = (now // SECONDS_PER_HOUR + 1) * SECONDS_PER_HOUR
-    since = until - max(
-        SECONDS_PER_HOUR, parse_period(request.query_param("statsPeriod", "24h")) // SECONDS_PER_HOUR * SECONDS_PER_HOUR
-    )
-    groups = [{"by": {}, "totals": _compute_totals(world, organization, fields, since, until, request)}]
+    until = (now // SECONDS_PER_HOUR + 1) * SECONDS_PER_HOUR  # the end of the current hour
+    since = until - period_hours * SECONDS_PER_HOUR
+    totals = _compute_totals(world, organization, fields, since, until, request)
+    group = {"by": {}, "totals": totals}
     if request.query_param("includeSeries") != "0":
-        groups[0]["series"] = {name: [groups[0]["totals"][name]] for name in fields}
+        group["series"] = {name: [total] for name, total in totals.items()}
     intervals = [format_iso_millis(start) for start in range(int(since), int(until), SECONDS_PER_HOUR)]
     return json_response(
         200,
         {
-            "groups": groups,
+            "groups": [group],
             "start": format_iso_millis(since),
             "end": format_iso_millis(until),
             "intervals": intervals,
@@ -50,11 +53,9 @@ def get_session_stats(world: World, request: Request, organization: str) -> Resp
 def _compute_totals(
     world: World, organization: str, fields: list[str], since: float, until: float, request: Request
 ) -> dict[str, object]:
-    minute_stats = (
-        list(iter_minutes(world, organization, since, until))
-        if matches_query_filters(world, request, organization)
-        else []
-    )
+    """Return the requested session totals. The simulation has one session per user and minute."""
+    has_matching_data = matches_query_filters(world, request, organization)
+    minute_stats = list(iter_minutes(world, organization, since, until)) if has_matching_data else []
     total = sum(minute.unique_users for minute in minute_stats)
     crash_count = sum(minute.failed_sessions for minute in minute_stats)
     crash_rate = crash_count / total if total else None

@@ -31,7 +31,8 @@ def parse_window(world: World, request: Request, default_period: str = "24h") ->
     """Return the window from `statsPeriod` or `start` and `end`."""
     if request.query_param("start") and request.query_param("end"):
         try:
-            since, until = (datetime.fromisoformat(request.query_param(name)).timestamp() for name in ("start", "end"))
+            since = datetime.fromisoformat(request.query_param("start")).timestamp()
+            until = datetime.fromisoformat(request.query_param("end")).timestamp()
         except ValueError:
             raise bad_request("start and end must be ISO 8601") from None
         return Window(since, until)
@@ -43,7 +44,8 @@ def parse_period(text: str) -> int:
     match = re.fullmatch(r"(\d+)([smhdw])", text)
     if not match:
         raise bad_request("Invalid statsPeriod")
-    return int(match[1]) * SECONDS_PER_UNIT[match[2]]
+    amount, unit = match.groups()
+    return int(amount) * SECONDS_PER_UNIT[unit]
 
 
 def validate_search(request: Request) -> None:
