@@ -107,28 +107,29 @@ class PortalClient:
             if not is_empty or name in keep_empty:
                 payload[name] = value
 
+        return self._post_with_retries(path, payload)
+
+    def _post_with_retries(self, path: str, payload: Mapping[str, object]) -> Any:
+        """Retry under one idempotency key. The final error says whether any attempt may have reached the portal."""
         idempotency_key = str(uuid.uuid4())
+        may_have_arrived = False
         for delay in RETRY_DELAYS_SECONDS:
             try:
                 return self._request_json("POST", path, payload, idempotency_key)
-            except UnavailableError:
-                time.sleep(delay)
+            except UnavailableError as error:
+                may_have_arrived = may_have_arrived or error.may_have_arrived
             except RejectedError as rejection:
-                is_still_processing = rejection.code == "in_flight"
-                if not is_still_processing:
+                if rejection.code != "in_flight":
                     raise
-                time.sleep(delay)
+                may_have_arrived = True
+            time.sleep(delay)
 
-        # The last attempt reports its error to the user.
         try:
             return self._request_json("POST", path, payload, idempotency_key)
         except UnavailableError as error:
-            advice = (
-                "The request may have succeeded. Check before retrying."
-                if error.may_have_arrived
-                else "Nothing was changed."
-            )
-            raise UnavailableError(f"{error} {advice}") from None
+            if may_have_arrived or error.may_have_arrived:
+                raise UnavailableError(f"{error} The request may have succeeded. Check before retrying.") from None
+            raise UnavailableError(f"{error} Nothing was changed.", may_have_arrived=False) from None
 
     def delete(self, path: str) -> Any:
         """Send a DELETE request once. It is idempotent, so the user can safely repeat the command."""

@@ -80,3 +80,15 @@ def test_connection_failure_reports_nothing_changed(unreachable_url: str, monkey
     monkeypatch.setattr(wire, "RETRY_DELAYS_SECONDS", (0, 0))
     with pytest.raises(UnavailableError, match=r"Could not reach .* Nothing was changed\.$"):
         PortalClient(unreachable_url, "rb_x").post("/incidents", {"title": "Uploads fail"})
+
+
+def test_outcome_is_unknown_if_the_portal_stops_after_receiving_a_request(monkeypatch: pytest.MonkeyPatch) -> None:
+    class StoppingHandler(FakePortalHandler):
+        def do_POST(self) -> None:
+            self.server.server_close()
+
+    monkeypatch.setattr(wire, "RETRY_DELAYS_SECONDS", (0, 0))
+    with HTTPServer(("127.0.0.1", 0), StoppingHandler) as server:
+        threading.Thread(target=server.handle_request).start()
+        with pytest.raises(UnavailableError, match="may have succeeded"):
+            PortalClient(f"http://127.0.0.1:{server.server_port}", "rb_x").post("/incidents", {"title": "Uploads fail"})
