@@ -37,6 +37,7 @@ def _iter_sql_sources(argv: Sequence[str], directory: str) -> Iterator[str]:
     """Yield each argument, since it may be SQL (`-c`), and each file it names (`-f x`, `-fx`, `--file=x`)."""
     for arg in argv[1:]:
         yield arg
+        yield re.sub(r"\A(--[\w-]+=|-\w*?c)", "", arg)  # SQL attached to its option, as in --command=x or -1cx
         _, _, long_option_value = arg.partition("=")
         short_option_value = re.sub(r"\A-\w*?f", "", arg)  # also after other short options, as in -1fx
         possible_file_names = {name for name in (arg, long_option_value, short_option_value) if name}

@@ -13,7 +13,7 @@ import pytest
 
 from apps.providers.connections import lifecycle
 from apps.timeline.audit_log import SYSTEM
-from rollback_portal.runner import command_tools, processes
+from rollback_portal.runner import command_tools, processes, psql_scripts
 from rollback_portal.runner.command_denylist import get_denial_reason
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -643,3 +643,9 @@ def test_command_connection_has_no_base_url(allow: Allow, access: ConnectionConf
         credentials=access.credentials,
     )
     assert connection.base_url == ""
+
+
+@pytest.mark.parametrize("option", ["-c", "-1c", "--command="])
+def test_commit_attached_to_a_psql_option_is_detected(option: str, tmp_path: Path) -> None:
+    assert psql_scripts.may_commit_partially(["psql", f"{option}COMMIT"], str(tmp_path))
+    assert not psql_scripts.may_commit_partially(["psql", f"{option}DELETE FROM carts"], str(tmp_path))
