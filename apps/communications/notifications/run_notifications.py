@@ -22,7 +22,6 @@ from apps.communications.notifications.run_messages import format_ended_message,
 from apps.communications.notifications.scoped_channels import list_run_connections
 from apps.core.task_isolation import load_rows, process_batch
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
-from apps.providers.models import Connection
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import RollbackState, StepState
@@ -75,7 +74,6 @@ def _announce_unhandled(recent_runs: QuerySet[Rollback], phase: str, format_text
 def _announce(runs: Sequence[Rollback], phase: str, format_text: Callable[[Rollback], str]) -> int:
     """Post the phase's message in each chat that has not received it, and notify users of a failure directly."""
     reasons = {run: f"{phase}:{run.pk}" for run in runs}  # deduplication keys
-    chats_by_run = _get_chats_by_run(runs)
     existing_notifications = Notification.objects.filter(
         organisation__in={run.organisation_id for run in runs}, reason__in=reasons.values()
     )
@@ -84,7 +82,8 @@ def _announce(runs: Sequence[Rollback], phase: str, format_text: Callable[[Rollb
     queued_count = 0
     for run, reason in reasons.items():
         people = list_failure_recipients(run) if phase == "ended" else []
-        unnotified_chats = [chat for chat in chats_by_run[run] if (reason, chat.pk) not in sent_keys]
+        chats = list_run_connections("chat", run.incident, run.environment_id)
+        unnotified_chats = [chat for chat in chats if (reason, chat.pk) not in sent_keys]
         if not unnotified_chats and not people:
             continue
         if phase == "ended" and _has_announced_own_end(run):
@@ -100,16 +99,6 @@ def _announce(runs: Sequence[Rollback], phase: str, format_text: Callable[[Rollb
                 channels, text, subject=text.splitlines()[0], link_url=run_url, reason=reason, incident=run.incident
             )
     return queued_count
-
-
-def _get_chats_by_run(runs: Sequence[Rollback]) -> dict[Rollback, list[Connection]]:
-    """Return each run's chats, querying once per combination of incident environment and run environment."""
-    keys_by_run = {run: (run.incident.environment_id, run.environment_id) for run in runs}
-    one_run_per_key = {key: run for run, key in keys_by_run.items()}
-    chats_by_key = {
-        key: list_run_connections("chat", run.incident, run.environment_id) for key, run in one_run_per_key.items()
-    }
-    return {run: chats_by_key[key] for run, key in keys_by_run.items()}
 
 
 def list_failure_recipients(run: Rollback | RollbackGroup) -> list[Person]:
