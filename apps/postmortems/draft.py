@@ -41,7 +41,7 @@ def _draft_summary(incident: Incident) -> str:
     if incident.resolved_at:
         resolved_at = timezone.localtime(incident.resolved_at, zone)
         end_format = "%H:%M %Z" if resolved_at.date() == started_at.date() else "%d %B, %H:%M %Z"
-        duration = format_duration((resolved_at - started_at).total_seconds())
+        duration = format_duration((incident.resolved_at - incident.started_at).total_seconds())
         period += f" to {resolved_at:{end_format}}, lasting {duration}"
     location = describe_environments(incident)
     headline = f"{incident.title} ({incident.severity}; {location}), {period}."

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import date
+from datetime import UTC, date, datetime
 from html import escape
 from io import BytesIO
 from zipfile import ZipFile
@@ -19,7 +19,7 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents import corrections, notes, terms
 from apps.incidents.commitments import list_open_follow_ups
-from apps.postmortems import evidence, follow_ups, lifecycle
+from apps.postmortems import draft, evidence, follow_ups, lifecycle
 from apps.postmortems.document import export_markdown
 from apps.postmortems.html_as_text import escape_html
 from apps.postmortems.meeting import list_participants, render_calendar
@@ -45,6 +45,13 @@ def test_first_draft_is_generated_from_audit_log(incident, postmortem, ian):
     assert f"{ian.name} declared P1: Share links fail for agencies" in text
     # Starting again returns the existing postmortem.
     assert lifecycle.start(incident, by=ian) == postmortem
+
+
+def test_summary_gives_the_elapsed_time_across_a_clock_change(incident):
+    incident.organisation.time_zone = "Europe/Berlin"
+    incident.started_at = datetime(2026, 10, 25, 0, 0, tzinfo=UTC)
+    incident.resolved_at = datetime(2026, 10, 25, 2, 0, tzinfo=UTC)
+    assert "02:00 CEST to 03:00 CET, lasting 2h" in draft._draft_summary(incident)
 
 
 def test_external_version_omits_a_whole_url_that_contains_a_client_name(incident, postmortem, ian):

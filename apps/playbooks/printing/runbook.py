@@ -183,8 +183,7 @@ class _MarkdownRenderer:
     def _render_step(self, position: int, step: Step) -> str:
         lines = [f"Only if {condition.describe()}." for condition in step.only_if]
         if step.approvals:
-            approvers = " and ".join(map(format_role, step.approvals.roles))
-            lines.append(f"Requires approval from {approvers}.")
+            lines.append(f"Approval: {_format_approval_rule(step.approvals)}")
         lines += [f"Data loss: {self.fill_placeholders(loss.text)}" for loss in step.losses]
         lines += self._render_instructions(step)
         if step.if_it_fails:
@@ -267,7 +266,7 @@ def _render_decision_table(definition: Definition) -> Iterator[str]:
     yield "## Decision rules\n\n| Issue | Severity | Users | Action | Response time |\n|---|---|---|---|---|"
     for rule in definition.decisions:
         above = f"> {rule.above_percent}%" if rule.above_percent is not None else ""
-        up_to = f"< {rule.up_to_percent}%" if rule.up_to_percent is not None else ""
+        up_to = f"≤ {rule.up_to_percent}%" if rule.up_to_percent is not None else ""
         response_time = "" if rule.respond_minutes is None else f"{rule.respond_minutes} minutes"
         error_rate = format_percent_range(rule.error_rate_above_percent, rule.error_rate_up_to_percent)
         issue = f"{rule.issue} (error rate {error_rate})" if error_rate else rule.issue

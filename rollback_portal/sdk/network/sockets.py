@@ -42,7 +42,7 @@ def open_socket(
         raise NotSentError(f"Could not connect to {provider_name}. {policy_error}") from None
     except (httpcore.NetworkError, httpcore.TimeoutException, OSError) as error:
         raise NotSentError(
-            f"Could not connect to {provider_name} at {host}:{port} ({error or type(error).__name__})."
+            f"Could not connect to {provider_name} at {host}:{port} ({str(error) or type(error).__name__})."
         ) from None
     finally:
         transport.current_exchange.reset(token)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -151,3 +152,10 @@ def test_revision_exports_as_markdown_and_yaml(mavericks, rae, sam, mallory):
     assert "<code>vercel rollback &lt;rollback target deployment&gt;</code>" in html
     assert "Completed at ____" in html
     assert [browser_for(person).get(f"{page_url}/print/").status_code for person in (sam, mallory)] == [403, 404]
+
+
+def test_step_approval_prints_how_many_of_its_roles_must_approve() -> None:
+    definition = parse(MINIMAL_PLAYBOOK)
+    approvals = replace(definition.approvals, all_of=(), any_of=("founder", "auditor"), needed=1)
+    step = replace(definition.steps[0], approvals=approvals)
+    assert b"Approval: Requires 1 of the following" in render_prose(replace(definition, steps=(step,)))

@@ -71,7 +71,10 @@ def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, objec
     failures = [text for mark, text in readings if mark != "done"]
     # Also check the combined state, because GitHub lists at most 100 statuses.
     passing_states = ("success",) if statuses else ("success", "pending")
-    passed = not failures and dig(combined, "state") in passing_states
+    combined_state = dig(combined, "state")
+    if not failures and combined_state not in passing_states:
+        failures.append("the combined status has not passed")
+    passed = not failures
     summary = "; ".join(failures) or f"all {len(readings)} passed"
     return CheckResult(
         passed, f"Checks for {sha[:7]} on {branch}: {summary}.", tuple(readings), is_transient=not passed

@@ -326,6 +326,20 @@ def test_commit_without_statuses_fails_check(hub: Provider, serve: Serve) -> Non
     assert (result.passed, "No checks reported" in result.message) == (False, True)
 
 
+def test_failed_combined_status_is_reported_although_the_listed_statuses_passed(hub: Provider, serve: Serve) -> None:
+    root = f"/repos/acme/portal/commits/{'a' * 40}"
+    branch = {"ref": "refs/heads/main", "object": {"sha": "a" * 40}}
+    combined_status = {"state": "failure", "statuses": [{"context": "lint", "state": "success"}], "total_count": 101}
+    routes = {
+        "GET /repos/acme/portal/git/ref/heads/main": respond_with(200, branch),
+        f"GET {root}/status": respond_with(200, combined_status),
+        f"GET {root}/check-runs": respond_with(200, {"total_count": 0, "check_runs": []}),
+    }
+    result = hub.run_check(build_access(serve(respond_by_route(routes))), ActionCall("commit_status", {}))
+    assert result.passed is False
+    assert "combined status" in result.message
+
+
 def test_unreadable_status_gives_unknown_result(
     hub: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
