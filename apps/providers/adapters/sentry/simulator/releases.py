@@ -93,8 +93,8 @@ def create_deploy(world: World, request: Request, organization: str, version: st
     require_scope(world, *RELEASE_SCOPES)
     body = request.json_object()
     environment = body.get("environment")
-    is_name_too_long = len(body.get("name") or "") > 64
-    if not isinstance(environment, str) or not 0 < len(environment) <= 64 or is_name_too_long:
+    name = body.get("name") or ""
+    if not isinstance(environment, str) or not 0 < len(environment) <= 64 or len(name) > 64:
         return json_response(400, {"environment": ["This field is required and has at most 64 characters."]})
 
     releases = world.state("sentry")["releases"][organization].values()
