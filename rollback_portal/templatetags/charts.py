@@ -59,7 +59,7 @@ def error_chart(
         '<figure class="chart" id="{id}">'
         '<svg width="100%" height="{height}" role="img" aria-labelledby="{id}-title {id}-desc">'
         '<title id="{id}-title">{title}</title><desc id="{id}-desc">{description}</desc>'
-        "{future_area}{grid}{line}{limit}{time_axis}{annotations}</svg>{table}</figure>",
+        "{future_area}{grid}{line}{limit}{time_axis}{event_markers}{latest_value}</svg>{table}</figure>",
         id=id,
         height=frame.height,
         title=title,
@@ -69,7 +69,8 @@ def error_chart(
         line=_render_line(points, frame, limit),
         limit=_render_limit(frame, limit, unit),
         time_axis=_render_time_axis(frame),
-        annotations=event_markers + latest_value,
+        event_markers=event_markers,
+        latest_value=latest_value,
         table=_render_table(points, sorted_events, unit, title),
     )
 

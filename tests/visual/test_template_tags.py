@@ -207,3 +207,9 @@ def test_chart_escapes_event_labels() -> None:
 
 def test_chart_of_ten_thousand_readings_stays_small() -> None:
     assert len(charts.error_chart(build_points(*[float(n % 30) for n in range(10_000)]), (), 1.0, NOW)) < 40_000
+
+
+def test_chart_keeps_its_event_markers_when_the_last_reading_is_missing() -> None:
+    html = charts.error_chart(build_points(1, 2, None), [{"at": NOW, "label": "Deployed"}], 1.0, NOW)
+    assert "Deployed" in html
+    assert "&lt;" not in html
