@@ -32,6 +32,7 @@ from apps.providers.connections.credentials import DecryptionError, EncryptionKe
 from apps.rollbacks import proposals
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE
+from apps.rollbacks.stored_types import Finding
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import ObservedState
 
@@ -164,7 +165,7 @@ def _plan_and_run(drill: Drill, target: Deployment) -> None:
     elif reason := preconditions.get_plan_blocker(draft):
         results.skip(drill, reason)
     else:
-        findings = [{"level": "ok", "text": PLAN_NOTE}, *draft.findings]
+        findings: list[Finding] = [{"level": "ok", "text": PLAN_NOTE}, *draft.findings]
         _run(drill, proposal_input, replace(draft, findings=findings))
 
 

@@ -126,7 +126,9 @@ class HoldTarget(ABC):
         annotation = self.annotations.get(HOLDS_ANNOTATION + self.annotation_suffix, "")
         stored = parse_json_object(annotation)
         valid_holds = {holder: hold for holder, hold in stored.items() if isinstance(hold, dict)}
-        return valid_holds or {UNNAMED_HOLDER: {}}
+        if not valid_holds:
+            return {UNNAMED_HOLDER: {}}
+        return valid_holds
 
     @property
     def own_holds(self) -> dict[str, dict[str, Any]]:
