@@ -76,8 +76,10 @@ class ImageReport:
     @classmethod
     def from_json(cls, stored: dict[str, Any]) -> ImageReport:
         """Parse the stored form."""
-        checked_at = datetime.fromisoformat(stored["checked_at"]) if stored["checked_at"] else None
-        return cls(**{**stored, "state": ImageState(stored["state"]), "checked_at": checked_at})
+        fields = dict(stored)
+        fields["checked_at"] = datetime.fromisoformat(stored["checked_at"]) if stored["checked_at"] else None
+        fields["state"] = ImageState(stored["state"])
+        return cls(**fields)
 
 
 class DeploymentImageFields(models.Model):

@@ -70,27 +70,41 @@ def read_deployment_status(row: Row) -> DeploymentStatus:
     status_cells = [cell for cell in row.sources.get("status", ()) if not is_null(cell)]
     cells = status_cells if is_null(good_cell) else [good_cell, *status_cells]
     stated_good = False if read_flag(row, "rolled_back") else _parse_good(good_cell)
+
     unreleased = [cell for cell in cells if _get_status(cell) in UNRELEASED_STATUSES]
     unreleased += [row.get_cell(name) for name in ("cancelled", "draft") if read_flag(row, name)]
     if unreleased:
         return DeploymentStatus(skip_reason=f"Not released: {unreleased[0].description}.")
+
     failed = [cell for cell in status_cells if _get_status(cell) in FAILED_STATUSES]
-    failed += [row.get_cell("failed")] if read_flag(row, "failed") else []
-    if failed and stated_good is not False:
+    if read_flag(row, "failed"):
+        failed.append(row.get_cell("failed"))
+    is_stated_bad = stated_good is False
+    if failed and not is_stated_bad:
         return DeploymentStatus(
             skip_reason=f"Not released: {failed[0].description}. If it went live, change the status to “bad”."
         )
-    unknown = [
-        cell for cell in cells if _parse_good(cell) is None and normalise_heading(cell.text) not in RELEASED_STATUSES
-    ]
+
+    unknown = [cell for cell in cells if not _is_recognised(cell)]
     warnings = tuple(f"Unknown status: {cell.description}. The row is treated as released." for cell in unknown)
-    verdicts = {_parse_good(cell) for cell in status_cells}
     good = stated_good
-    if good is None and False in verdicts:
-        good = False
-    elif good is None and True in verdicts and not unknown:
-        good = True
+    if good is None:
+        good = _infer_good(status_cells, has_unknown_status=bool(unknown))
     return DeploymentStatus(good, warnings=warnings)
+
+
+def _is_recognised(cell: Cell) -> bool:
+    return _parse_good(cell) is not None or normalise_heading(cell.text) in RELEASED_STATUSES
+
+
+def _infer_good(status_cells: list[Cell], *, has_unknown_status: bool) -> bool | None:
+    """Return False if any status is bad, True if one is good and none is unknown, and otherwise None."""
+    verdicts = {_parse_good(cell) for cell in status_cells}
+    if False in verdicts:
+        return False
+    if True in verdicts and not has_unknown_status:
+        return True
+    return None
 
 
 def _get_status(cell: Cell) -> str:
@@ -99,6 +113,8 @@ def _get_status(cell: Cell) -> str:
 
 def _parse_good(cell: Cell) -> bool | None:
     status = _get_status(cell)
-    if status in GOOD_STATUSES | BAD_STATUSES | FAILED_STATUSES:
-        return status in GOOD_STATUSES
+    if status in GOOD_STATUSES:
+        return True
+    if status in BAD_STATUSES or status in FAILED_STATUSES:
+        return False
     return parse_boolean(cell.text)

@@ -120,9 +120,11 @@ def create_environment(
         verification_minutes=validation.clean_verification_minutes(verification_minutes),
         requires_rollback_readiness=requires_rollback_readiness,
     )
+    connections = connections or {}
     role_connections = [
-        (validation.validate_role(role, connection), connection) for role, connection in (connections or {}).items()
+        (validation.validate_role(role, connection), connection) for role, connection in connections.items()
     ]
+
     _insert_unique(environment, f"{service.name} already has an environment named “{environment.name}”, or had one.")
     EnvironmentConnection.objects.bulk_create(
         EnvironmentConnection(
@@ -156,7 +158,7 @@ def change_environment(
 ) -> Environment:
     """Update the given settings and leave the rest. Mapping a role to None removes its connection.
 
-    Changing the kind away from production needs a second person's approval; `controls` reports whether it is pending.
+    Changing the kind away from production needs a second person's approval, and is applied only once approved.
     Approved plans keep the connections that they named. Raises ForbiddenError, InvalidInputError, or
     ApplicationError if the name is in use.
     """
@@ -164,10 +166,12 @@ def change_environment(
     # concurrent freeze covers the current connections.
     open_requests = _lock_open_requests(environment) if kind is not None else []
     lock_organisation(environment.organisation_id)
-    if name not in (None, environment.name):  # needs the stronger lock, and upgrading to it later could deadlock
+    if name is not None and name != environment.name:
+        # A rename needs a stronger row lock than `lock_environment` takes, and upgrading later could deadlock.
         Environment.objects.select_for_update().get(pk=environment.pk)
     environment = lock_environment(environment)
     permissions.may_manage_services(by).raise_if_denied()
+
     if name is not None:
         rename_environment(environment, name, by=by)
     changes = []
@@ -175,18 +179,12 @@ def change_environment(
     old_sources = _get_sources(environment)
     if kind is not None:
         changes += _change_kind(environment, parse_kind(kind), open_requests, by)
-    if public_url is not None and (url := validation.clean_public_url(public_url)) != environment.public_url:
-        environment.public_url = url
-        changes.append(f"public URL {url or 'removed'}")
-    if serving is not None and (version_endpoint := validation.clean_version_endpoint(serving)) != environment.serving:
-        environment.serving = version_endpoint
-        changes.append("version endpoint")
-    if verification_minutes is not None and verification_minutes != environment.verification_minutes:
-        environment.verification_minutes = validation.clean_verification_minutes(verification_minutes)
-        changes.append(f"verification window {verification_minutes} min")
+    changes += _set_verification_settings(environment, public_url, serving, verification_minutes)
     if requires_verification_in != "unchanged":
         changes += set_requirement(environment, requires_verification_in)
     changes += _set_readiness_requirement(environment, requires_rollback_readiness)
+
+    # Record the provider accounts that production uses both before and after its connections change.
     record_production_accounts(environment)
     connections = connections or {}
     role_changes = _set_roles(environment, connections, by)
@@ -196,6 +194,7 @@ def change_environment(
     if role_changes or environment.kind != old_kind:
         record_production_accounts(environment)
         sync_blocked_connections(environment.organisation_id)
+
     if changes:
         environment.save(update_fields=["kind", "public_url", "serving", "verification_minutes"])
         sources = _list_changed_sources(environment, old_sources)
@@ -204,6 +203,27 @@ def change_environment(
             events.ENVIRONMENT_CHANGED, environment, by=by, changes=", ".join(changes), sources=sources, **names
         )
     return environment
+
+
+def _set_verification_settings(
+    environment: Environment, public_url: str | None, serving: Mapping[str, object] | None, minutes: int | None
+) -> list[str]:
+    """Validate and set the values that are not None, without saving. Return a description of each change."""
+    changes = []
+    if public_url is not None:
+        url = validation.clean_public_url(public_url)
+        if url != environment.public_url:
+            environment.public_url = url
+            changes.append(f"public URL {url}" if url else "public URL removed")
+    if serving is not None:
+        version_endpoint = validation.clean_version_endpoint(serving)
+        if version_endpoint != environment.serving:
+            environment.serving = version_endpoint
+            changes.append("version endpoint")
+    if minutes is not None and minutes != environment.verification_minutes:
+        environment.verification_minutes = validation.clean_verification_minutes(minutes)
+        changes.append(f"verification window {minutes} min")
+    return changes
 
 
 def _change_kind(environment: Environment, kind: str, open_requests: list[ApprovalRequest], by: Actor) -> list[str]:
@@ -221,16 +241,20 @@ def _forget_host_findings(environment: Environment) -> None:
     """Discard what only the former hosting provider reported: unconfirmed deployments and a rollout in progress."""
     environment.deployments.filter(confirmed=False).update(confirmed=None)
     if environment.desired_id:
-        environment.desired, environment.stuck_reason, environment.host_report = None, "", {}
+        environment.desired = None
+        environment.stuck_reason = ""
+        environment.host_report = {}
         environment.save(update_fields=["desired", "stuck_reason", "host_report"])
 
 
 def _set_readiness_requirement(environment: Environment, is_required: bool | None) -> list[str]:
+    """Save whether the deploy gate requires rollback readiness, and describe the change. None leaves it as it is."""
     if is_required is None or is_required == environment.requires_rollback_readiness:
         return []
     environment.requires_rollback_readiness = is_required
     environment.save(update_fields=["requires_rollback_readiness"])
-    return [f"rollback readiness {'required' if is_required else 'no longer required'} at the deploy gate"]
+    state = "required" if is_required else "no longer required"
+    return [f"rollback readiness {state} at the deploy gate"]
 
 
 def _get_sources(environment: Environment) -> dict[str, object]:

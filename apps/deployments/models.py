@@ -8,7 +8,7 @@ from typing import Self
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
-from django.db.models import F, Q
+from django.db.models import F, Q, Value
 from django.db.models.functions import Collate
 
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
@@ -204,9 +204,10 @@ class Environment(OrganisationRow):
     def live_problem(self) -> str:
         """The fault that the hosting provider last reported in the live release, unless that has changed since."""
         problem: str = self.host_report.get("live_problem", "")
-        if problem and self.live_since and datetime.fromisoformat(self.host_report["at"]) < self.live_since:
-            return ""
-        return problem
+        if not problem or not self.live_since:
+            return problem
+        reported_at = datetime.fromisoformat(self.host_report["at"])
+        return problem if reported_at >= self.live_since else ""
 
     @property
     def stuck_release(self) -> Deployment | None:
@@ -218,7 +219,9 @@ class Environment(OrganisationRow):
         """The stuck release, if an older one still serves in its place. A stuck rollback does not count."""
         stuck = self.stuck_release
         live = self.live if self.stuck_reason else None
-        return stuck if stuck and live and stuck != live and stuck.deployed_at >= live.deployed_at else None
+        if not stuck or not live or stuck == live:
+            return None
+        return stuck if stuck.deployed_at >= live.deployed_at else None
 
     def to_ref(self) -> EnvironmentRef:
         """Return the environment as a runner's allowlist sees it."""
@@ -336,9 +339,8 @@ class Deployment(DeploymentImageFields, OrganisationRow):
     checked_at = models.DateTimeField(null=True)
     usable = models.BooleanField(null=True)
     usable_reason = models.CharField(max_length=300, blank=True)
-    rolled_back_by = models.CharField(
-        max_length=100, blank=True, default="", db_default="", db_column="taken_back_by"
-    )  # RB-7 because of INC-12
+    # The rollback and its cause, such as "RB-7 because of INC-12".
+    rolled_back_by = models.CharField(max_length=100, blank=True, default="", db_default="", db_column="taken_back_by")
     # The next three apply only while `rolled_back_by` is set.
     rolled_back_at = models.DateTimeField(null=True)
     rolled_back_to = TenantForeignKey("self", null=True, related_name="+")
@@ -349,9 +351,7 @@ class Deployment(DeploymentImageFields, OrganisationRow):
     went_live_at = models.DateTimeField(null=True)  # latest time that it went live
     # Set if the release was already live when it was first observed. `went_live_at` is then an estimate.
     already_live_at = models.DateTimeField(null=True)
-    discovered = models.BooleanField(
-        default=False, db_default=False, db_column="found"
-    )  # discovered by polling; not yet registered
+    discovered = models.BooleanField(default=False, db_default=False, db_column="found")  # polled but not registered
     # True once the hosting provider has listed it, and False for a registration that it does not list. Null if there
     # is no provider, or if it could not tell.
     confirmed = models.BooleanField(null=True)
@@ -400,7 +400,8 @@ class Deployment(DeploymentImageFields, OrganisationRow):
     @property
     def references(self) -> frozenset[str]:
         """The reference, and the aliases that can identify it. One without a digit, such as "latest", cannot."""
-        return frozenset({self.reference, *(alias for alias in self.aliases if any(map(str.isdigit, alias)))})
+        identifying_aliases = [alias for alias in self.aliases if any(char.isdigit() for char in alias)]
+        return frozenset({self.reference, *identifying_aliases})
 
     def add_alias(self, name: str) -> None:
         """Keep a registered reference or a former label resolvable. Does not save."""
@@ -409,14 +410,15 @@ class Deployment(DeploymentImageFields, OrganisationRow):
 
     def replace_reference(self, reference: str) -> None:
         """Set the reference, and keep the former one as an alias. Does not save."""
-        former_reference, self.reference = self.reference, reference
+        former_reference = self.reference
+        self.reference = reference
         self.add_alias(former_reference)
 
     def has_same_release(self, other: Deployment | None) -> bool:
         """Return True if `other` is a different deployment of the same code, and not of another image of it."""
-        return (
-            other is not None and other != self and self.release_id is not None and self.release_id == other.release_id
-        )
+        if other is None or other == self:
+            return False
+        return self.release_id is not None and self.release_id == other.release_id
 
 
 class Pin(OrganisationRow):
@@ -441,16 +443,14 @@ class Pin(OrganisationRow):
 class FreezeSwitch(OrganisationRow):
     """An environment's kill switch. The row always exists, so that each intent to act can lock it.
 
-    Only freeze operations write it. `frozen_connections` lists the connections that act on accounts frozen through
-    another environment; nothing is sent through them.
+    Only freeze operations write it. `frozen_connections` lists the IDs of the connections that act on accounts frozen
+    through another environment; nothing is sent through them.
     """
 
     environment = TenantOneToOneField(Environment, on_delete=models.CASCADE, related_name="freeze_switch")
     frozen = models.BooleanField(default=False)
     generation = models.BigIntegerField(default=0)
-    frozen_connections = models.JSONField(
-        default=list, db_default=models.Value([], models.JSONField()), db_column="held"
-    )  # connection ids
+    frozen_connections = models.JSONField(default=list, db_default=Value([], models.JSONField()), db_column="held")
 
 
 class Freeze(OrganisationRow):

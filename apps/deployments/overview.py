@@ -88,10 +88,13 @@ def summarize_environments(environments: QuerySet[Environment]) -> list[Producti
         )
     )
     loaded = list(queryset)
+
+    # The live release of a stuck upgrade is a candidate target too.
     target_ids = {environment.rollback_target_id for environment in loaded}
     target_ids |= {environment.live_id for environment in loaded if environment.stuck_upgrade}
+    target_ids.discard(None)
     deployments = annotate_releases_behind(annotate_eligibility(Deployment.objects.all()))
-    targets_by_id = deployments.in_bulk(target_ids - {None})
+    targets_by_id = deployments.in_bulk(target_ids)
     return [_build_summary(environment, targets_by_id) for environment in loaded]
 
 

@@ -35,7 +35,8 @@ def may_see_service_releases(person: Principal, service: Service) -> PermissionR
 
 def get_release_visibility(person: Principal) -> Visibility:
     """Return the scopes in which `may_see_releases` passes, for filtering lists."""
-    internal, registrable = get_internal_visibility(person), get_visibility(person, REGISTER_DEPLOYMENTS)
+    internal = get_internal_visibility(person)
+    registrable = get_visibility(person, REGISTER_DEPLOYMENTS)
     if internal.unrestricted or registrable.unrestricted:
         return FULL_VISIBILITY
     return Visibility(

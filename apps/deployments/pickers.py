@@ -96,7 +96,7 @@ class ReleasePicker(QuerySetPicker):
         """Return the deployments whose version, commit, author, summary or reference matches every term. One query."""
         matches = self.rows
         for term in sanitise_input(query).split():
-            version = term[1:] if V_PREFIX_RE.match(term) else term
+            version = term[1:] if V_PREFIX_RE.match(term) else term  # strip the "v" of "v1.2"
             text_match = Q(author__icontains=term) | Q(summary__icontains=term) | Q(reference__iexact=term)
             matches = matches.filter(Q(version__icontains=version) | Q(commit__istartswith=term) | text_match)
         return self._load_choices(matches[: MAX_SUGGESTIONS + 1])
@@ -104,10 +104,12 @@ class ReleasePicker(QuerySetPicker):
     def find_by_name(self, query: str) -> list[Choice]:
         """Return the deployments with exactly this version, commit or reference. One query."""
         search_text = sanitise_input(query)
+        if not search_text:
+            return []
         exact_match = Q(commit__iexact=search_text) | Q(reference=search_text)
         for version in list_spellings(search_text):
             exact_match |= Q(version__iexact=version)
-        return self._load_choices(self.rows.filter(exact_match)[: MAX_SUGGESTIONS + 1]) if search_text else []
+        return self._load_choices(self.rows.filter(exact_match)[: MAX_SUGGESTIONS + 1])
 
     def get_note(self, row: Deployment) -> str:
         """Return the deployment's time and author, since a version can be deployed more than once."""

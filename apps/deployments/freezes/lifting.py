@@ -47,16 +47,13 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> ApprovalRequest:
     permissions.may_request_lift(by, freeze).raise_if_denied()
     reason = validation.clean_text(reason, "reason", limit=2000)
     Freeze.objects.select_for_update(no_key=True).get(pk=freeze.pk)
-    freeze = Freeze.objects.select_related("approval_request").get(
-        pk=freeze.pk
-    )  # reload after locking: it may have changed
+    # Reload the freeze, which may have changed before the lock was acquired.
+    freeze = Freeze.objects.select_related("approval_request").get(pk=freeze.pk)
     _require_active(freeze)
-    if (
-        freeze.approval_request
-        and freeze.approval_request.state == ApprovalState.OPEN
-        and freeze.approval_request.expires_at > timezone.now()
-    ):
+    last_request = freeze.approval_request
+    if last_request and last_request.state == ApprovalState.OPEN and last_request.expires_at > timezone.now():
         raise ApplicationError("A request to lift this freeze is already awaiting approval.", code="already_asked")
+
     policy_decision = _get_policy_decision(freeze)
     require_other_approver(
         freeze.organisation_id,
@@ -64,6 +61,8 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> ApprovalRequest:
         by=by,
         advice="assign a role with the freeze permission to a second user.",
     )
+
+    # Only an installation operator's request lifts a global freeze in other organisations too.
     scope_label = format_scope(freeze) if permissions.is_installation_operator(by) else _format_local_scope(freeze)
     freeze.approval_request = approval_requests.request_approval(
         organisation=by.organisation,
@@ -96,7 +95,8 @@ def lift(freeze: Freeze, *, by: EventActor) -> Freeze:
         .get(pk=freeze.pk)
     )
     _require_active(freeze)
-    freeze.lifted_at, freeze.lifted_by_id = timezone.now(), by.pk
+    freeze.lifted_at = timezone.now()
+    freeze.lifted_by_id = by.pk
     freeze.save(update_fields=["lifted_at", "lifted_by"])
     if freeze.stops == "rollbacks":
         recompute_switches(get_switches(freeze), freeze.organisation_id)
@@ -196,12 +196,12 @@ def _get_policy_decision(freeze: Freeze) -> PolicyDecision:
 def _list_scopes(freeze: Freeze) -> tuple[EnvironmentScope, ...]:
     """Return the distinct approval rule scopes of all environments that the freeze covers."""
     production_uses = list_production_uses(freeze.organisation_id)
-    scopes: dict[EnvironmentScope, None] = {}
+    scopes: list[EnvironmentScope] = []
     for environment in _list_frozen_environments(freeze):
-        scopes |= dict.fromkeys(get_environment_scopes(environment))
+        scopes.extend(get_environment_scopes(environment))
         if match_production_uses(production_uses, environment.connections.all()):
-            scopes |= dict.fromkeys(get_environment_scopes(environment, reaches_production=True))
-    return tuple(scopes)
+            scopes.extend(get_environment_scopes(environment, reaches_production=True))
+    return tuple(dict.fromkeys(scopes))  # deduplicate, preserving order
 
 
 def _list_frozen_environments(freeze: Freeze) -> list[Environment]:

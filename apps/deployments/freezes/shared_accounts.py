@@ -48,21 +48,24 @@ def find_shared_blocks(freezes: Iterable[Freeze]) -> list[SharedAccountBlock]:
         return []
     organisation_id = narrow_freezes[0].organisation_id
     uses = list_account_uses(organisation_id)
-    queryset = Connection.objects.filter(organisation_id=organisation_id).order_by("pk")
-    connections = [(connection, get_target_accounts(connection)) for connection in queryset]
+    connections = Connection.objects.filter(organisation_id=organisation_id).order_by("pk")
+    accounts_by_connection = {connection: get_target_accounts(connection) for connection in connections}
     blocks = []
     for freeze in narrow_freezes:
         frozen_uses = [use for use in uses if use.can_change_systems and freeze.covers(use.environment)]
-        blocks += [
-            SharedAccountBlock(freeze, connection, matching_use)
-            for connection, accounts in connections
-            if (matching_use := next((use for use in frozen_uses if use.acts_on(accounts)), None))
-        ]
+        for connection, accounts in accounts_by_connection.items():
+            for use in frozen_uses:
+                if use.acts_on(accounts):
+                    blocks.append(SharedAccountBlock(freeze, connection, use))
+                    break
     return blocks
 
 
 def attach_shared_connections(freezes: list[Freeze]) -> list[Freeze]:
-    """Set `also_holds` on each of one organisation's freezes, and return them."""
+    """Set each freeze's `also_holds` to the IDs of the connections that it blocks through shared accounts.
+
+    The freezes must belong to one organisation. Returns the same list.
+    """
     blocks = find_shared_blocks(freezes)
     for freeze in freezes:
         freeze.also_holds = frozenset(str(block.connection.pk) for block in blocks if block.freeze.pk == freeze.pk)
@@ -77,11 +80,9 @@ def find_blocks_in_environment(
         organisation_id=environment.organisation_id, stops=stops, scope__in=NARROW_SCOPES
     )
     requested_ids = {str(pk) for pk in connection_ids}
-    return [
-        block
-        for block in find_shared_blocks(freezes.select_related(*RELATED_FIELDS).order_by("created_at"))
-        if str(block.connection.pk) in requested_ids and not block.freeze.covers(environment)
-    ]
+    blocks = find_shared_blocks(freezes.select_related(*RELATED_FIELDS).order_by("created_at"))
+    requested_blocks = [block for block in blocks if str(block.connection.pk) in requested_ids]
+    return [block for block in requested_blocks if not block.freeze.covers(environment)]
 
 
 def find_release_blocks(environment: Environment) -> list[SharedAccountBlock]:
@@ -100,12 +101,12 @@ def sync_blocked_connections(organisation_id: UUID) -> None:
     blocks = find_shared_blocks(active_freezes.select_related(*RELATED_FIELDS))
     changes = {}
     for switch in FreezeSwitch.objects.filter(organisation_id=organisation_id).select_related("environment"):
-        blocked_ids = sorted(
-            {str(block.connection.pk) for block in blocks if not block.freeze.covers(switch.environment)}
-        )
+        external_blocks = [block for block in blocks if not block.freeze.covers(switch.environment)]
+        blocked_ids = sorted({str(block.connection.pk) for block in external_blocks})
         if blocked_ids != switch.frozen_connections:
             changes[switch.pk] = blocked_ids
-    # The write lock waits for intents in progress.
+
+    # The write lock waits for rollbacks that hold the switch while recording an intent to act.
     for switch in FreezeSwitch.objects.filter(pk__in=changes).select_for_update().order_by("pk"):
         switch.frozen_connections = changes[switch.pk]
         switch.generation += 1
