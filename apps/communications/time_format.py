@@ -15,6 +15,8 @@ def format_local_time(organisation: Organisation, timestamp: datetime) -> str:
     zone = get_organisation_time_zone(organisation)
     local_time = timezone.localtime(timestamp, zone)
     is_today = local_time.date() == timezone.localtime(timezone.now(), zone).date()
-    zone_name = f"{local_time:%Z}"  # a UTC offset if it has no abbreviation
-    time_text = f"{local_time:%H:%M} {'UTC' if zone_name[:1] in '+-' else ''}{zone_name}"
+    zone_name = f"{local_time:%Z}"
+    if zone_name[:1] in "+-":  # a zone without an abbreviation is named by its offset, such as "+04"
+        zone_name = f"UTC{zone_name}"
+    time_text = f"{local_time:%H:%M} {zone_name}"
     return time_text if is_today else f"{local_time.day} {local_time:%b}, {time_text}"

@@ -62,10 +62,12 @@ def render_oldest_first(key: str, audience: str) -> str:
 
 
 def _render_status(incident_id: str, audience: str, *, oldest_first: bool) -> str:
-    incident = load_incident(incident_id, audience if audience.startswith(EXTERNAL) else EXTERNAL)
+    """Render the status fragment for members or share link holders. Return "" if the incident is not found."""
+    is_member = audience.startswith(EXTERNAL)  # any other audience is that of a share link
+    incident = load_incident(incident_id, audience if is_member else EXTERNAL)
     if incident is None:
         return ""
-    if incident.merged_into_id and audience.startswith(EXTERNAL):
+    if incident.merged_into_id and is_member:
         # Only a link: a member's access to the survivor is checked when they follow it.
         context = {"incident": incident, "target": "status", "url": incident.status_url}
         return render_to_string("incidents/_merged.html", context)

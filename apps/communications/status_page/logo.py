@@ -30,7 +30,8 @@ JPEG_START_OF_SCAN, JPEG_END_OF_IMAGE = b"\xff\xda", b"\xff\xd9"
 def set_logo(organisation: Organisation, content: bytes, *, by: Principal) -> None:
     """Store or replace the logo. Raises ForbiddenError, InvalidInputError or BodyTooLargeError."""
     may(by, ADMINISTER).raise_if_denied()
-    media_type, sha256 = validate_logo(content), hashlib.sha256(content).hexdigest()
+    media_type = validate_logo(content)
+    sha256 = hashlib.sha256(content).hexdigest()
     logo, _ = StatusPageLogo.objects.update_or_create(
         organisation=organisation, defaults={"content": content, "media_type": media_type, "sha256": sha256}
     )
@@ -74,10 +75,17 @@ def get_logo_path(organisation: Organisation) -> str | None:
 def _is_complete(content: bytes, media_type: str) -> bool:
     """Check the container's structure without decoding the image, to catch truncated and mislabelled files."""
     if media_type == "image/png":
-        return content[12:16] == b"IHDR" and b"IDAT" in content and PNG_TRAILER in content
+        first_chunk_type = content[12:16]
+        return first_chunk_type == b"IHDR" and b"IDAT" in content and PNG_TRAILER in content
     if media_type == "image/jpeg":
-        return 0 < content.find(JPEG_START_OF_SCAN) < content.rfind(JPEG_END_OF_IMAGE)
-    return content[12:15] == b"VP8" and int.from_bytes(content[4:8], "little") + 8 <= len(content)
+        scan_start = content.find(JPEG_START_OF_SCAN)
+        image_end = content.rfind(JPEG_END_OF_IMAGE)
+        return 0 < scan_start < image_end
+
+    # WebP is a RIFF container, whose size field excludes the 8-byte header.
+    declared_size = int.from_bytes(content[4:8], "little") + 8
+    has_image_chunk = content[12:15] == b"VP8"
+    return has_image_chunk and declared_size <= len(content)
 
 
 def _invalidate_page(organisation: Organisation) -> None:

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Exists, F, OuterRef, Prefetch, Q
+from django.db.models import Exists, F, OuterRef, Prefetch, Q, QuerySet
 from django.utils import timezone
 
 from apps.accounts.actors import Principal
@@ -66,16 +66,14 @@ class PublicIncident:
     @property
     def affected_components(self) -> list[str]:
         """The affected components of the services on the page; empty until there is a public update."""
-        marks = self.incident.marked if self.updates else []  # type: ignore[attr-defined]
+        # `marked` holds the incident's prefetched IncidentImpact rows.
+        impacts = self.incident.marked if self.updates else []  # type: ignore[attr-defined]
         service_ids = {
-            self.incident.service_id if row.is_primary else row.environment.service_id
-            for row in self.names_by_environment
+            self.incident.service_id if affected.is_primary else affected.environment.service_id
+            for affected in self.names_by_environment
         }
-        return [
-            format_component(mark.component.name, mark.impact)
-            for mark in marks
-            if mark.component.service_id in service_ids
-        ]
+        listed_impacts = [row for row in impacts if row.component.service_id in service_ids]
+        return [format_component(row.component.name, row.impact) for row in listed_impacts]
 
     @property
     def title(self) -> str:
@@ -109,10 +107,8 @@ class PublicPage:
     @property
     def state(self) -> str:
         """The overall state, which is that of the worst component."""
-        return next(
-            (state for state in WORST_FIRST if any(component.state == state for component in self.components)),
-            "unknown",
-        )
+        states = {component.state for component in self.components}
+        return next((state for state in WORST_FIRST if state in states), "unknown")
 
     @property
     def headline(self) -> str:
@@ -122,10 +118,11 @@ class PublicPage:
         label = status_labels.OVERALL_STATUS_LABELS[self.state]
         names = [component.name for component in self.components if component.state == self.state]
         if len(names) > 2:
-            return f"{label}: {status_labels.MANY_COMPONENTS.format(count=len(names), total=len(self.components))}"
+            summary = status_labels.MANY_COMPONENTS.format(count=len(names), total=len(self.components))
+            return f"{label}: {summary}"
         if len(names) == 2:
             return f"{label}: {status_labels.TWO_COMPONENTS.format(*names)}"
-        return ": ".join([label, *names])
+        return f"{label}: {names[0]}" if names else label
 
 
 def get_open_page(slug: str) -> StatusPage:
@@ -142,7 +139,7 @@ def build_page(page: StatusPage, now: datetime | None = None) -> PublicPage:
     queryset = Component.objects.filter(organisation_id=page.organisation_id)
     components = list(queryset.select_related("environment__service"))
     component_names = {component.environment_id: component.name for component in components}
-    components = [component for component in components if not component.environment.archived_at]
+    active_components = [component for component in components if not component.environment.archived_at]
     incidents = _list_public_incidents(page, component_names, now)
     ongoing = [entry for entry in incidents if entry.incident.resolved_at is None]
     past = [entry for entry in incidents if entry.incident.resolved_at]
@@ -151,7 +148,7 @@ def build_page(page: StatusPage, now: datetime | None = None) -> PublicPage:
         organisation=page.organisation,
         intro=page.intro,
         components=list_component_statuses(
-            components, [entry.incident for entry in ongoing], maintenance.in_progress, now
+            active_components, [entry.incident for entry in ongoing], maintenance.in_progress, now
         ),
         ongoing=ongoing,
         past=past[:MAX_PAST_INCIDENTS],
@@ -162,28 +159,37 @@ def build_page(page: StatusPage, now: datetime | None = None) -> PublicPage:
     )
 
 
-def _list_public_incidents(page: StatusPage, component_names: dict[UUID, str], now: datetime) -> list[PublicIncident]:
+def _get_public_incidents(page: StatusPage, environment_ids: list[UUID], now: datetime) -> QuerySet[Incident]:
     """Return the incidents that are customer-visible or have a public update.
 
     All open incidents come first, newest first, followed by the most recently resolved ones.
     """
     public_updates = Update.objects.filter(audience=Visibility.PUBLIC)
-    incidents = Incident.objects.filter(organisation_id=page.organisation_id).affecting_any(list(component_names))
-    incidents = incidents.filter(Exists(public_updates.filter(incident=OuterRef("pk"))) | Q(externally_visible=True))
+    has_public_update = Exists(public_updates.filter(incident=OuterRef("pk")))
+    incidents = Incident.objects.filter(organisation_id=page.organisation_id).affecting_any(environment_ids)
+    incidents = incidents.filter(has_public_update | Q(externally_visible=True))
     incidents = incidents.prefetch_related(
         Prefetch("updates", public_updates.order_by("created_at"), to_attr="public_updates")
     )
     duplicates = Prefetch("duplicates", incidents.order_by("number"), to_attr="public_duplicates")
     incidents = incidents.unmerged().prefetch_related(duplicates)
+
     recently_resolved = incidents.filter(resolved_at__gte=now - HISTORY_PERIOD).order_by("-resolved_at")
-    incidents = incidents.filter(Q(resolved_at=None) | Q(pk__in=recently_resolved[: MAX_PAST_INCIDENTS + 1]))
-    affected = (
+    limit = MAX_PAST_INCIDENTS + 1  # the extra row reveals whether there are older incidents
+    incidents = incidents.filter(Q(resolved_at=None) | Q(pk__in=recently_resolved[:limit]))
+
+    impacts = (
         IncidentImpact.objects.filter(client=None)
         .select_related("component")
         .order_by("component__position", "component__name")
     )
-    incidents = incidents.prefetch_related(Prefetch("affected", affected, to_attr="marked"), "affected_environments")
-    incidents = incidents.order_by(F("resolved_at").desc(nulls_first=True), "-started_at")
+    incidents = incidents.prefetch_related(Prefetch("affected", impacts, to_attr="marked"), "affected_environments")
+    return incidents.order_by(F("resolved_at").desc(nulls_first=True), "-started_at")
+
+
+def _list_public_incidents(page: StatusPage, component_names: dict[UUID, str], now: datetime) -> list[PublicIncident]:
+    """Build the view model of each incident on the page. `component_names` is keyed by environment ID."""
+    incidents = _get_public_incidents(page, list(component_names), now)
     periods = get_open_periods(incidents)
     public_incidents = []
     for incident in incidents:
@@ -197,13 +203,10 @@ def _list_public_incidents(page: StatusPage, component_names: dict[UUID, str], n
 
 def _list_public_updates(incident: Any) -> list[Update]:
     """Return the prefetched updates, oldest first, with those of its duplicates except for their resolutions."""
-    inherited = [
-        update
-        for duplicate in incident.public_duplicates
-        for update in duplicate.public_updates
-        if update.phase != IncidentState.RESOLVED
-    ]
-    return sorted([*incident.public_updates, *inherited], key=lambda update: update.created_at)
+    updates = list(incident.public_updates)
+    for duplicate in incident.public_duplicates:
+        updates += [update for update in duplicate.public_updates if update.phase != IncidentState.RESOLVED]
+    return sorted(updates, key=lambda update: update.created_at)
 
 
 class PageConfiguration(NamedTuple):
@@ -222,9 +225,8 @@ def get_configuration(organisation: Organisation) -> PageConfiguration:
 
 def list_eligible_environments(person: Principal) -> list[Environment]:
     """Return the production environments that `person` can see and may add to the page, sorted by service."""
-    visible = filter_visible_to(Environment.objects.active().exclude(non_production_filter()), person).select_related(
-        "service"
-    )
+    production = Environment.objects.active().exclude(non_production_filter())
+    visible = filter_visible_to(production, person).select_related("service")
     return list(visible.order_by("service__name", "name").only("organisation", "name", "service__name"))
 
 
@@ -247,23 +249,32 @@ def configure(
     names = {environment_id: clean_text(name, "name", limit=120) for environment_id, name in names.items()}
     page, _ = StatusPage.objects.select_for_update().get_or_create(organisation=organisation)
     was_open = page.open
-    page.open, page.intro, page.mail = open, intro, mail
+    page.open = open
+    page.intro = intro
+    page.mail = mail
     page.save()
+    _replace_components(organisation, names, by)
+
+    if was_open == open:
+        event_kind = events.PAGE_CHANGED
+    else:
+        event_kind = events.PAGE_OPENED if open else events.PAGE_CLOSED
+    component_list = ", ".join(names.values()) or "none"
+    record_event(event_kind, page, by=by, parts=component_list)
+    return page
+
+
+def _replace_components(organisation: Organisation, names: dict[UUID, str], by: Principal) -> None:
+    """Make the page's components match `names`, which maps environment IDs to public names in display order."""
     # Remove only the components that this user can see; the others were not in their form.
     visible_ids = [environment.pk for environment in list_eligible_environments(by)]
     removed = Component.objects.filter(organisation=organisation, environment__in=visible_ids).exclude(
         environment__in=names
     )
-    # Earlier versions stored selections without this flag.
+    # Earlier versions did not set this flag. Without it, a subscription left with no components would follow them all.
     Subscription.objects.filter(components__component__in=removed).update(has_selection=True)
     removed.delete()
     for position, (environment_id, name) in enumerate(names.items(), start=1):
         Component.objects.update_or_create(
             organisation=organisation, environment_id=environment_id, defaults={"name": name, "position": position}
         )
-    if was_open == open:
-        event_kind = events.PAGE_CHANGED
-    else:
-        event_kind = events.PAGE_OPENED if open else events.PAGE_CLOSED
-    record_event(event_kind, page, by=by, parts=", ".join(names.values()) or "none")
-    return page

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 import time
 from datetime import datetime
+from typing import NamedTuple
 from uuid import UUID
 
 from django.conf import settings
@@ -31,7 +32,14 @@ AUDIENCES = (Visibility.STAKEHOLDER, Visibility.PUBLIC)
 MAX_ACTIVE_LINKS = 100  # per incident
 CACHE_TTL_SECONDS = 2.0
 MAX_CACHE_SIZE = 1000
-_link_cache: dict[str, tuple[float, Link]] = {}
+
+
+class _CachedLink(NamedTuple):
+    loaded_at: float  # monotonic time
+    link: Link
+
+
+_link_cache: dict[str, _CachedLink] = {}
 _cache_lock = threading.Lock()  # one thread queries while the others wait
 SALT = "communications.link"
 
@@ -131,11 +139,12 @@ def resolve_token_cached(token: str) -> Link:
     """
     with _cache_lock:
         cached = _link_cache.get(token)
-        if cached is None or time.monotonic() - cached[0] > CACHE_TTL_SECONDS:
+        if cached is None or time.monotonic() - cached.loaded_at > CACHE_TTL_SECONDS:
             if len(_link_cache) > MAX_CACHE_SIZE:
                 _link_cache.clear()
-            cached = _link_cache[token] = (time.monotonic(), resolve_token(token))
-        return cached[1]
+            cached = _CachedLink(time.monotonic(), resolve_token(token))
+            _link_cache[token] = cached
+        return cached.link
 
 
 def _build_invalid_link_error(message: str) -> NotFoundError:

@@ -93,7 +93,9 @@ def list_histories(page: PublicPage) -> list[ComponentHistory]:
     disruptions = _get_incident_disruptions(environment_ids, days[0].since, page.now)
     for maintenance in (*page.maintenance.in_progress, *page.maintenance.past):
         until = min(maintenance.ends_at, maintenance.cancelled_at or page.now)
-        for affected in maintenance.components.all() if maintenance.starts_at < until else ():
+        if until <= maintenance.starts_at:  # cancelled before it started, or only just starting
+            continue
+        for affected in maintenance.components.all():
             disruption = Disruption("maintenance", maintenance.starts_at, until)
             disruptions[affected.component.environment_id].append(disruption)
     checked_dates = _get_checked_dates(environment_ids, days[0].date)
@@ -108,7 +110,8 @@ def _list_days(now: datetime, zone: tzinfo) -> list[Day]:
     today = now.astimezone(zone).date()
     dates = [today - timedelta(days=age) for age in reversed(range(HISTORY_DAYS))]
     starts = [datetime.combine(day, time.min, zone).astimezone(UTC) for day in dates]
-    return [Day(*bounds) for bounds in zip(dates, starts, [*starts[1:], now], strict=True)]
+    ends = [*starts[1:], now]
+    return [Day(day, start, end) for day, start, end in zip(dates, starts, ends, strict=True)]
 
 
 def _get_incident_disruptions(
@@ -117,25 +120,26 @@ def _get_incident_disruptions(
     """Return the disruptions by environment id. Covers all incidents, not only those that the page lists."""
     public_updates = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
     is_waived = Exists(PublicUpdateWaiver.objects.filter(incident=OuterRef("pk")))
+    needs_disclosure = Q(severity__in=SERIOUS_SEVERITIES) & ~is_waived
     incidents = (
         Incident.objects.unmerged()
         .filter(Q(resolved_at=None) | Q(resolved_at__gte=since))
         .affecting_any(environment_ids)
         .prefetch_related("affected_environments")
         .annotate(is_public=Exists(public_updates) | Q(externally_visible=True))
-        .filter(Q(is_public=True) | Q(severity__in=SERIOUS_SEVERITIES) & ~is_waived)
+        .filter(Q(is_public=True) | needs_disclosure)
         .only("organisation", "environment", "severity", "started_at", "resolved_at")
     )
     periods = get_open_periods(incidents)
     disruptions: dict[UUID, list[Disruption]] = defaultdict(list)
     for incident in incidents:
-        for row in scope.list_affected(incident):
-            state, end = row.effective_impact if incident.is_public else UNPUBLISHED, row.recovered_at or now
-            disruptions[row.environment_id] += [
-                Disruption(state, period.since, min(period.until or now, end))
-                for period in periods[incident.pk]
-                if period.since <= end
-            ]
+        for affected in scope.list_affected(incident):
+            state = affected.effective_impact if incident.is_public else UNPUBLISHED
+            affected_until = affected.recovered_at or now
+            for period in periods[incident.pk]:
+                if period.since <= affected_until:
+                    until = min(period.until or now, affected_until)
+                    disruptions[affected.environment_id].append(Disruption(state, period.since, until))
     return disruptions
 
 
@@ -148,47 +152,66 @@ def _get_checked_dates(environment_ids: Collection[UUID], since: date) -> dict[U
         .annotate(healthy=ArrayAgg("date", filter=is_healthy), failing=ArrayAgg("date", filter=~is_healthy))
     )
     checked_dates: dict[UUID, dict[date, bool]] = defaultdict(dict)
-    for environment_id, healthy, failing in rows:
-        checked_dates[environment_id] = dict.fromkeys(healthy or (), True) | dict.fromkeys(failing or (), False)
+    for environment_id, healthy_dates, failing_dates in rows:
+        for day in healthy_dates or ():
+            checked_dates[environment_id][day] = True
+        for day in failing_dates or ():
+            checked_dates[environment_id][day] = False
     return checked_dates
 
 
 def _build_history(
     component: ComponentStatus, days: Sequence[Day], disruptions: Sequence[Disruption], checked_dates: dict[date, bool]
 ) -> ComponentHistory:
+    """Compute the daily states and the uptime. `checked_dates` maps a date to whether its synthetic checks passed."""
     if component.state == "working":  # today's summary may not exist yet
-        checked_dates = {days[-1].date: True} | checked_dates
-    states, counted_time = [], timedelta()
+        today = days[-1].date
+        checked_dates = {today: True} | checked_dates
+
+    states = []
+    counted_time = timedelta()
     for day in days:
-        day_states = {entry.state for entry in disruptions if entry.since <= day.until and entry.until > day.since}
-        day_states.add("working" if checked_dates.get(day.date) else UNPUBLISHED)
-        state = min(day_states, key=WORST_FIRST.index)
-        states.append(NO_DATA if state == UNPUBLISHED else state)
-        if state != UNPUBLISHED:
+        state = _get_day_state(day, disruptions, checks_passed=checked_dates.get(day.date, False))
+        states.append(state)
+        if state != NO_DATA:
             counted_time += day.until - day.since
     uptime_percent = None
     if checked_dates and counted_time:
         outages = [disruption for disruption in disruptions if disruption.state in OUTAGE_STATES]
         downtime = _sum_without_overlap(outages, days[0].since, days[-1].until)
-        # Round down, so that a short outage is never shown as 100%.
-        uptime_percent = math.floor(10_000 * (1 - downtime / counted_time)) / 100
+        uptime_ratio = 1 - downtime / counted_time
+        # Round down to two decimal places, so that a short outage is never shown as 100%.
+        uptime_percent = math.floor(10_000 * uptime_ratio) / 100
     return ComponentHistory(component, _group_days(days, states), uptime_percent, Counter(states))
 
 
+def _get_day_state(day: Day, disruptions: Sequence[Disruption], *, checks_passed: bool) -> str:
+    """Return the day's worst state, or NO_DATA if nothing was published and the day is not known to be healthy."""
+    states = {entry.state for entry in disruptions if entry.since <= day.until and entry.until > day.since}
+    states.add("working" if checks_passed else UNPUBLISHED)
+    worst_state = min(states, key=WORST_FIRST.index)
+    return NO_DATA if worst_state == UNPUBLISHED else worst_state
+
+
 def _sum_without_overlap(disruptions: Iterable[Disruption], since: datetime, until: datetime) -> timedelta:
-    total, counted_until = timedelta(), since
+    """Return the total disrupted time between `since` and `until`, counting overlapping periods once."""
+    total = timedelta()
+    counted_until = since
     for disruption in sorted(disruptions, key=lambda disruption: disruption.since):
-        start, end = max(disruption.since, counted_until), min(disruption.until, until)
+        start = max(disruption.since, counted_until)
+        end = min(disruption.until, until)
         if start < end:
-            total, counted_until = total + (end - start), end
+            total += end - start
+            counted_until = end
     return total
 
 
 def _group_days(days: Sequence[Day], states: Sequence[str]) -> list[DayRange]:
     """Merge consecutive days with the same state, which keeps a page with many components small."""
-    ranges, offset = [], 0
+    ranges = []
+    offset = 0
     for state, group in groupby(states):
         length = len(list(group))
-        ranges.append(DayRange(state, offset, length, days[offset].date, days[offset + length - 1].date))
+        ranges.append(DayRange(state, offset, length, first=days[offset].date, last=days[offset + length - 1].date))
         offset += length
     return ranges

@@ -35,16 +35,16 @@ def build_update_email(update: Update, page_url: str) -> MessageText:
     """Return the subject and body for an update. The sender adds each recipient's unsubscribe link."""
     incident = update.incident
     organisation = incident.organisation
-    next_update_at = update.next_update_at
-    paragraphs = (
-        f"{organisation.name}, {format_local_time(organisation, update.created_at)}",
-        update.text,
-        status_labels.EMAIL_NEXT_UPDATE.format(time=format_local_time(organisation, next_update_at))
-        if next_update_at
-        else "",
-        status_labels.EMAIL_STATUS_PAGE.format(page=page_url) if page_url else "",
-    )
-    return MessageText(f"{update.phase_label}: {incident.title}"[:200], "\n\n".join(filter(None, paragraphs)))
+    posted_time = format_local_time(organisation, update.created_at)
+    paragraphs = [f"{organisation.name}, {posted_time}", update.text]
+    if update.next_update_at:
+        next_update_time = format_local_time(organisation, update.next_update_at)
+        paragraphs.append(status_labels.EMAIL_NEXT_UPDATE.format(time=next_update_time))
+    if page_url:
+        paragraphs.append(status_labels.EMAIL_STATUS_PAGE.format(page=page_url))
+    subject = f"{update.phase_label}: {incident.title}"[:200]
+    body = "\n\n".join(filter(None, paragraphs))
+    return MessageText(subject, body)
 
 
 SIGNER = Signer(salt="communications.subscription", sep=".")

@@ -66,22 +66,29 @@ def email_subscribers(update: Update) -> int:
     recipients = [
         subscription for subscription in _get_recipients(locked_update) if _can_still_view(subscription, locked_update)
     ]
-    by_page: dict[str, list[Subscription]] = defaultdict(list)
+
+    recipients_by_url: dict[str, list[Subscription]] = defaultdict(list)
     for subscription in recipients:
-        by_page[_get_status_url(locked_update, subscription)].append(subscription)
-    for page_url, page_recipients in by_page.items():
+        page_url = _get_status_url(locked_update, subscription)
+        recipients_by_url[page_url].append(subscription)
+    for page_url, page_recipients in recipients_by_url.items():
         message = email_texts.build_update_email(locked_update, page_url)
         enqueue_batches(connection, message, page_recipients, key=str(locked_update.pk), update=locked_update)
     if recipients:
-        incident = locked_update.incident
-        receipts = [
-            NotifiedIncident(organisation_id=incident.organisation_id, subscription=subscription, incident=incident)
-            for subscription in recipients
-        ]
-        NotifiedIncident.objects.bulk_create(receipts, ignore_conflicts=True)
-        count_text = "1 subscriber" if len(recipients) == 1 else f"{len(recipients)} subscribers"
-        record_event(events.SUBSCRIBERS_EMAILED, locked_update, by=SYSTEM, incident=incident, readers=count_text)
+        _record_mailing(locked_update, recipients)
     return len(recipients)
+
+
+def _record_mailing(update: Update, recipients: Sequence[Subscription]) -> None:
+    """Record who was emailed, so that they also receive the incident's resolution, and write the audit event."""
+    incident = update.incident
+    receipts = [
+        NotifiedIncident(organisation_id=incident.organisation_id, subscription=subscription, incident=incident)
+        for subscription in recipients
+    ]
+    NotifiedIncident.objects.bulk_create(receipts, ignore_conflicts=True)
+    count_text = "1 subscriber" if len(recipients) == 1 else f"{len(recipients)} subscribers"
+    record_event(events.SUBSCRIBERS_EMAILED, update, by=SYSTEM, incident=incident, readers=count_text)
 
 
 def enqueue_batches(
@@ -132,6 +139,7 @@ def _get_recipients(update: Update) -> QuerySet[Subscription]:
         condition |= was_notified & may_receive
     queryset = Subscription.objects.filter(organisation_id=update.organisation_id, paused_at=None)
     queryset = queryset.filter(condition, confirmed_at__isnull=False).select_related("link", "person")
+    # If an address has several subscriptions, prefer one to the incident over one to the whole page.
     return queryset.order_by("email", F("incident").desc(nulls_last=True)).distinct("email")
 
 
@@ -142,9 +150,10 @@ def _build_page_subscriber_filter(update: Update) -> Q:
     if not is_page_open or not components.exists():
         return Q(pk__in=[])
     follows_component = subscriptions.build_component_filter(components)
-    return Q(link=None, person=None) & (
-        build_incident_filter(update.incident_id) | Q(incident=None) & follows_component
-    )
+    subscribed_on_page = Q(link=None, person=None)
+    follows_incident = build_incident_filter(update.incident_id)
+    follows_page = Q(incident=None) & follows_component
+    return subscribed_on_page & (follows_incident | follows_page)
 
 
 def _can_still_view(subscription: Subscription, update: Update) -> bool:
@@ -165,7 +174,9 @@ def _get_status_url(update: Update, subscription: Subscription) -> str:
 def prepare_retry(notification: Notification, outcome: Outcome) -> None:
     """Remove the recipients that the server has accepted or permanently rejected, so that a retry skips them."""
     _pause_unknown_mailboxes(notification, outcome)
-    settled = {email for key in SETTLED_EVIDENCE_KEYS for email in normalise_emails(outcome.evidence.get(key))}
+    settled: set[str] = set()
+    for key in SETTLED_EVIDENCE_KEYS:
+        settled.update(normalise_emails(outcome.evidence.get(key)))
     if not settled:
         return
     remaining_indexes = [
@@ -181,7 +192,8 @@ def is_sender_rejection(notification: Notification, outcome: Outcome) -> bool:
 
     Personal notifications are excluded. They fail at once, so that the requester knows to reach the user another way.
     """
-    connection, cause = notification.connection, get_cause(outcome)
+    connection = notification.connection
+    cause = get_cause(outcome)
     if connection is None or notification.person_id or not is_email_provider(connection.provider):
         return False
     return cause is not None and cause.is_fixable
@@ -195,7 +207,8 @@ def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
     """
     should_log = False
     may_have_bad_address = outcome.kind is OutcomeKind.REJECTED and outcome.status in BAD_RECIPIENT_STATUSES
-    if may_have_bad_address and notification.subscribers > 1 and not is_sender_rejection(notification, outcome):
+    can_split = may_have_bad_address and notification.subscribers > 1
+    if can_split and not is_sender_rejection(notification, outcome):
         _split_batch(notification)
     elif outcome.kind is not OutcomeKind.SUCCEEDED and notification.update_id:
         failed_batches = Notification.objects.filter(update=notification.update_id, subscribers__gt=0, state="given_up")
@@ -203,16 +216,19 @@ def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
     _pause_unknown_mailboxes(notification, outcome)
     for email in notification.recipients:
         notification.last_error = notification.last_error.replace(email, "[redacted]")
-    notification.recipients, notification.unsubscribe_urls = [], []
+    notification.recipients = []
+    notification.unsubscribe_urls = []
     return should_log
 
 
 def count_emails_by_state(incident_id: UUID) -> dict[str, int]:
-    """Count an incident's subscriber emails by state: delivered, pending or failed."""
+    """Count an incident's subscriber emails by state, with all pending ones under "on_its_way"."""
     states = Notification.objects.filter(incident=incident_id, subscribers__gt=0).order_by("state").values_list("state")
     counts = dict(states.annotate(mails=Sum("subscribers")))
     pending_count = counts.pop("waiting", 0) + counts.pop("sending", 0)
-    return {**counts, "on_its_way": pending_count} if counts or pending_count else {}
+    if not counts and not pending_count:
+        return {}
+    return {**counts, "on_its_way": pending_count}
 
 
 def handle_webhook(
@@ -220,14 +236,17 @@ def handle_webhook(
 ) -> None:
     """Pause the subscriptions of addresses for which the email provider reports a bounce or complaint."""
     provider = registry.get_provider(connection.provider)
-    if isinstance(provider, SupportsBounceReports) and (undeliverable := provider.undeliverable(event, payload)):
-        subscriptions.pause(
-            connection.organisation_id, undeliverable, f"Reported by {provider.name}: {event.rpartition('.')[2]}"
-        )
+    if not isinstance(provider, SupportsBounceReports):
+        return
+    if undeliverable := provider.undeliverable(event, payload):
+        _, _, event_name = event.rpartition(".")
+        subscriptions.pause(connection.organisation_id, undeliverable, f"Reported by {provider.name}: {event_name}")
 
 
 def _pause_unknown_mailboxes(notification: Notification, outcome: Outcome) -> None:
-    if notification.subscribers and (unknown_emails := outcome.evidence.get("gone")):
+    if not notification.subscribers:
+        return
+    if unknown_emails := outcome.evidence.get("gone"):
         subscriptions.pause(
             notification.organisation_id, unknown_emails, "The mail server reported that this address does not exist"
         )
@@ -236,7 +255,8 @@ def _pause_unknown_mailboxes(notification: Notification, outcome: Outcome) -> No
 def _split_batch(notification: Notification) -> None:
     """Requeue the notice as two half-size batches and reset its own subscriber count."""
     middle = len(notification.recipients) // 2
-    for suffix, half in (("a", slice(None, middle)), ("b", slice(middle, None))):
+    halves_by_suffix = {"a": slice(None, middle), "b": slice(middle, None)}
+    for suffix, half in halves_by_suffix.items():
         batch = notification.recipients[half]
         enqueue(
             notification.required_connection,

@@ -69,7 +69,9 @@ def request_subscription(
     changes nothing. Raises InvalidInputError for an invalid address, ApplicationError if subscriptions are disabled,
     and a rate limit error.
     """
-    email, connection, now = _clean_email(email), get_email_connection(organisation), timezone.now()
+    email = _clean_email(email)
+    connection = get_email_connection(organisation)
+    now = timezone.now()
     if connection is None:
         raise ApplicationError(f"Email subscriptions are not enabled for {organisation.name}. Nothing was changed.")
     existing = Subscription.objects.filter(organisation=organisation, email=email, incident=incident)
@@ -108,7 +110,9 @@ def follow_incident(incident: Incident, *, by: Person) -> Subscription:
         defaults={"person": by, "paused_at": None, "pause_reason": ""},
         create_defaults={"person": by, "requested_at": now, "confirmed_at": now},
     )
-    return subscription if subscription.confirmed_at else confirm(subscription)
+    if subscription.confirmed_at:
+        return subscription
+    return confirm(subscription)
 
 
 @transaction.atomic
@@ -116,7 +120,8 @@ def confirm(subscription: Subscription, component_ids: Collection[UUID] = ()) ->
     """Confirm a subscription, set its components and resume it if paused. Idempotent."""
     locked = Subscription.objects.select_for_update(of=("self",)).get(pk=subscription.pk)
     locked.confirmed_at = locked.confirmed_at or timezone.now()
-    locked.paused_at, locked.pause_reason = None, ""
+    locked.paused_at = None
+    locked.pause_reason = ""
     locked.save(update_fields=["confirmed_at", "paused_at", "pause_reason"])
     _set_components(locked, component_ids)
     return locked
@@ -132,7 +137,8 @@ def erase(subscription: Subscription, *, by: Principal) -> None:
     """Delete all subscriptions of this email address. The audit event omits the address. Raises ForbiddenError."""
     may(by, ADMINISTER).raise_if_denied()
     same_email = Subscription.objects.filter(organisation_id=subscription.organisation_id, email=subscription.email)
-    if same_email.delete()[0]:
+    deleted_count, _ = same_email.delete()
+    if deleted_count:
         record_event(events.SUBSCRIBER_ERASED, subscription, by=by)
 
 
@@ -169,7 +175,9 @@ def describe_topic(subscription: Subscription) -> str:
     if subscription.incident:
         return f"{subscription.incident.reference} {subscription.incident.title}"
     names = ", ".join(selection.component.name for selection in subscription.components.all())
-    return names or ("removed components only" if subscription.has_selection else "all components")
+    if names:
+        return names
+    return "removed components only" if subscription.has_selection else "all components"
 
 
 def delete_expired() -> int:
@@ -179,7 +187,8 @@ def delete_expired() -> int:
     cutoff = now - RETENTION_AFTER_RESOLUTION
     long_resolved = Q(incident__merged_into=None, incident__resolved_at__lt=cutoff)
     long_resolved |= Q(incident__merged_into__resolved_at__lt=cutoff)
-    return Subscription.objects.filter(never_confirmed | long_resolved).delete()[0]
+    deleted_count, _ = Subscription.objects.filter(never_confirmed | long_resolved).delete()
+    return deleted_count
 
 
 def _clean_email(raw_email: str) -> str:
@@ -215,7 +224,8 @@ def _set_components(subscription: Subscription, component_ids: Collection[UUID])
     all_ids = set(
         Component.objects.active().filter(organisation_id=subscription.organisation_id).values_list("pk", flat=True)
     )
-    follows_all = subscription.incident_id or not component_ids or set(component_ids) == all_ids
+    is_all_or_none = not component_ids or set(component_ids) == all_ids
+    follows_all = subscription.incident_id is not None or is_all_or_none
     selected_ids = set() if follows_all else all_ids & set(component_ids)
     subscription.has_selection = not follows_all
     subscription.save(update_fields=["has_selection"])

@@ -13,7 +13,8 @@ register = template.Library()
 @register.inclusion_tag("communications/_composer.html", takes_context=True)
 def composer(context: template.RequestContext, incident: Incident) -> dict[str, object]:
     """Render an empty composer. `?audience=` preselects the audience."""
-    request, person = context.request, context["person"]
+    request = context.request
+    person = context["person"]
     form = ComposerForm(incident=incident, person=person, audience=request.GET.get("audience", ""))
     return {
         "form": form,

@@ -96,12 +96,12 @@ def request_approval(
         **fields,
     )
     audience_label = AUDIENCE_LABELS[Visibility(pending_update.audience)]
+    verb = "Edit" if corrects else "Post"
+    title = f"{verb} {incident.reference} update for {audience_label}: {pending_update.text}"
     pending_update.approval_request = lifecycle.request_approval(
         organisation=incident.organisation,
         kind=KIND,
-        title=(
-            f"{'Edit' if corrects else 'Post'} {incident.reference} update for {audience_label}: {pending_update.text}"
-        )[:300],
+        title=title[:300],
         url=reverse("communications:pending_updates", args=[incident.pk]),
         subject=pending_update,
         requester=by,

@@ -36,14 +36,19 @@ def announce_automatic_rollbacks() -> int:
 
 @transaction.atomic
 def _announce(proposal: Proposal) -> int:
-    """Post the update as the system or, if needed, request approval on behalf of the run's requester."""
+    """Announce an automatic rollback to stakeholders. Return 1, or 0 if it has ended or was already announced.
+
+    The update is posted as the system. If it needs approval, that is requested on behalf of the run's requester.
+    """
     run = proposal.rollback
     assert run.incident_id is not None
     incident = lock_incident(run.incident_id, run.organisation_id)
     fields = {"audience": str(Visibility.STAKEHOLDER), "phase": str(ROLLING_BACK), "text": PHASES[ROLLING_BACK]}
     later_updates = incident.updates.exclude(audience=Visibility.INTERNAL).filter(created_at__gte=proposal.proposed_at)
-    later_proposals = approval.get_all_proposed(incident).filter(created_at__gte=proposal.proposed_at)
-    if incident.state != ROLLING_BACK or later_updates.exists() or later_proposals.exists():
+    later_submissions = approval.get_all_proposed(incident).filter(created_at__gte=proposal.proposed_at)
+    if incident.state != ROLLING_BACK:
+        return 0
+    if later_updates.exists() or later_submissions.exists():
         return 0
     minutes = get_definition(run.revision).update_cadence_minutes
     if policy_decision := approval.get_required_approval(incident, Visibility.STAKEHOLDER):

@@ -63,15 +63,24 @@ class IncidentFacts:
 
 def iter_contradictions(text: str, facts: IncidentFacts) -> Iterator[str]:
     """Yield a message for each claim in `text` that contradicts the facts."""
-    if facts.losses and (claim := NO_DATA_LOSS_RE.search(text)):
-        yield f"“{claim[0]}” conflicts with recorded data loss: {facts.losses[0].rstrip('.')}."
-    if (claim := RESOLVED_CLAIM_RE.search(text)) and (facts.error_rate_text or facts.is_rolling_back):
-        yield f"“{claim[0]}” is premature: {facts.error_rate_text or 'a rollback is still in progress'}."
-    if (claim := ETA_RE.search(text)) and facts.healthy_at:
-        claimed_eta = facts.now + timedelta(minutes=int(claim[1]))
+    no_loss_claim = NO_DATA_LOSS_RE.search(text)
+    if no_loss_claim and facts.losses:
+        first_loss = facts.losses[0].rstrip(".")
+        yield f"“{no_loss_claim.group()}” conflicts with recorded data loss: {first_loss}."
+
+    resolved_claim = RESOLVED_CLAIM_RE.search(text)
+    is_ongoing = bool(facts.error_rate_text) or facts.is_rolling_back
+    if resolved_claim and is_ongoing:
+        reason = facts.error_rate_text or "a rollback is still in progress"
+        yield f"“{resolved_claim.group()}” is premature: {reason}."
+
+    eta_claim = ETA_RE.search(text)
+    if eta_claim and facts.healthy_at:
+        claimed_minutes = int(eta_claim[1])
+        claimed_eta = facts.now + timedelta(minutes=claimed_minutes)
         if claimed_eta + ETA_TOLERANCE < facts.healthy_at:
             minutes = round((facts.healthy_at - facts.now).total_seconds() / 60)
-            yield f"“{claim[0]}…” is too optimistic: the plan estimates {minutes} more minutes."
+            yield f"“{eta_claim.group()}…” is too optimistic: the plan estimates {minutes} more minutes."
 
 
 def find_placeholders(text: str) -> list[str]:
@@ -82,18 +91,17 @@ def find_placeholders(text: str) -> list[str]:
 def collect_facts(incident: Incident) -> IncidentFacts:
     """Collect the facts that an update is checked against: error rate, data loss and recovery forecast."""
     now = timezone.now()
-    failing_percents = [
-        readings.error_percent or 0
-        for environment in scope.get_environments(incident)
-        if exceeds_threshold(
-            readings := get_current_readings(scope.focus_on(incident, environment), now),
-            environment.error_limit_percent,
-        )
-    ]
-    forecast = get_forecast(incident) if incident.state == IncidentState.ROLLING_BACK else None
+    failing_percents = []
+    for environment in scope.get_environments(incident):
+        readings = get_current_readings(scope.focus_on(incident, environment), now)
+        if exceeds_threshold(readings, environment.error_limit_percent):
+            failing_percents.append(readings.error_percent or 0)
+
+    is_rolling_back = incident.state == IncidentState.ROLLING_BACK
+    forecast = get_forecast(incident) if is_rolling_back else None
     return IncidentFacts(
         now=now,
-        is_rolling_back=incident.state == IncidentState.ROLLING_BACK,
+        is_rolling_back=is_rolling_back,
         error_rate_text=format_error_rate(max(failing_percents, default=None)),
         losses=list_data_losses(incident),
         healthy_at=forecast.healthy_at if forecast else None,
