@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 
 from django.db.models import Exists, OuterRef
@@ -39,9 +40,10 @@ def paginate_events(request: HttpRequest, events: EventQuerySet, serialize: Call
     """Return a page, oldest first, after sequence number `?after=`. Raises `InvalidInputError`."""
     after = parse_int_param(request, "after", 0, MAX_SEQ)
     limit = parse_int_param(request, "limit", DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE, minimum=1)
-    page_events = list(events.after(after)[: limit + 1])
-    next_cursor = str(page_events[limit - 1].seq) if len(page_events) > limit else None
-    return Page(items=[serialize(event) for event in page_events[:limit]], next=next_cursor)
+    fetched_events = list(events.after(after)[: limit + 1])  # an extra row shows that there is a next page
+    page_events = fetched_events[:limit]
+    next_cursor = str(page_events[-1].seq) if len(fetched_events) > limit else None
+    return Page(items=[serialize(event) for event in page_events], next=next_cursor)
 
 
 def parse_int_param(request: HttpRequest, name: str, default: int, maximum: int, minimum: int = 0) -> int:
@@ -49,8 +51,7 @@ def parse_int_param(request: HttpRequest, name: str, default: int, maximum: int,
     raw_value = request.GET.get(name)
     if raw_value is None or raw_value == "":
         return default
-    if not (
-        raw_value.isascii() and raw_value.isdigit() and len(raw_value) < 20 and minimum <= int(raw_value) <= maximum
-    ):
+    is_integer = re.fullmatch(r"[0-9]{1,19}", raw_value)  # a 64-bit integer has at most 19 digits
+    if not is_integer or not minimum <= int(raw_value) <= maximum:
         raise InvalidInputError(f"Invalid {name}: expected an integer from {minimum} to {maximum}.", field=name)
     return int(raw_value)

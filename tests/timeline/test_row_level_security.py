@@ -103,10 +103,10 @@ def test_request_sets_and_clears_tenant(two_incidents: tuple[Incident, Incident]
     tenant_ids: list[str] = []
 
     def capture_tenant(execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:
-        """Record the connection's current tenant ID (`walled`) for each query on the incidents table."""
+        """Record the connection's current tenant ID for each query on the incidents table."""
         result = execute(sql, params, many, context)
         if "incidents_incident" in sql:
-            tenant_ids.append(context["connection"].connection.walled)
+            tenant_ids.append(context["connection"].connection.tenant_id)
         return result
 
     person = PersonFactory(organisation=two_incidents[0].organisation, roles=("incident-commander",))
@@ -139,8 +139,7 @@ def test_tenant_is_cleared_when_connection_returns_to_pool(db: None) -> None:
         pg_connection.execute(
             "SELECT set_config('app.organisation', %s, false)", ["00000000-0000-0000-0000-000000000001"]
         )
-        # `walled` is the tenant ID that the portal caches on the connection object.
-        pg_connection.walled = "00000000-0000-0000-0000-000000000001"  # type: ignore[attr-defined]
+        pg_connection.tenant_id = "00000000-0000-0000-0000-000000000001"  # type: ignore[attr-defined]
         row_security.reset_pooled_connection(pg_connection)
         assert pg_connection.execute("SELECT current_setting('app.organisation', true)").fetchone() == ("",)
         assert pg_connection.info.transaction_status == psycopg.pq.TransactionStatus.IDLE

@@ -56,21 +56,25 @@ def verify_all() -> VerificationReport:
     organisation_ids = list(OrganisationModel.objects.order_by("pk").values_list("pk", flat=True))
 
     def verify_organisation(organisation_id: UUID) -> UUID:
-        checked_count, fault = verify_chain(organisation_id, anchors.by_organisation.get(str(organisation_id), ()))
+        organisation_anchors = anchors.by_organisation.get(str(organisation_id), ())
+        checked_count, fault = verify_chain(organisation_id, organisation_anchors)
         report.records += checked_count
-        report.erased += summarize_erasures(organisation_id).records if count_erasures(organisation_id) else 0
+        if count_erasures(organisation_id):
+            report.erased += summarize_erasures(organisation_id).records
         if fault:
             report.faults.append(_format_fault(fault, checked_count))
             report.broken.append(str(organisation_id))
         return organisation_id
 
-    checked_ids = process_each(organisation_ids, verify_organisation)
+    checked_ids = process_each(organisation_ids, verify_organisation)  # omits those whose check raised an error
     for unchecked_id in sorted(set(organisation_ids) - set(checked_ids)):
         report.faults.append(
             f"The audit log of organisation {unchecked_id} could not be read. The error is in the log."
         )
         report.broken.append(str(unchecked_id))
-    for missing_id in sorted(set(anchors.by_organisation) - set(map(str, organisation_ids))):
+
+    stored_ids = {str(organisation_id) for organisation_id in organisation_ids}
+    for missing_id in sorted(anchors.by_organisation.keys() - stored_ids):
         line_number = anchors.by_organisation[missing_id][0].line
         report.faults.append(
             f"Organisation {missing_id} appears in the anchor file (line {line_number}) but not in the database."

@@ -52,8 +52,11 @@ def iter_lines(
     head = ChainHead.objects.filter(organisation_id=organisation.pk).first()
     head_seq = head.seq if head else 0
     after_seq = _get_last_seq_before(organisation, since, head_seq) if since else 0
-    last_seq = max(after_seq, _get_last_seq_before(organisation, until, head_seq)) if until else head_seq
-    header = _build_header(organisation, erasure_count, last_seq - after_seq, _get_hash_at(organisation, last_seq))
+    last_seq = _get_last_seq_before(organisation, until, head_seq) if until else head_seq
+    last_seq = max(last_seq, after_seq)  # the segment is empty if `until` is before `since`
+
+    entry_count = last_seq - after_seq
+    header = _build_header(organisation, erasure_count, entry_count, _get_hash_at(organisation, last_seq))
     if since or until:
         header |= {
             "after": after_seq,

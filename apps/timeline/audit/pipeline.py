@@ -67,11 +67,14 @@ class TransactionPipeline:
                     cursor.execute(sql, values)
             pending.commit_cursor.execute("COMMIT")
         except (psycopg.Error, DatabaseError) as error:
-            if not any(queued.on_failure is on_failure for queued in self._pending):
+            # `_exit_pipeline` calls back only the transactions that were queued.
+            was_queued = any(queued.on_failure is on_failure for queued in self._pending)
+            if not was_queued:
                 on_failure()
             self._exit_pipeline(_get_root_cause(error))
             return
-        if pg_connection.pgconn.flush():  # socket buffer full: the COMMIT must not stay unsent
+        has_unsent_data = pg_connection.pgconn.flush()
+        if has_unsent_data:  # the socket buffer is full, and the COMMIT must not stay behind
             self.wait()
 
     def wait(self) -> None:
@@ -82,7 +85,8 @@ class TransactionPipeline:
     def flush(self) -> None:
         """Wait for all pending results and raise the database error of the first failed transaction."""
         self.wait()
-        error, self.error = self.error, None
+        error = self.error
+        self.error = None
         if error:
             with connection.wrap_database_errors:
                 raise error
@@ -97,7 +101,8 @@ class TransactionPipeline:
 
     def _exit_pipeline(self, failure: Exception | None) -> None:
         """Leave pipeline mode, which waits for all results, roll back after a failure and run the callbacks."""
-        pipeline, self._pipeline = self._pipeline, None
+        pipeline = self._pipeline
+        self._pipeline = None
         try:
             if pipeline:
                 pipeline.__exit__(None, None, None)
@@ -112,7 +117,8 @@ class TransactionPipeline:
         self._run_callbacks()
 
     def _run_callbacks(self) -> None:
-        transactions, self._pending = self._pending, []
+        transactions = self._pending
+        self._pending = []
         for pending in transactions:
             if pending.is_committed:
                 pending.on_success(pending.first_cursor.fetchone())

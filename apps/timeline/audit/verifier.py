@@ -107,10 +107,11 @@ def iter_entries(organisation_id: UUID, last_seq: int, after_seq: int = 0) -> It
     with connection.cursor() as cursor:
         while True:
             cursor.execute(CHAIN_PAGE_SQL, [organisation_id, after_seq, last_seq, PAGE_SIZE])
-            if not (page := cursor.fetchall()):
+            page = [ChainEntry._make(row) for row in cursor.fetchall()]
+            if not page:
                 return
-            yield from map(ChainEntry._make, page)
-            after_seq = page[-1][0]
+            yield from page
+            after_seq = page[-1].seq
 
 
 def verify_chain(organisation_id: UUID, anchors: Iterable[Anchor] = ()) -> ChainVerification:
@@ -127,7 +128,8 @@ def verify_chain(organisation_id: UUID, anchors: Iterable[Anchor] = ()) -> Chain
     for anchor in anchors:
         anchors_by_seq[anchor.seq].append(anchor)
     previous_hash = compute_genesis_hash(organisation_id)
-    checked_count = last_anchored_seq = 0
+    checked_count = 0
+    last_anchored_seq = 0
     has_erasures = False
     for row in iter_entries(organisation_id, head.seq if head else 0):
         if fault := _find_link_fault(row, previous_hash, checked_count + 1):
@@ -163,7 +165,7 @@ def summarize_erasures(organisation_id: UUID) -> ErasureSummary:
     with connection.cursor() as cursor:
         cursor.execute(ERASURE_DIGEST_SQL, [organisation_id, organisation_id])
         count, first_seq, digest, stored_digest = cursor.fetchone()
-    return ErasureSummary(count, first_seq or 0, not count or digest == stored_digest)
+    return ErasureSummary(records=count, first_seq=first_seq or 0, digest_matches=count == 0 or digest == stored_digest)
 
 
 def _find_link_fault(row: ChainEntry, previous_hash: bytes, expected_seq: int) -> str:
@@ -203,14 +205,18 @@ def _find_tail_fault(organisation_id: UUID, head: ChainHead | None, checked_coun
         return f"Entries without a sequence number: {unnumbered}. They were written outside the hash chain."
     if count != checked_count:
         return "Duplicate sequence number found."
-    current_head_seq = (
-        ChainHead.objects.filter(organisation_id=organisation_id).values_list("seq", flat=True).first() or 0
-    )
-    return "Entries exist beyond the chain head." if (max_seq or 0) > current_head_seq else ""
+    # Read the head again, because entries may have been added during verification.
+    heads = ChainHead.objects.filter(organisation_id=organisation_id)
+    current_head_seq = heads.values_list("seq", flat=True).first() or 0
+    if max_seq and max_seq > current_head_seq:
+        return "Entries exist beyond the chain head."
+    return ""
 
 
 def _find_anchor_past_end(anchors_by_seq: dict[int, list[Anchor]], checked_count: int) -> str:
-    if not (missing_seqs := [seq for seq in anchors_by_seq if seq > checked_count]):
+    """Describe the first anchor that refers to an entry beyond the end of the chain; empty if there is none."""
+    missing_seqs = [seq for seq in anchors_by_seq if seq > checked_count]
+    if not missing_seqs:
         return ""
     anchor = anchors_by_seq[min(missing_seqs)][0]
     return (

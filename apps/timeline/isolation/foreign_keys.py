@@ -18,8 +18,7 @@ from apps.core.ids import new_id
 class CachedColumnForeignKey(models.ForeignKey):
     """A foreign key that returns the same `Col` object every time, as Django's other fields do.
 
-    Django compares each ordering expression with every selected column, and the first comparison of a `Col` costs 0.1
-    ms. That used to be half the time of a vote.
+    Django compares each ordering expression with every selected column. The first comparison of a `Col` costs 0.1 ms.
     """
 
     def get_col(self, alias: str, output_field: models.Field | None = None) -> Col:
@@ -35,7 +34,9 @@ class CachedColumnForeignKey(models.ForeignKey):
     def deconstruct(self) -> Any:
         """Deconstruct as a plain ForeignKey, which is all it is to the database."""
         name, path, args, kwargs = super().deconstruct()
-        return name, "django.db.models.ForeignKey" if type(self) is CachedColumnForeignKey else path, args, kwargs
+        if type(self) is CachedColumnForeignKey:  # subclasses keep their own path
+            path = "django.db.models.ForeignKey"
+        return name, path, args, kwargs
 
 
 class TenantForeignKey(CachedColumnForeignKey):

@@ -46,12 +46,14 @@ def clear_tenant() -> None:
 @contextmanager
 def unrestricted() -> Iterator[None]:
     """Lift the restriction for a cross-organisation action, such as a global freeze, then restore it."""
-    pg_connection, previous_tenant = connection.connection, _get_current_tenant()
+    pg_connection = connection.connection
+    previous_tenant = _get_current_tenant()
     clear_tenant()
     try:
         yield
     finally:
-        if previous_tenant and pg_connection is connection.connection and not pg_connection.closed:
+        is_same_connection = pg_connection is connection.connection
+        if previous_tenant and is_same_connection and not pg_connection.closed:
             _restore_tenant(pg_connection, previous_tenant)
 
 
@@ -66,17 +68,17 @@ def release_connection() -> None:
 
 def reset_pooled_connection(pg_connection: Any) -> None:
     """Clear the tenant of a psycopg connection that returns to the pool; its next user may be unrestricted."""
-    # `walled` is our own attribute on the psycopg connection. It holds the current tenant ID.
-    if vars(pg_connection).get("walled"):
+    # `tenant_id` is our own attribute on the psycopg connection. It holds the current tenant ID.
+    if vars(pg_connection).get("tenant_id"):
         pg_connection.execute(f"RESET {TENANT_SETTING}")
         pg_connection.commit()
-        pg_connection.walled = ""
+        pg_connection.tenant_id = ""
 
 
 def _restore_tenant(pg_connection: Any, previous_tenant: str) -> None:
     """Set the tenant again. A failed transaction accepts no statements, but its rollback restores the setting."""
     if pg_connection.info.transaction_status == TransactionStatus.INERROR:
-        pg_connection.walled = previous_tenant
+        pg_connection.tenant_id = previous_tenant
     else:
         _apply_setting(previous_tenant)
 
@@ -84,7 +86,7 @@ def _restore_tenant(pg_connection: Any, previous_tenant: str) -> None:
 def _get_current_tenant() -> str:
     """Return the organisation id that the current connection is restricted to, or an empty string."""
     pg_connection = connection.connection
-    return str(vars(pg_connection).get("walled", "")) if pg_connection is not None else ""
+    return str(vars(pg_connection).get("tenant_id", "")) if pg_connection is not None else ""
 
 
 def _apply_setting(tenant_id: str) -> None:
@@ -93,4 +95,4 @@ def _apply_setting(tenant_id: str) -> None:
     pg_connection = connection.connection
     with connection.wrap_database_errors:
         pg_connection.execute(f"SELECT set_config('{TENANT_SETTING}', %s, false)", [tenant_id])
-    pg_connection.walled = tenant_id
+    pg_connection.tenant_id = tenant_id

@@ -112,7 +112,7 @@ class Viewer:
         with contextlib.suppress(asyncio.QueueFull):
             while self.frames.full():
                 self.frames.get_nowait()
-            self.frames.put_nowait(None)
+            self.frames.put_nowait(None)  # marks the end of the stream
 
 
 class Hub:
@@ -150,11 +150,13 @@ class Hub:
 
     async def get_fragment(self, topic: Topic, seq: int) -> Fragment:
         """Return the topic's current fragment. Concurrent callers, as after a restart, share one rendering."""
-        cached = self.render_cache.get(topic)
-        if cached and cached[0] == seq and time.monotonic() - cached[1] < RENDER_CACHE_SECONDS:
-            return cached[2]
+        if topic in self.render_cache:
+            cached_seq, rendered_at, fragment = self.render_cache[topic]
+            if cached_seq == seq and time.monotonic() - rendered_at < RENDER_CACHE_SECONDS:
+                return fragment
         if (topic, seq) not in self.render_tasks:
-            task = self.render_tasks[topic, seq] = asyncio.create_task(self._render(topic, seq))
+            task = asyncio.create_task(self._render(topic, seq))
+            self.render_tasks[topic, seq] = task
             task.add_done_callback(lambda _: self.render_tasks.pop((topic, seq), None))
         return await asyncio.shield(self.render_tasks[topic, seq])
 
@@ -176,9 +178,11 @@ class Hub:
     def close(self) -> None:
         """Close every stream after its queued frames. Streams opened later close after their first frame."""
         self.is_closing = True
-        for viewers in self.viewers.values():
-            for viewer in viewers:
-                viewer.close()
+        for viewer in self._list_viewers():
+            viewer.close()
+
+    def _list_viewers(self) -> list[Viewer]:
+        return [viewer for viewers in self.viewers.values() for viewer in viewers]
 
     def wake(self, organisation_id: UUID) -> None:
         """Signal that an organisation has new events."""
@@ -205,8 +209,10 @@ class Hub:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self.wakeup.wait(), min(FALLBACK_POLL_SECONDS, until_refresh))
             self.wakeup.clear()
-            pending, self.pending_organisations = self.pending_organisations or set(self.viewers), set()
-            for organisation_id in pending & set(self.viewers):
+            watched_ids = set(self.viewers)
+            due_ids = self.pending_organisations or watched_ids  # without a notification, poll every organisation
+            self.pending_organisations = set()
+            for organisation_id in due_ids & watched_ids:
                 try:
                     await self._broadcast_new_events(organisation_id)
                 except Exception:
@@ -221,10 +227,11 @@ class Hub:
             await asyncio.sleep(CREDENTIAL_CHECK_SECONDS)
             try:
                 for kind, filter_valid in _credential_validators.items():
-                    all_viewers = [viewer for viewers in self.viewers.values() for viewer in viewers]
-                    viewers_of_kind = [viewer for viewer in all_viewers if viewer.credential.kind == kind]
+                    viewers_of_kind = [viewer for viewer in self._list_viewers() if viewer.credential.kind == kind]
+                    if not viewers_of_kind:
+                        continue
                     keys = {viewer.credential.key for viewer in viewers_of_kind}
-                    valid_keys = await self.run_in_thread(partial(filter_valid, keys)) if keys else keys
+                    valid_keys = await self.run_in_thread(partial(filter_valid, keys))
                     for viewer in viewers_of_kind:
                         if viewer.credential.key not in valid_keys:
                             viewer.close()
@@ -240,21 +247,25 @@ class Hub:
             return
         self.last_seq[organisation_id] = events[-1].seq or 0
         if len(events) == EVENT_PAGE_SIZE:
-            self.wake(organisation_id)
+            self.wake(organisation_id)  # a full page means that there may be more
         if any(event.kind.startswith(ACCESS_EVENT_PREFIXES) for event in events):
             for viewer in self.viewers[organisation_id]:
                 viewer.request_permission_check()
         for topic, viewers in _group_by_topic(self.viewers[organisation_id]).items():
-            for seq, frame in await self.run_in_thread(lambda topic=topic: build_frames(topic, events)):  # type: ignore[misc]
+            frames = await self.run_in_thread(partial(build_frames, topic, events))
+            for seq, frame in frames:
                 for viewer in viewers:
-                    viewer.enqueue_changes(seq, frame) if isinstance(frame, Fragment) else viewer.enqueue(seq, frame)
+                    if isinstance(frame, Fragment):
+                        viewer.enqueue_changes(seq, frame)
+                    else:
+                        viewer.enqueue(seq, frame)
 
     async def _refresh_topics(self) -> None:
         """Re-render time-dependent topics. Runs in the dispatch loop, so an older frame never follows a newer one."""
         self.refreshed_at = time.monotonic()
-        for topic, viewers in _group_by_topic(viewer for group in self.viewers.values() for viewer in group).items():
+        for topic, viewers in _group_by_topic(self._list_viewers()).items():
             try:
-                fragment = await self.run_in_thread(lambda topic=topic: render_if_time_dependent(topic))  # type: ignore[misc]
+                fragment = await self.run_in_thread(partial(render_if_time_dependent, topic))
             except Exception:
                 logger.exception("Could not refresh a live page; retrying in %ss.", REFRESH_SECONDS)
                 continue

@@ -49,8 +49,10 @@ PADDING = ":" + " " * 2048 + "\n"
 def format_frame(data: str, *, seq: int | None = None, name: str = "") -> str:
     """Format one server-sent event. Each data line gets its own prefix; carriage returns are normalised."""
     lines = data.replace("\r\n", "\n").replace("\r", "\n").split("\n")
-    header = (f"event: {name}\n" if name else "") + (f"id: {seq}\n" if seq is not None else "")
-    return header + "".join(f"data: {line}\n" for line in lines) + "\n"
+    event_field = f"event: {name}\n" if name else ""
+    id_field = f"id: {seq}\n" if seq is not None else ""
+    data_fields = "".join(f"data: {line}\n" for line in lines)
+    return f"{event_field}{id_field}{data_fields}\n"
 
 
 HEARTBEAT_FRAME = format_frame("{}", name="hb")
@@ -60,11 +62,13 @@ async def _stream_fragments(
     topic: Topic, allowed: Callable[[], bool], credential: StreamCredential | None = None
 ) -> AsyncIterator[str]:
     """Yield the complete fragment first, then its changed parts as they change."""
-    viewer, live_hub = Viewer(topic, credential or StreamCredential()), get_hub()
+    viewer = Viewer(topic, credential or StreamCredential())
+    live_hub = get_hub()
     latest_seq = await live_hub.subscribe(viewer)
     try:
         yield PADDING + "retry: 1500\n\n"
-        yield format_frame(viewer.build_initial_html(await live_hub.get_fragment(topic, latest_seq)), seq=latest_seq)
+        fragment = await live_hub.get_fragment(topic, latest_seq)
+        yield format_frame(viewer.build_initial_html(fragment), seq=latest_seq)
         async for text in _stream_queued_frames(viewer, latest_seq, allowed):
             yield text
     finally:
@@ -79,7 +83,8 @@ async def _stream_events(
     credential: StreamCredential | None = None,
 ) -> AsyncIterator[str]:
     """Yield every event once, in order: the backlog after `after`, then live events."""
-    viewer, live_hub = Viewer(topic, credential or StreamCredential()), get_hub()
+    viewer = Viewer(topic, credential or StreamCredential())
+    live_hub = get_hub()
     await live_hub.subscribe(viewer)
     serialize_event = RENDERERS[topic.name].serialize_event
     assert serialize_event is not None
@@ -115,11 +120,13 @@ async def _stream_queued_frames(viewer: Viewer, after: int, allowed: Callable[[]
         except TimeoutError:
             yield HEARTBEAT_FRAME
             continue
-        if queued is None:
+        if queued is None:  # the stream was closed
             return
         seq, text = queued
-        if seq is None or seq > after:
-            after = after if seq is None else seq
+        if seq is None:  # a periodic refresh, which belongs to no event
+            yield format_frame(text)
+        elif seq > after:
+            after = seq
             yield format_frame(text, seq=seq)
 
 
@@ -153,15 +160,16 @@ def bind_credential(response: HttpResponseBase, kind: str, key: str) -> None:
 
     The stream closes within CREDENTIAL_CHECK_SECONDS of the credential becoming invalid.
     """
-    credential = getattr(response, "admission", None)
+    credential = getattr(response, "stream_credential", None)
     if isinstance(credential, StreamCredential):
         require_credential_validator(kind)
-        credential.kind, credential.key = kind, key
+        credential.kind = kind
+        credential.key = key
 
 
 def _build_response(frames: AsyncIterator[str], credential: StreamCredential) -> StreamingHttpResponse:
     response = build_unbuffered_response(frames, "text/event-stream; charset=utf-8")
-    response.admission = credential  # type: ignore[attr-defined]
+    response.stream_credential = credential  # type: ignore[attr-defined]
     return response
 
 

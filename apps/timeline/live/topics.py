@@ -73,9 +73,11 @@ def build_frames(topic: Topic, events: list[Event]) -> list[tuple[int, str | Fra
         return []
     if renderer.serialize_event:
         return [(event.seq or 0, renderer.serialize_event(event)) for event in relevant_events]
+    latest_seq = events[-1].seq or 0
     if renderer.render_changes:
-        return [(events[-1].seq or 0, Fragment(renderer.render_changes(topic.key, topic.audience, relevant_events)))]
-    return [(events[-1].seq or 0, render_fragment(topic))]
+        changed_html = renderer.render_changes(topic.key, topic.audience, relevant_events)
+        return [(latest_seq, Fragment(changed_html))]
+    return [(latest_seq, render_fragment(topic))]
 
 
 def render_if_time_dependent(topic: Topic) -> Fragment | None:

@@ -128,11 +128,15 @@ def _write_file(path: Path, organisations: list[ExportedOrganisation], days: Dat
     temp_path = path.with_name(path.name + ".part")
     temp_path.unlink(missing_ok=True)
     entry_count = 0
-    with os.fdopen(os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
+    descriptor = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    with os.fdopen(descriptor, "w", encoding="utf-8") as file:
         for organisation in organisations:
-            for index, line in enumerate(_iter_lines(organisation, days)):
+            lines = _iter_lines(organisation, days)
+            header = next(lines)
+            file.write(header)
+            for line in lines:
                 file.write(line)
-                entry_count += index > 0  # the first line is the header
+                entry_count += 1
         file.flush()
         os.fsync(file.fileno())
     temp_path.replace(path)
