@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TypedDict
 
 from apps.accounts.models import Person
 from apps.core.clock import database_now
@@ -16,7 +16,17 @@ from apps.playbooks.models import Playbook, Revision
 from apps.timeline.audit_log import System
 
 MAX_REASON_LENGTH = 2000
-StoredJustification = Mapping[str, Any]  # keys: key, code, message, reason, by, at
+
+
+class StoredJustification(TypedDict):
+    """A linter warning with the publisher's reason, name and ISO timestamp, as stored in `Revision.reasons`."""
+
+    key: str
+    code: str
+    message: str
+    reason: str
+    by: str
+    at: str
 
 
 @dataclass(frozen=True)
@@ -81,8 +91,14 @@ def _build_justification(finding: Finding, reason: str, by: Person | System) -> 
         raise InvalidInputError(
             f"A justification must be plain text of at most {MAX_REASON_LENGTH} characters.", field="reasons"
         )
-    details = {"reason": reason, "by": by.name, "at": database_now().isoformat()}
-    return {"key": finding.key, "code": finding.code, "message": finding.message, **details}
+    return {
+        "key": finding.key,
+        "code": finding.code,
+        "message": finding.message,
+        "reason": reason,
+        "by": by.name,
+        "at": database_now().isoformat(),
+    }
 
 
 def _build_missing_error(findings: list[Finding]) -> JustificationsMissingError:

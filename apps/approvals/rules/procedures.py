@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
 from uuid import UUID
 
 from apps.approvals.rules.evaluation import SubjectPolicy
@@ -22,7 +21,7 @@ class Procedure:
     impacts: Callable[[], frozenset[str]]
 
 
-ProcedureProvider = Callable[[Any], list[Procedure]]
+ProcedureProvider = Callable[[UUID], list[Procedure]]
 _provider: RequiredHook[ProcedureProvider] = RequiredHook("procedure provider")
 
 

@@ -9,9 +9,10 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from itertools import islice
+from typing import Any
 
 from apps.playbooks.commands.coverage import CoveredStep
-from apps.playbooks.commands.offers import Fields, Offer, count_automated_commands
+from apps.playbooks.commands.offers import Offer, count_automated_commands
 from apps.playbooks.commands.remainder import cut_out, strip_caption
 from apps.playbooks.commands.risk import assess
 from apps.playbooks.commands.script import Script
@@ -29,7 +30,7 @@ UNSUITABLE_NAME_RE = re.compile(
 WORD_RE = re.compile(r"\w+")
 
 
-def apply_offer(name: str, markdown: str, offer: Offer) -> list[Fields]:
+def apply_offer(name: str, markdown: str, offer: Offer) -> list[dict[str, Any]]:
     """Return the offer's automated steps, with manual steps for the instructions that they do not replace."""
     script = Script(markdown)
     automated_steps = [dict(step) for step in offer.steps]
@@ -52,7 +53,7 @@ def apply_offer(name: str, markdown: str, offer: Offer) -> list[Fields]:
     return steps
 
 
-def remove_covered(covered: CoveredStep) -> list[Fields]:
+def remove_covered(covered: CoveredStep) -> list[dict[str, Any]]:
     """Return a manual step for what remains of a step after its automated commands are removed, or an empty list."""
     script = covered.step.script
     step_counts = dict.fromkeys(covered.indexes, 0)  # no steps take their place, so the text stays in one piece
@@ -63,13 +64,15 @@ def remove_covered(covered: CoveredStep) -> list[Fields]:
     return [_build_manual_step(covered.step.name, "continued", text)] if text else []
 
 
-def _interleave(subject: str, texts: Sequence[str], automated_steps: Sequence[Fields], offer: Offer) -> list[Fields]:
+def _interleave(
+    subject: str, texts: Sequence[str], automated_steps: Sequence[dict[str, Any]], offer: Offer
+) -> list[dict[str, Any]]:
     """Return the automated steps in the places of their commands, and a manual step for each text around them."""
     # Each text is followed by the steps that replace one command, except for the last text.
     counts = [count for _index, count in sorted(offer.step_counts.items()) if count]
     counts.append(0)
     remaining_steps = iter(automated_steps)
-    steps: list[Fields] = []
+    steps: list[dict[str, Any]] = []
     for text, count in zip(texts, counts, strict=True):
         if text:
             suffix = "continued" if steps else "preparation"
@@ -104,6 +107,6 @@ def _is_suitable_name(name: str, commands: Sequence[str]) -> bool:
     return not quotes_command and not UNSUITABLE_NAME_RE.match(name)
 
 
-def _build_manual_step(subject: str, suffix: str, text: str) -> Fields:
+def _build_manual_step(subject: str, suffix: str, text: str) -> dict[str, Any]:
     name = f"{subject} ({suffix})"[:MAX_NAME_LENGTH]
     return {"name": name, "human": text} | assess(text).to_step_fields(name)

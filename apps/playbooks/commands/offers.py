@@ -20,7 +20,6 @@ from apps.playbooks.commands.url_checks import build_url_check
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from rollback_portal.sdk.contract import Risk
 
-Fields = dict[str, Any]
 CHECK_KEY = "check"
 MAX_OFFER_STEPS = 10  # further commands stay manual
 MAX_LISTED = 4  # workloads or options in a note
@@ -43,11 +42,11 @@ class Offer:
 
     key: str
     title: str
-    steps: tuple[Fields, ...]
+    steps: tuple[dict[str, Any], ...]
     provider: str = ""
     provider_name: str = ""
     commands: tuple[str, ...] = ()
-    inputs: Mapping[str, Fields] = field(default_factory=dict)
+    inputs: Mapping[str, dict[str, Any]] = field(default_factory=dict)
     destructive: bool = False
     rolls_back: bool = False
     exact: bool = False
@@ -65,8 +64,8 @@ class Offer:
 class _Selection:
     """The steps and inputs for the matches of one action, and the step count of each match that they replace."""
 
-    steps: list[Fields] = field(default_factory=list)
-    inputs: dict[str, Fields] = field(default_factory=dict)
+    steps: list[dict[str, Any]] = field(default_factory=list)
+    inputs: dict[str, dict[str, Any]] = field(default_factory=dict)
     step_counts: dict[int, int] = field(default_factory=dict)
 
 
@@ -164,7 +163,7 @@ def _find_url_checks(script: Script) -> list[Offer]:
     if not checks:
         return []
 
-    steps: list[Fields] = []
+    steps: list[dict[str, Any]] = []
     for url_check in checks.values():
         address = url_check.get("url") or url_check["path"]
         steps.append({"name": f"Check {address}"[:MAX_NAME_LENGTH], "check": url_check})
@@ -194,7 +193,7 @@ def _select_steps(script: Script, matches: Mapping[int, Match]) -> _Selection:
         if index not in matches:
             previous = None
             continue
-        inputs: dict[str, Fields] = {}  # filled by `build_steps`
+        inputs: dict[str, dict[str, Any]] = {}  # filled by `build_steps`
         steps = build_steps(matches[index], inputs)
         branch = script.branches[index]
         first_branch = first_branches.setdefault(branch.group, branch)
@@ -210,7 +209,7 @@ def _select_steps(script: Script, matches: Mapping[int, Match]) -> _Selection:
     return selection
 
 
-def _differs(step: Fields, other: Fields) -> bool:
+def _differs(step: dict[str, Any], other: dict[str, Any]) -> bool:
     return bool(step["name"] != other["name"] and step.get("with") != other.get("with"))
 
 

@@ -8,9 +8,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import replace
+from typing import Any
 
 from apps.playbooks.commands.matching import list_declarations
-from apps.playbooks.commands.offers import CHECK_KEY, MAX_REPLACED_LENGTH, Fields, Offer, build_offer
+from apps.playbooks.commands.offers import CHECK_KEY, MAX_REPLACED_LENGTH, Offer, build_offer
 from apps.playbooks.commands.script import Script, Surroundings
 from apps.providers.registry import list_providers
 from rollback_portal.sdk.aliases import get_standard_name
@@ -20,7 +21,7 @@ FLAG_RE = re.compile(r"(?:disable|turn off|switch off) (?:the )?(?:feature )?(?:
 ANNOUNCEMENT = "{playbook.name}: {incident.title}. {rollback.url}"
 
 
-def _declare(use: str, title: str, fields: Fields, *next_steps: Fields, **input_titles: str) -> Offer:
+def _declare(use: str, title: str, fields: dict[str, Any], *next_steps: dict[str, Any], **input_titles: str) -> Offer:
     """Return an offer whose first step runs the action `use`. Each keyword argument declares a required input."""
     first_step = {"name": title, "use": use, **fields}
     return Offer(
@@ -94,7 +95,7 @@ def build_requested_offer(key: str, name: str, script: Script, surroundings: Sur
     return replace(offer, steps=(step,))
 
 
-def _find_parameters(key: str, text: str) -> Fields:
+def _find_parameters(key: str, text: str) -> dict[str, Any]:
     """Return the parameters for the action `key` if the text names its chat channel or feature flag."""
     if key == "chat.post":
         channel = CHANNEL_RE.search(text)

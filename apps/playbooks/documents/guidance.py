@@ -22,7 +22,6 @@ from apps.playbooks.documents.topics import NEGATION_RE, PROHIBITION_RE, ROLLBAC
 from apps.playbooks.file_format.fields import MAX_ENTRIES, MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
 
-Fields = dict[str, Any]
 MAX_BACKGROUND_LENGTH = MAX_TEXT_LENGTH - 200  # leaves room for the note about omitted text
 MAX_MESSAGE_INPUTS = 30
 MAX_LABEL_LENGTH = 50
@@ -86,7 +85,7 @@ class GuidanceExtractor:
     severity_from_zero: bool = False  # the document's severities start at SEV0
     name: str = ""
     draft_names: tuple[str, ...] = ()  # all drafts in the document
-    fields: Fields = field(default_factory=dict)
+    fields: dict[str, Any] = field(default_factory=dict)
     background: dict[int, ClassifiedBlock] = field(default_factory=dict)  # by line number
     open_decisions: dict[int, str] = field(default_factory=dict)  # review prompts by line number
     skipped_lines: set[int] = field(default_factory=set)  # lines about another draft, and headings of other fields
@@ -94,9 +93,9 @@ class GuidanceExtractor:
     _approval_entries: list[_Entry] = field(default_factory=list)
     _required_roles: list[str] = field(default_factory=list)  # demanded by a prerequisite
     _mentioned_roles: dict[str, int] = field(default_factory=dict)  # approvers of some criteria, with the first line
-    _escalation_levels: list[Fields] = field(default_factory=list)
+    _escalation_levels: list[dict[str, Any]] = field(default_factory=list)
 
-    def extract(self, blocks: Sequence[ClassifiedBlock]) -> Fields:
+    def extract(self, blocks: Sequence[ClassifiedBlock]) -> dict[str, Any]:
         """Return the playbook fields for `blocks`. Each entry is dispatched to the method `_<category value>`."""
         for entry in self._iter_entries(blocks):
             category = entry.blocks[0].category
@@ -315,7 +314,7 @@ class GuidanceExtractor:
             self._mentioned_roles.setdefault(role, entry.block.first_line)
         return bool(roles)
 
-    def _parse_approval_entries(self, entries: Sequence[_Entry]) -> Fields:
+    def _parse_approval_entries(self, entries: Sequence[_Entry]) -> dict[str, Any]:
         """Return the approval rule that the entries state. Text that it does not capture goes to the background."""
         rule, review_prompt = people.parse_approvals([(entry.block, entry.label) for entry in entries])
         for entry in entries:
@@ -344,7 +343,7 @@ class GuidanceExtractor:
             if role not in approvers:
                 self.open_decisions[line] = f"The document asks for approval by {role}. The draft does not require it."
 
-    def _add(self, entry: _Entry, field_name: str, value: str | Fields) -> None:
+    def _add(self, entry: _Entry, field_name: str, value: str | dict[str, Any]) -> None:
         """Append a new value to a list field. If it exceeds a limit, add the entry to the background instead."""
         values = self.fields.setdefault(field_name, [])
         if not value or len(values) >= MAX_ENTRIES or len(str(value)) > MAX_TEXT_LENGTH:
@@ -398,7 +397,7 @@ def _detect_audience(titles: Sequence[str]) -> str:
     return "internal"
 
 
-def _list_approvers(rule: Fields) -> list[str]:
+def _list_approvers(rule: dict[str, Any]) -> list[str]:
     rules = (rule, *rule.get("by_severity", {}).values())
     return [role for part in rules for role in (*part.get("all_of", ()), *part.get("any_of", ()))]
 
@@ -440,7 +439,7 @@ def _has_nested_list(block: Block) -> bool:
 
 
 @cache_per_block
-def _find_triggers(block: Block) -> list[Fields]:
+def _find_triggers(block: Block) -> list[dict[str, Any]]:
     lines = map(strip_markdown, block.text.split("\n")) if _has_nested_list(block) else [block_to_text(block)]
     return list(filter(None, map(parse_trigger, lines)))
 
@@ -454,8 +453,8 @@ class _ParsedMessage(NamedTuple):
     """A message's own name, its playbook fields, its inputs and the update interval that it promises."""
 
     name: str
-    fields: Fields
-    inputs: Fields
+    fields: dict[str, Any]
+    inputs: dict[str, Any]
     cadence_minutes: int
 
 

@@ -35,7 +35,6 @@ from apps.playbooks.documents.structure import assign_roles
 from apps.playbooks.documents.topics import HOTFIX_RE, ROLLBACK_RE
 from apps.playbooks.documents.valid_draft import build_valid_definition
 
-Fields = dict[str, Any]
 DEFAULT_SLUG = "imported-procedure"
 MAX_SLUG_LENGTH = 60
 HEADING_MESSAGE = "Section heading."
@@ -177,7 +176,7 @@ class _PlaybookBuilder:
         names = tuple(other.name for other in self.outline.drafts)
         extractor = GuidanceExtractor(severity_from_zero=mentions_sev0, name=draft.name, draft_names=names)
         guidance_blocks = [classified for entry in draft.guidance for classified in _iter_guidance_blocks(entry)]
-        fields: Fields = {"version": 1, "slug": self._make_unique_slug(draft), "name": draft.name[:120]}
+        fields: dict[str, Any] = {"version": 1, "slug": self._make_unique_slug(draft), "name": draft.name[:120]}
         fields |= self._read_front_matter()
         fields |= extractor.extract(guidance_blocks)
 
@@ -207,7 +206,7 @@ class _PlaybookBuilder:
         self._report_guidance(guidance_blocks, extractor)
         return definition
 
-    def _report_steps(self, playbook_steps: Mapping[DraftStep, Sequence[Fields]]) -> None:
+    def _report_steps(self, playbook_steps: Mapping[DraftStep, Sequence[dict[str, Any]]]) -> None:
         """Report the lines of each document step, with the position of the first playbook step that it became."""
         position = 1
         for step, parts in playbook_steps.items():
@@ -229,7 +228,7 @@ class _PlaybookBuilder:
         self.slugs.add(slug)
         return slug
 
-    def _read_front_matter(self) -> Fields:
+    def _read_front_matter(self) -> dict[str, Any]:
         """Return the playbook fields set in the front matter. Unknown keys are ignored."""
         values = {key: node.to_python() for key, node in self.outline.document.front_matter.items()}
         fields = {name: values[key] for key, name in FRONT_MATTER_FIELDS.items() if isinstance(values.get(key), str)}

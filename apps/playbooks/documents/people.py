@@ -14,7 +14,6 @@ from apps.playbooks.documents.topics import CONDITIONAL_RE, NEGATION_RE
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.file_format.parse_approvals import MAX_WAIT_MINUTES
 
-Fields = dict[str, Any]
 ROLE_AREA_PATTERN = (
     r"technical|tech|engineering|eng|client success|customer success|product|team|incident|security"
     r"|reliability|on-?call|human|support"
@@ -117,7 +116,7 @@ def names_only_approvers(block: Block) -> bool:
 class ParsedApprovals(NamedTuple):
     """An approval rule, and a prompt to review it if it is uncertain."""
 
-    rule: Fields
+    rule: dict[str, Any]
     review_prompt: str = ""
 
 
@@ -149,9 +148,9 @@ def _list_unique_roles(passages: Sequence[_Passage]) -> list[str]:
     return list(dict.fromkeys(role for passage in passages for role in passage.roles))
 
 
-def _parse_printed_rules(passages: Sequence[_Passage]) -> Fields:
+def _parse_printed_rules(passages: Sequence[_Passage]) -> dict[str, Any]:
     """Combine the passages that are in the portal's own print format into one rule."""
-    rule: Fields = {}
+    rule: dict[str, Any] = {}
     for passage in passages:
         match = PRINTED_RULE_RE.fullmatch(passage.text)
         if match is None:
@@ -217,15 +216,15 @@ def _infer_approval_rule(passages: Sequence[_Passage]) -> ParsedApprovals:
     elif is_mode_unclear:
         review_prompt = "Could not determine whether one or all of these roles must approve. The draft requires all."
 
-    rule: Fields = {mode: roles}
+    rule: dict[str, Any] = {mode: roles}
     if due_minutes := parse_max_minutes(text):
         rule["due_minutes"] = min(due_minutes, MAX_WAIT_MINUTES)
     return ParsedApprovals(rule, review_prompt)
 
 
-def _parse_severity_rules(passages: Sequence[_Passage]) -> Fields:
+def _parse_severity_rules(passages: Sequence[_Passage]) -> dict[str, Any]:
     """Return approval rules by severity, for passages whose label or table row names a severity."""
-    rules: Fields = {}
+    rules: dict[str, Any] = {}
     for passage in passages:
         if passage.severity and passage.roles:
             rule = rules.setdefault(passage.severity, {"all_of": []})
@@ -236,16 +235,16 @@ def _parse_severity_rules(passages: Sequence[_Passage]) -> Fields:
     return rules
 
 
-def parse_printed_level(text: str) -> Fields:
+def parse_printed_level(text: str) -> dict[str, Any]:
     """Parse an escalation level in the portal's print format, such as “Founder and CTO (10 min)”."""
     match = PRINTED_LEVEL_RE.fullmatch(text)
     return {"minutes": int(match[2]), "roles": _split_role_slugs(match[1])} if match else {}
 
 
-def _parse_printed_rule(match: re.Match[str]) -> Fields:
+def _parse_printed_rule(match: re.Match[str]) -> dict[str, Any]:
     """Parse the portal's print format, such as “At P1: CTO must approve, within 10 minutes.”"""
     _, no_approval, all_of, needed, any_of, due_minutes, notified_roles = match.groups()
-    rule: Fields
+    rule: dict[str, Any]
     if no_approval:
         rule = {"all_of": []}
     elif all_of:
@@ -266,7 +265,7 @@ def _split_role_slugs(names: str) -> list[str]:
 
 
 @cache_per_block
-def parse_contact(block: Block, label: str) -> Fields | None:
+def parse_contact(block: Block, label: str) -> dict[str, Any] | None:
     """Return a contact from a list item or table row, or None if it has no email, phone number or contact URL."""
     if block.cells:
         cells = [strip_markdown(cell) for cell in block.cells]

@@ -36,7 +36,6 @@ from apps.playbooks.documents.topics import (
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.markdown import CHECKBOX_RE
 
-Fields = dict[str, Any]
 DEFAULT_NAME = "Follow the instructions"
 MAX_CHUNK_LENGTH = 9_000  # leaves room for escaped braces
 MIN_SENTENCE_LENGTH = 20
@@ -175,7 +174,7 @@ class DraftStep:
             offers = tuple(offer for offer in find_offers(titled["command"]) if self._keeps_restore_flag(offer))
         return next((offer for offer in offers if offer.exact), None)
 
-    def build_fields(self, converter: BlankConverter) -> list[Fields]:
+    def build_fields(self, converter: BlankConverter) -> list[dict[str, Any]]:
         """Return the playbook steps for this step. `converter` collects the inputs that they need."""
         offer = self.accepted_offer
         if offer:
@@ -193,14 +192,16 @@ class DraftStep:
         inherits_restore = self.risk.restores and not shows_restore
         return [self._build_remainder(step, converter, inherits_restore) if "human" in step else step for step in steps]
 
-    def _build_remainder(self, step: Fields, converter: BlankConverter, inherits_restore: bool) -> Fields:
+    def _build_remainder(
+        self, step: dict[str, Any], converter: BlankConverter, inherits_restore: bool
+    ) -> dict[str, Any]:
         """Return a manual step for instructions that were not automated, with the author's answer about their risk."""
         name = step["name"]
         text = step["human"]
         risk = self.risk if inherits_restore else self._apply_risk_answer(assess(text), text)
         return {"name": name, "human": converter.convert_instructions(text)} | risk.to_step_fields(name)
 
-    def _iter_manual_fields(self, converter: BlankConverter) -> Iterator[Fields]:
+    def _iter_manual_fields(self, converter: BlankConverter) -> Iterator[dict[str, Any]]:
         """Yield the manual step. Text that is too long for one step continues in the next."""
         evidence = {"evidence": True} if detect_role(self.name) is Role.VERIFICATION else {}
         for index, chunk in enumerate(_split_long_text(self.instructions)):

@@ -17,7 +17,6 @@ from apps.playbooks.file_format.writer import to_yaml
 from apps.playbooks.yaml_text.nodes import MAX_PLAYBOOK_BYTES
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 
-Fields = dict[str, Any]
 FIELD_PATH_RE = re.compile(r"([a-z_]+)(?:\[([0-9]+)\])?")
 FALLBACK_STEP = {
     "name": "Follow the document",
@@ -29,7 +28,7 @@ MAX_ATTEMPTS = 60
 WHOLE_FIELD = -1  # in place of a list index
 
 
-def build_valid_definition(fields: Fields) -> tuple[Definition, tuple[str, ...]]:
+def build_valid_definition(fields: dict[str, Any]) -> tuple[Definition, tuple[str, ...]]:
     """Return a valid definition for `fields`, and a message for each part that had to be dropped."""
     fields = deepcopy(fields)
     omissions: list[str] = []
@@ -49,7 +48,7 @@ def build_valid_definition(fields: Fields) -> tuple[Definition, tuple[str, ...]]
     return parse_json(identity | {"steps": [FALLBACK_STEP]}), (*omissions, "all steps")
 
 
-def _truncate(fields: Fields, omissions: list[str]) -> None:
+def _truncate(fields: dict[str, Any], omissions: list[str]) -> None:
     """Cut lists and texts that exceed their limit, which would otherwise be dropped whole."""
     for name, value in fields.items():
         limit = MAX_ENTRIES if isinstance(value, list) else MAX_TEXT_LENGTH
@@ -59,7 +58,7 @@ def _truncate(fields: Fields, omissions: list[str]) -> None:
             fields[name] = value[:limit]
 
 
-def _drop_invalid_fields(fields: Fields, problems: tuple[Problem, ...], omissions: list[str]) -> None:
+def _drop_invalid_fields(fields: dict[str, Any], problems: tuple[Problem, ...], omissions: list[str]) -> None:
     """Remove what `problems` refer to from `fields`, and note it in `omissions`. An invalid step becomes manual."""
     problems_by_field = {}
     for problem in problems:
@@ -87,7 +86,7 @@ def _drop_invalid_fields(fields: Fields, problems: tuple[Problem, ...], omission
         omissions.append(f"{location}: {problem.message} It is kept in the source document.")
 
 
-def _make_step_manual(steps: object, index: int) -> list[Fields]:
+def _make_step_manual(steps: object, index: int) -> list[dict[str, Any]]:
     """Replace the step at `index` with a manual step. If that cannot help, return only the fallback step."""
     if not isinstance(steps, list) or not 0 <= index < len(steps):
         return [FALLBACK_STEP]

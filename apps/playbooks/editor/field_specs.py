@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import cache
+from typing import Any
 
 from apps.playbooks.editor.labels import get_label
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
-from apps.playbooks.file_format.schema import DURATION_SCHEMA, Schema, build_stored_schema
+from apps.playbooks.file_format.schema import DURATION_SCHEMA, build_stored_schema
 
 ROLE_LIST_FIELDS = frozenset({"reviewers", "all_of", "any_of", "told_after", "roles"})
 
@@ -70,7 +71,7 @@ def get_playbook_specs() -> dict[str, FieldSpec]:
     return {name: build_spec(name, schema) for name, schema in build_stored_schema()["properties"].items()}
 
 
-def build_spec(path: str, schema: Schema) -> FieldSpec:
+def build_spec(path: str, schema: dict[str, Any]) -> FieldSpec:
     """Build a field's spec from its schema. `path` is the dotted field path without list indexes."""
     spec = _build_line_spec(path)
     schema = _unwrap_optional(schema)
@@ -92,13 +93,13 @@ def build_spec(path: str, schema: Schema) -> FieldSpec:
     return _build_scalar_spec(spec, schema)
 
 
-def _unwrap_optional(schema: Schema) -> Schema:
+def _unwrap_optional(schema: dict[str, Any]) -> dict[str, Any]:
     """Strip the null and duration-string alternatives from a schema. The editor treats durations as numbers."""
     options = [option for option in schema.get("anyOf", ()) if option not in ({"type": "null"}, DURATION_SCHEMA)]
     return _unwrap_optional(options[0]) if len(options) == 1 else schema
 
 
-def _build_list_spec(spec: FieldSpec, path: str, items: Schema) -> FieldSpec:
+def _build_list_spec(spec: FieldSpec, path: str, items: dict[str, Any]) -> FieldSpec:
     """Return the spec of an array field, whose kind depends on the schema of its `items`."""
     if spec.name in ROLE_LIST_FIELDS:
         return replace(spec, kind="roles")
@@ -118,15 +119,15 @@ def _build_list_spec(spec: FieldSpec, path: str, items: Schema) -> FieldSpec:
     return replace(spec, kind="rows", fields=fields, short=short)
 
 
-def _build_member_specs(path: str, schema: Schema) -> tuple[FieldSpec, ...]:
+def _build_member_specs(path: str, schema: dict[str, Any]) -> tuple[FieldSpec, ...]:
     """Return the specs of an object's properties, including those of all `oneOf` variants."""
-    properties: dict[str, Schema] = {}
+    properties: dict[str, dict[str, Any]] = {}
     for variant in (schema, *schema.get("oneOf", ())):
         properties |= variant.get("properties", {})
     return tuple(build_spec(f"{path}.{name}", member_schema) for name, member_schema in properties.items())
 
 
-def _build_scalar_spec(spec: FieldSpec, schema: Schema) -> FieldSpec:
+def _build_scalar_spec(spec: FieldSpec, schema: dict[str, Any]) -> FieldSpec:
     json_type = schema.get("type", "string")
     if json_type in ("integer", "number"):
         kind = "whole" if json_type == "integer" else "number"

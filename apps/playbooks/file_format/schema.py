@@ -33,18 +33,17 @@ from apps.playbooks.file_format.parse_people import CHECKLIST_PHASES, MAX_ITEM_L
 from apps.playbooks.file_format.parse_steps import MAX_STEP_SECONDS
 from rollback_portal.sdk.contract import Risk
 
-Schema = dict[str, Any]
-NAME_SCHEMA: Schema = {"type": ["string", "integer"], "minLength": 1, "maxLength": MAX_NAME_LENGTH}
-TEXT_SCHEMA: Schema = {"type": ["string", "integer"], "minLength": 1, "maxLength": MAX_TEXT_LENGTH}
-SLUG_SCHEMA: Schema = {"type": ["string", "integer"], "pattern": "^[a-z0-9][a-z0-9_-]*$", "maxLength": 60}
-URL_SCHEMA: Schema = {"type": "string", "pattern": r"^https?://[^\s\\/?#@]+[^\s\\]*$"}
-DURATION_SCHEMA: Schema = {"type": "string", "pattern": "^[0-9][0-9., ]*[A-Za-z].*$"}
-PERCENT_SCHEMA: Schema = {"type": "number", "minimum": 0, "maximum": 100}
-USE_SCHEMA: Schema = {"type": "string", "pattern": f"^({'|'.join(CONNECTION_ROLES)})\\.[a-z][a-z0-9_]{{0,59}}$"}
+NAME_SCHEMA: dict[str, Any] = {"type": ["string", "integer"], "minLength": 1, "maxLength": MAX_NAME_LENGTH}
+TEXT_SCHEMA: dict[str, Any] = {"type": ["string", "integer"], "minLength": 1, "maxLength": MAX_TEXT_LENGTH}
+SLUG_SCHEMA: dict[str, Any] = {"type": ["string", "integer"], "pattern": "^[a-z0-9][a-z0-9_-]*$", "maxLength": 60}
+URL_SCHEMA: dict[str, Any] = {"type": "string", "pattern": r"^https?://[^\s\\/?#@]+[^\s\\]*$"}
+DURATION_SCHEMA: dict[str, Any] = {"type": "string", "pattern": "^[0-9][0-9., ]*[A-Za-z].*$"}
+PERCENT_SCHEMA: dict[str, Any] = {"type": "number", "minimum": 0, "maximum": 100}
+USE_SCHEMA: dict[str, Any] = {"type": "string", "pattern": f"^({'|'.join(CONNECTION_ROLES)})\\.[a-z][a-z0-9_]{{0,59}}$"}
 
 
 # The schema for each kind of plain field.
-PLAIN_FIELD_SCHEMAS: Mapping[str, Callable[[PlainField], Schema]] = {
+PLAIN_FIELD_SCHEMAS: Mapping[str, Callable[[PlainField], dict[str, Any]]] = {
     "line": lambda spec: NAME_SCHEMA,
     "text": lambda spec: TEXT_SCHEMA,
     "texts": lambda spec: _array_schema(TEXT_SCHEMA),
@@ -56,12 +55,12 @@ PLAIN_FIELD_SCHEMAS: Mapping[str, Callable[[PlainField], Schema]] = {
 }
 
 
-def json_schema() -> Schema:
+def json_schema() -> dict[str, Any]:
     """Return the schema of a version 1 playbook. Placeholders are validated by the parser, not the schema."""
     return _add_standard_names(build_stored_schema(), ROOT_SCOPE)
 
 
-def _add_standard_names(schema: Schema, scope: str) -> Schema:
+def _add_standard_names(schema: dict[str, Any], scope: str) -> dict[str, Any]:
     """Return a copy of `schema` that accepts each renamed field under its new name and its deprecated stored name.
 
     `scope` is the kind of mapping that the schema describes, such as "step".
@@ -94,9 +93,9 @@ def _add_standard_names(schema: Schema, scope: str) -> Schema:
     return schema
 
 
-def build_stored_schema() -> Schema:
+def build_stored_schema() -> dict[str, Any]:
     """Return the schema with the stored field names only. The editor derives its forms from it."""
-    fields: Schema = {}
+    fields: dict[str, Any] = {}
     plain_schemas = {
         name: PLAIN_FIELD_SCHEMAS[plain_field.kind](plain_field)
         for name, plain_field in playbook.get_plain_fields().items()
@@ -112,7 +111,7 @@ def build_stored_schema() -> Schema:
     }
 
 
-def _special_field_schemas() -> Schema:
+def _special_field_schemas() -> dict[str, Any]:
     """Return the schemas of nested and custom fields. `playbook.Definition` declares the plain ones."""
     return {
         "version": {"enum": [1, "1"]},
@@ -144,7 +143,7 @@ def _special_field_schemas() -> Schema:
     }
 
 
-def _object_schema(properties: Schema, *required: str) -> Schema:
+def _object_schema(properties: dict[str, Any], *required: str) -> dict[str, Any]:
     """Return an object schema without additional properties. Optional fields may be null, meaning absent."""
     property_schemas = {}
     for name, schema in properties.items():
@@ -160,31 +159,31 @@ def _object_schema(properties: Schema, *required: str) -> Schema:
     }
 
 
-def _allow_duration_string(name: str, schema: Schema) -> Schema:
+def _allow_duration_string(name: str, schema: dict[str, Any]) -> dict[str, Any]:
     """Allow a minutes or seconds field to be written as a duration such as 15m or 1h30."""
     return {"anyOf": [schema, DURATION_SCHEMA]} if name.rpartition("_")[2] in DURATION_UNITS else schema
 
 
-def _array_schema(items: Schema) -> Schema:
+def _array_schema(items: dict[str, Any]) -> dict[str, Any]:
     return {"type": "array", "items": items, "maxItems": MAX_ENTRIES}
 
 
-def _map_schema(values: Schema, key_pattern: str) -> Schema:
+def _map_schema(values: dict[str, Any], key_pattern: str) -> dict[str, Any]:
     return {"type": "object", "additionalProperties": values, "propertyNames": {"pattern": key_pattern}}
 
 
-def _integer_schema(minimum: int, maximum: int) -> Schema:
+def _integer_schema(minimum: int, maximum: int) -> dict[str, Any]:
     return {"type": "integer", "minimum": minimum, "maximum": maximum}
 
 
-def _enum_schema(enum_type: type[StrEnum], default: StrEnum | None = None) -> Schema:
-    schema: Schema = {"enum": [str(member) for member in enum_type]}
+def _enum_schema(enum_type: type[StrEnum], default: StrEnum | None = None) -> dict[str, Any]:
+    schema: dict[str, Any] = {"enum": [str(member) for member in enum_type]}
     if default:
         schema["default"] = str(default)
     return schema
 
 
-def _trigger_schema() -> Schema:
+def _trigger_schema() -> dict[str, Any]:
     fields = {
         "text": TEXT_SCHEMA,
         "signal": NAME_SCHEMA,
@@ -199,7 +198,7 @@ def _trigger_schema() -> Schema:
     return {**_object_schema(fields), "anyOf": [{"required": ["text"]}, {"required": ["signal"]}]}
 
 
-def _contact_schema() -> Schema:
+def _contact_schema() -> dict[str, Any]:
     fields = {
         "name": NAME_SCHEMA,
         "role": SLUG_SCHEMA,
@@ -211,7 +210,7 @@ def _contact_schema() -> Schema:
     return _object_schema(fields, "name")
 
 
-def _recovery_schema() -> Schema:
+def _recovery_schema() -> dict[str, Any]:
     fields = {
         "usual_minutes": _integer_schema(0, MAX_TARGET_MINUTES),
         "downtime_minutes": _integer_schema(0, MAX_TARGET_MINUTES),
@@ -223,7 +222,7 @@ def _recovery_schema() -> Schema:
     return _object_schema(fields)
 
 
-def _decision_schema() -> Schema:
+def _decision_schema() -> dict[str, Any]:
     fields = {
         "issue": TEXT_SCHEMA,
         "wrong": _array_schema(_enum_schema(Symptom)),
@@ -240,7 +239,7 @@ def _decision_schema() -> Schema:
     return _object_schema(fields, "issue")
 
 
-def _approval_rule_properties() -> Schema:
+def _approval_rule_properties() -> dict[str, Any]:
     escalation_level = _object_schema(
         {"minutes": _integer_schema(1, MAX_WAIT_MINUTES), "roles": {**_array_schema(SLUG_SCHEMA), "minItems": 1}},
         "minutes",
@@ -257,13 +256,13 @@ def _approval_rule_properties() -> Schema:
     }
 
 
-APPROVAL_RULE_CONSTRAINTS: Schema = {
+APPROVAL_RULE_CONSTRAINTS: dict[str, Any] = {
     "not": {"required": ["all_of", "any_of"]},
     "dependentRequired": {"needed": ["any_of"]},
 }
 
 
-def _approvals_schema() -> Schema:
+def _approvals_schema() -> dict[str, Any]:
     """Return the schema of a playbook's approval rule, which can have an override for each severity."""
     overrides = {
         severity: _object_schema(_approval_rule_properties()) | APPROVAL_RULE_CONSTRAINTS for severity in SEVERITIES
@@ -273,14 +272,14 @@ def _approvals_schema() -> Schema:
     return _object_schema(properties) | APPROVAL_RULE_CONSTRAINTS
 
 
-def _step_approvals_schema() -> Schema:
+def _step_approvals_schema() -> dict[str, Any]:
     """Return the schema of a step's approval rule, which must name at least one role."""
     properties = {**_approval_rule_properties(), "all_of": {**_array_schema(SLUG_SCHEMA), "minItems": 1}}
     requires_roles = {"anyOf": [{"required": ["all_of"]}, {"required": ["any_of"]}]}
     return {**_object_schema(properties), **APPROVAL_RULE_CONSTRAINTS, **requires_roles}
 
 
-def _input_schema() -> Schema:
+def _input_schema() -> dict[str, Any]:
     fields = {
         "title": NAME_SCHEMA,
         "kind": _enum_schema(InputKind, InputKind.TEXT),
@@ -291,11 +290,11 @@ def _input_schema() -> Schema:
     return _object_schema(fields)
 
 
-def _loss_schema() -> Schema:
+def _loss_schema() -> dict[str, Any]:
     return {"anyOf": [TEXT_SCHEMA, _object_schema({"name": SLUG_SCHEMA, "text": TEXT_SCHEMA}, "text")]}
 
 
-def _step_schema() -> Schema:
+def _step_schema() -> dict[str, Any]:
     common = {
         "name": NAME_SCHEMA,
         "on_failure": _enum_schema(OnFailure),
@@ -327,7 +326,7 @@ def _step_schema() -> Schema:
     return {"oneOf": [action_step, check_step, manual_step, approval_gate]}
 
 
-def _http_check_schema() -> Schema:
+def _http_check_schema() -> dict[str, Any]:
     fields = {
         "path": {"type": "string", "pattern": r"^/(?!/)[^\s\\]*$"},
         "url": URL_SCHEMA,
@@ -341,16 +340,16 @@ def _http_check_schema() -> Schema:
     return {**_object_schema(fields), "oneOf": [{"required": ["path"]}, {"required": ["url"]}]}
 
 
-def _provider_check_schema(parameters: Schema) -> Schema:
+def _provider_check_schema(parameters: dict[str, Any]) -> dict[str, Any]:
     return _object_schema({"use": USE_SCHEMA, "with": parameters, **_check_timing_properties()}, "use")
 
 
-def _check_timing_properties() -> Schema:
+def _check_timing_properties() -> dict[str, Any]:
     max_seconds = MAX_STEP_SECONDS
     return {"within_seconds": _integer_schema(1, max_seconds), "holds_minutes": _integer_schema(1, max_seconds // 60)}
 
 
-def _stage_schema() -> Schema:
+def _stage_schema() -> dict[str, Any]:
     check = {"oneOf": [_http_check_schema(), _provider_check_schema({"type": "object"})]}
     check_step = _object_schema({"name": NAME_SCHEMA, "check": check}, "name", "check")
     fields = {
@@ -366,7 +365,7 @@ def _stage_schema() -> Schema:
     }
 
 
-def _message_schema() -> Schema:
+def _message_schema() -> dict[str, Any]:
     fields = {
         "name": NAME_SCHEMA,
         "audience": _enum_schema(Audience, Audience.INTERNAL),
@@ -377,7 +376,7 @@ def _message_schema() -> Schema:
     return _object_schema(fields, "name", "text")
 
 
-def _checklist_schema() -> Schema:
+def _checklist_schema() -> dict[str, Any]:
     return _object_schema(
         {
             "title": NAME_SCHEMA,
@@ -389,7 +388,7 @@ def _checklist_schema() -> Schema:
     )
 
 
-def _checklist_items_schema() -> Schema:
+def _checklist_items_schema() -> dict[str, Any]:
     item_text = {**TEXT_SCHEMA, "maxLength": MAX_ITEM_LENGTH}
     item = {
         "id": SLUG_SCHEMA,

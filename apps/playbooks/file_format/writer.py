@@ -31,8 +31,6 @@ from apps.playbooks.file_format.field_names import to_standard_names
 from apps.playbooks.yaml_text import writer
 from rollback_portal.sdk.contract import Risk
 
-Document = dict[str, Any]
-
 
 def to_canonical_bytes(definition: Definition) -> bytes:
     """Return the canonical serialization: compact JSON with sorted keys and no default values."""
@@ -52,7 +50,7 @@ def to_yaml(definition: Definition) -> str:
     return writer.emit(to_standard_names(to_document(definition)))
 
 
-def to_document(definition: Definition) -> Document:
+def to_document(definition: Definition) -> dict[str, Any]:
     """Return the playbook as dicts, lists and scalars under the stored field names, omitting default values."""
     plain_values = {
         name: _omit_default(getattr(definition, name), plain_field.default)
@@ -61,7 +59,7 @@ def to_document(definition: Definition) -> Document:
     return playbook.order_by_field(_omit_empty(plain_values | _serialize_special_fields(definition)))
 
 
-def _serialize_special_fields(definition: Definition) -> Document:
+def _serialize_special_fields(definition: Definition) -> dict[str, Any]:
     """Serialize the nested and custom fields. `playbook.Definition` declares the plain ones."""
     return {
         "version": definition.version,
@@ -84,14 +82,14 @@ def _serialize_special_fields(definition: Definition) -> Document:
     }
 
 
-def _serialize_checklist(checklist: Checklist) -> Document:
+def _serialize_checklist(checklist: Checklist) -> dict[str, Any]:
     optional_fields = _omit_empty({"when": _omit_default(checklist.when, "after")})
     return {"title": checklist.title, **optional_fields, "items": _serialize_items(checklist.items)}
 
 
-def serialize_step(step: Step) -> Document:
+def serialize_step(step: Step) -> dict[str, Any]:
     """Return a step under the stored field names, omitting empty and default values."""
-    fields: Document = {"name": step.name}
+    fields: dict[str, Any] = {"name": step.name}
     default_on_failure = OnFailure.HALT
     if isinstance(step, ActionStep):
         fields["use"] = step.use
@@ -127,7 +125,7 @@ def serialize_step(step: Step) -> Document:
     )
 
 
-def _serialize_check(check: Check) -> Document:
+def _serialize_check(check: Check) -> dict[str, Any]:
     fields = _omit_empty(
         {
             "path": check.path,
@@ -147,7 +145,7 @@ def _serialize_check(check: Check) -> Document:
     return fields
 
 
-def _serialize_approvals(definition: Definition) -> Document:
+def _serialize_approvals(definition: Definition) -> dict[str, Any]:
     rule = definition.approvals
     overrides = {
         severity: _serialize_rule(override, rule)
@@ -157,9 +155,9 @@ def _serialize_approvals(definition: Definition) -> Document:
     return _serialize_rule(rule, DEFAULT_APPROVALS) | _omit_empty({"by_severity": overrides})
 
 
-def _serialize_rule(rule: Approvals, defaults: Approvals) -> Document:
+def _serialize_rule(rule: Approvals, defaults: Approvals) -> dict[str, Any]:
     """Serialize only the parts of `rule` that differ from `defaults`."""
-    fields: Document = {}
+    fields: dict[str, Any] = {}
     if (rule.all_of, rule.any_of, rule.needed) != (defaults.all_of, defaults.any_of, defaults.needed):
         fields = {"any_of": list(rule.any_of)} if rule.any_of else {"all_of": list(rule.all_of)}
         if rule.any_of and rule.needed != 1:
@@ -175,26 +173,26 @@ def _serialize_rule(rule: Approvals, defaults: Approvals) -> Document:
     return fields
 
 
-def _serialize_trigger(trigger: Trigger) -> str | Document:
+def _serialize_trigger(trigger: Trigger) -> str | dict[str, Any]:
     attributes = dict(vars(trigger))
     attributes["with"] = _to_builtin_types(attributes.pop("parameters"))
     fields = _omit_empty(attributes)
     return trigger.text if fields.keys() == {"text"} else fields
 
 
-def _serialize_link(link: Link) -> str | Document:
+def _serialize_link(link: Link) -> str | dict[str, Any]:
     fields = _omit_empty(vars(link))
     return link.title if fields.keys() == {"title"} else fields
 
 
-def _serialize_recovery(recovery: Recovery | None) -> Document | None:
+def _serialize_recovery(recovery: Recovery | None) -> dict[str, Any] | None:
     if recovery is None:
         return None
     reach = {"reach": str(recovery.reach)}  # always written, so the mapping is never empty
     return reach | _omit_empty({**vars(recovery), "data_loss": _omit_default(recovery.data_loss, DataLoss.NEVER)})
 
 
-def _serialize_decision(rule: DecisionRule) -> Document:
+def _serialize_decision(rule: DecisionRule) -> dict[str, Any]:
     fields = {
         **vars(rule),
         "choose": _omit_default(rule.choose, Recommendation.THIS),
@@ -204,7 +202,7 @@ def _serialize_decision(rule: DecisionRule) -> Document:
     return _omit_empty(fields)
 
 
-def _serialize_stage(stage: Stage) -> Document:
+def _serialize_stage(stage: Stage) -> dict[str, Any]:
     return {"title": stage.title} | _omit_empty(
         {
             "from_minutes": stage.from_minutes or None,
@@ -215,7 +213,7 @@ def _serialize_stage(stage: Stage) -> Document:
     )
 
 
-def _serialize_input(declaration: Input) -> Document:
+def _serialize_input(declaration: Input) -> dict[str, Any]:
     return {"title": declaration.title} | _omit_empty(
         {
             "kind": _omit_default(declaration.kind, InputKind.TEXT),
@@ -226,11 +224,11 @@ def _serialize_input(declaration: Input) -> Document:
     )
 
 
-def _serialize_losses(losses: tuple[Loss, ...]) -> list[Document]:
+def _serialize_losses(losses: tuple[Loss, ...]) -> list[dict[str, Any]]:
     return [{"name": loss.name, "text": loss.text} for loss in losses]
 
 
-def _serialize_items(items: tuple[ChecklistItem, ...]) -> list[Document]:
+def _serialize_items(items: tuple[ChecklistItem, ...]) -> list[dict[str, Any]]:
     return [_omit_empty(vars(item)) for item in items]
 
 
@@ -238,7 +236,7 @@ def _omit_default(value: object, default: object) -> object:
     return None if value == default else value
 
 
-def _omit_empty(fields: Mapping[str, object]) -> Document:
+def _omit_empty(fields: Mapping[str, object]) -> dict[str, Any]:
     """Drop empty values, and convert tuples to lists and enum members to strings."""
     empty_values: tuple[object, ...] = (None, "", (), [], {})
     return {name: _to_builtin_types(value) for name, value in fields.items() if value not in empty_values}
