@@ -86,8 +86,10 @@ class ComposerForm(UpdateForm):
         self.may_add_note = may_lead(person, incident)
         self.may_post_update = may_post_update(person, incident)
         if audience not in AUDIENCES:
-            audience = Visibility.STAKEHOLDER if self.may_post_update and not self.may_add_note else NOTE
-        self.initial = {"audience": audience, "text": "" if audience == NOTE else self.default_update_text}
+            may_only_post_updates = self.may_post_update and not self.may_add_note
+            audience = Visibility.STAKEHOLDER if may_only_post_updates else NOTE
+        text = "" if audience == NOTE else self.default_update_text
+        self.initial = {"audience": audience, "text": text}
 
     @cached_property
     def default_update_text(self) -> str:

@@ -124,18 +124,23 @@ def build_status(
         phase_starts = _get_phase_starts(survivor) | {events.DECLARED.name: incident.declared_at}
         incident = with_survivor_state(incident, survivor)
     else:
-        milestones, phase_starts = list_milestones(incident, include_runs=not public), _get_phase_starts(incident)
+        milestones = list_milestones(incident, include_runs=not public)
+        phase_starts = _get_phase_starts(incident)
+
     chart = build_chart(incident, _get_suspect_release(incident), now, external=True)
-    metrics, failing = chart.readings, chart.is_failing
-    is_measured = metrics.error_percent is not None and not metrics.stale
+    readings = chart.readings
+    is_measured = readings.error_percent is not None and not readings.stale
+    is_healthy = is_measured and not chart.is_failing
+    show_error_rate = chart.is_failing and not incident.resolved_at
+
     timeline = _build_timeline(updates, milestones)
     next_update_at = incident.next_update_at if incident.state != S.RESOLVED else None
     return IncidentStatus(
         incident=incident,
         phases=_build_phases(incident, phase_starts),
-        impact_text=format_error_rate(metrics.error_percent) if failing and not incident.resolved_at else "",
+        impact_text=format_error_rate(readings.error_percent) if show_error_rate else "",
         phase_text=_get_phase_text(incident, milestones),
-        impacts=_list_impacts(incident, phase_starts, now, is_primary_healthy=is_measured and not failing),
+        impacts=_list_impacts(incident, phase_starts, now, is_primary_healthy=is_healthy),
         chart=chart,
         updates=updates,
         timeline=timeline if oldest_first else timeline[::-1],
@@ -146,15 +151,17 @@ def build_status(
 
 def _list_updates(incident: Incident, *, public: bool, anonymous: bool) -> list[Update]:
     """Return the external updates, oldest first, with those of duplicates that the same readers could already see."""
-    is_ongoing = ~Q(phase=S.RESOLVED)  # a duplicate's resolution says nothing about the survivor
+    is_own = Q(incident=incident)
+    is_progress_update = ~Q(phase=S.RESOLVED)  # a duplicate's resolution says nothing about the survivor
     if incident.merged_into_id:
-        condition = Q(incident=incident) & is_ongoing
-        condition |= Q(incident=incident.merged_into_id, created_at__gte=incident.merged_at)
+        is_from_survivor = Q(incident=incident.merged_into_id, created_at__gte=incident.merged_at)
+        condition = (is_own & is_progress_update) | is_from_survivor
     else:
         was_readable = Q(audience=Visibility.PUBLIC)
         if not anonymous:
             was_readable |= Q(incident__environment=incident.environment_id)
-        condition = build_incident_filter(incident.pk) & (Q(incident=incident) | was_readable & is_ongoing)
+        is_inherited = was_readable & is_progress_update
+        condition = build_incident_filter(incident.pk) & (is_own | is_inherited)
     audiences = [Visibility.PUBLIC] if public else [Visibility.PUBLIC, Visibility.STAKEHOLDER]
     return list(
         Update.objects.filter(condition, audience__in=audiences).select_related("author").order_by("created_at")
@@ -170,7 +177,8 @@ def _build_timeline(updates: list[Update], milestones: list[Milestone]) -> list[
             anchor = f"milestone-{source.number}"
             timeline.append(TimelineEntry(anchor, source.label, source.text, source.created_at, milestone=source.name))
             continue
-        if source.phase == S.RESOLVED and timeline and timeline[-1].milestone == "resolved":
+        follows_resolved_milestone = bool(timeline) and timeline[-1].milestone == "resolved"
+        if source.phase == S.RESOLVED and follows_resolved_milestone:
             timeline.pop()
         anchor = f"update-{source.pk}"
         timeline.append(TimelineEntry(anchor, source.phase_label, source.text, source.created_at, source.corrected_at))
@@ -180,16 +188,17 @@ def _build_timeline(updates: list[Update], milestones: list[Milestone]) -> list[
 def _get_phase_text(incident: Incident, milestones: list[Milestone]) -> str:
     """Return the sentence under the title. A delayed or failed run takes precedence over the phase's description."""
     latest = milestones[-1] if milestones else None
-    if latest and latest.name in SETBACKS and incident.state != S.RESOLVED:
+    if incident.state == S.RESOLVED:
+        if _was_resolved_while_failing(milestones):
+            return ENDED_WHILE_FAILING
+    elif latest and latest.name in SETBACKS:
         return f"{latest.text} {STILL_OPEN}"
-    if incident.state == S.RESOLVED and _was_resolved_while_failing(milestones):
-        return ENDED_WHILE_FAILING
     return PHASES[S(incident.state)]
 
 
 def _was_resolved_while_failing(milestones: list[Milestone]) -> bool:
     resolutions = [milestone.name for milestone in milestones if milestone.name in RESOLUTIONS]
-    return resolutions[-1:] == ["resolved_while_failing"]
+    return bool(resolutions) and resolutions[-1] == "resolved_while_failing"
 
 
 def _get_suspect_release(incident: Incident) -> Deployment | None:
@@ -230,10 +239,18 @@ def _build_phases(incident: Incident, phase_starts: dict[str, datetime]) -> list
 def _list_impacts(
     incident: Incident, phase_starts: dict[str, datetime], now: datetime, *, is_primary_healthy: bool
 ) -> list[ServiceImpact]:
-    """Return a row for each environment. During its rollback, the only one is recovering once it measures healthy."""
-    statuses, marks = list_statuses(incident), affected.list_component_marks(incident)
-    if incident.state == S.ROLLING_BACK and is_primary_healthy and len(statuses) == 1 and not statuses[0].is_mitigated:
-        statuses = [replace(statuses[0], state=RECOVERING)]
+    """Return the impact on each affected environment.
+
+    If there is only one, it is shown as recovering as soon as it measures healthy during the rollback.
+    """
+    statuses = list_statuses(incident)
+    marks = affected.list_component_marks(incident)
+    is_recovering = incident.state == S.ROLLING_BACK and is_primary_healthy
+    if is_recovering and len(statuses) == 1:
+        [only_status] = statuses
+        if not only_status.is_mitigated:
+            statuses = [replace(only_status, state=RECOVERING)]
+
     service_counts = Counter(status.environment.service_id for status in statuses)
     end = min(now, incident.resolved_at + TIMELINE_PADDING) if incident.resolved_at else now  # never in the future
     impacts = []
@@ -252,17 +269,15 @@ def _build_segments(
     incident: Incident, status: EnvironmentStatus, phase_starts: dict[str, datetime], now: datetime
 ) -> list[dict[str, str | datetime]]:
     """Build the impact bar: a segment for the incident itself, then a degraded one from the start of monitoring."""
-    start = incident.started_at
-    recovering_since = (
-        phase_starts.get(events.MONITORING_STARTED.name) if incident.state in (S.MONITORING, S.RESOLVED) else None
-    )
     until = min(incident.resolved_at or now, status.affected.recovered_at or now)
-    if recovering_since and (recovering_since > until or not status.is_mitigated):
-        recovering_since = None
-    is_outage = status.affected.effective_impact in OUTAGE_STATES
-    segments: list[dict[str, str | datetime]] = [
-        {"state": "failing" if is_outage else "partly", "since": start, "until": recovering_since or until}
+    initial_state = "failing" if status.affected.effective_impact in OUTAGE_STATES else "partly"
+    monitoring_since = None
+    if incident.state in (S.MONITORING, S.RESOLVED) and status.is_mitigated:
+        monitoring_since = phase_starts.get(events.MONITORING_STARTED.name)
+
+    if monitoring_since is None or monitoring_since > until:
+        return [{"state": initial_state, "since": incident.started_at, "until": until}]
+    return [
+        {"state": initial_state, "since": incident.started_at, "until": monitoring_since},
+        {"state": "partly", "since": monitoring_since, "until": until},
     ]
-    if recovering_since:
-        segments.append({"state": "partly", "since": recovering_since, "until": until})
-    return segments

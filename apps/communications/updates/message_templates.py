@@ -98,9 +98,8 @@ def _fill_error_rate(template: MessageTemplate, incident: Incident) -> MessageTe
     if placeholder not in template.text:
         return template
     measurement = fetch_error_rate(incident)
-    return replace(
-        template, text=template.text.replace(placeholder, measurement.text or placeholder), problem=measurement.problem
-    )
+    text = template.text.replace(placeholder, measurement.text or placeholder)
+    return replace(template, text=text, problem=measurement.problem)
 
 
 def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:
@@ -111,17 +110,22 @@ def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:
 
 
 def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> dict[str, object]:
+    """Return the template variables. Without a rollback, the prime suspect and the default target are used."""
     target: Deployment | None
     if rollback:
-        release, target = rollback.previous, rollback.target
+        release = rollback.previous
+        target = rollback.target
     else:
         suspects = rank_suspects(incident)
         release = suspects[0].deployment if suspects else None
         default_target = find_rollback_target(incident)
         target = default_target.deployment if default_target else None
     base_url = settings.BASE_URL
-    is_elsewhere = rollback is not None and rollback.environment_id != incident.environment_id
-    environment = rollback.environment if rollback and is_elsewhere else incident.environment
+    if rollback and rollback.environment_id != incident.environment_id:
+        environment = rollback.environment
+    else:
+        environment = incident.environment
+
     variables: dict[str, object] = {
         "incident.title": incident.title,
         "incident.severity": incident.severity,
@@ -136,9 +140,12 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
         "organisation.name": incident.organisation.name,
         "time.now": f"{timezone.localtime():%H:%M %Z}",
     }
-    for prefix, deployment in (("release", release), ("previous", release), ("target", target)):
+    deployments_by_prefix = {"release": release, "previous": release, "target": target}
+    for prefix, deployment in deployments_by_prefix.items():
         if deployment:
-            variables |= {f"{prefix}.{name}": getattr(deployment, name) for name in ("version", "reference", "commit")}
+            variables[f"{prefix}.version"] = deployment.version
+            variables[f"{prefix}.reference"] = deployment.reference
+            variables[f"{prefix}.commit"] = deployment.commit
     if release:
         variables["release.flags"] = ", ".join(release.flags)
     if rollback:
@@ -162,7 +169,9 @@ def _fill_variables(text: str, variables: dict[str, object]) -> str:
     """Substitute known variables. Unknown ones become `[[name]]`, which blocks posting until it is filled in."""
     replacements = {name: variables.get(name) or f"[[{name}]]" for name in iter_names(text)}
     filled = substitute(text, replacements)  # a list if the text is nothing but a list placeholder
-    return (", ".join(map(str, filled)) if isinstance(filled, list) else str(filled)).strip()
+    if isinstance(filled, list):
+        return ", ".join(map(str, filled)).strip()
+    return str(filled).strip()
 
 
 ERROR_RATE_VARIABLE = "now.error_rate"
@@ -196,13 +205,13 @@ def fetch_error_rate(incident: Incident) -> FormattedMeasurement:
     )
     for link in monitoring_links:
         provider = registry.get_provider(link.connection.provider)
-        if check := next(
-            (provider_check.name for provider_check in provider.checks if provider_check.name in UNIT_BY_CHECK), ""
-        ):
-            check_result = _run_provider_check(link, check)
-            if check_result.value is not None:
-                return FormattedMeasurement(f"{check_result.value:.3g}{UNIT_BY_CHECK[check]}")
-            problems.append(f"{provider.name}: {check_result.message}")
+        check_name = next((check.name for check in provider.checks if check.name in UNIT_BY_CHECK), None)
+        if check_name is None:
+            continue
+        check_result = _run_provider_check(link, check_name)
+        if check_result.value is not None:
+            return FormattedMeasurement(f"{check_result.value:.3g}{UNIT_BY_CHECK[check_name]}")
+        problems.append(f"{provider.name}: {check_result.message}")
     if problems:
         return FormattedMeasurement(problem=f"Could not fetch the error rate. {' '.join(problems)}")
     probe_metrics = get_probe_metrics(incident)

@@ -88,30 +88,43 @@ class Milestone:
 
     @property
     def label(self) -> str:
-        return status_labels.MILESTONES[self.name][0].format(run=status_labels.RUN_NOUNS[self.run_kind]).capitalize()
+        template, _ = status_labels.MILESTONES[self.name]
+        return template.format(run=status_labels.RUN_NOUNS[self.run_kind]).capitalize()
 
     @property
     def text(self) -> str:
         run = status_labels.RUN_NOUNS[self.run_kind]
-        text = status_labels.MILESTONES[self.name][1].format(run=run, stage=self.stage, stages=self.stages)
-        return f"{text} It has {self.stages} stages." if self.name == "started" and (self.stages or 0) > 1 else text
+        _, template = status_labels.MILESTONES[self.name]
+        text = template.format(run=run, stage=self.stage, stages=self.stages)
+        has_multiple_stages = self.stages is not None and self.stages > 1
+        if self.name == "started" and has_multiple_stages:
+            return f"{text} It has {self.stages} stages."
+        return text
 
 
 def list_milestones(incident: Incident, *, include_runs: bool = True) -> list[Milestone]:
     """Return the incident's milestones, oldest first. Without `include_runs`, only changes of the incident's state."""
-    kinds = [*INCIDENT_MILESTONES, *(RUN_MILESTONES | GROUP_MILESTONES if include_runs else ())]
+    kinds = list(INCIDENT_MILESTONES)
+    if include_runs:
+        kinds.extend(RUN_MILESTONES | GROUP_MILESTONES)
     events = Event.objects.for_incident(incident.pk).filter(kind__in=kinds).order_by("id")
     runs = list(incident.rollbacks.values_list("pk", "kind", "group_id"))
     run_kinds = {str(run_id): kind for run_id, kind, _ in runs}
     group_ids = {str(run_id): str(group_id) for run_id, _, group_id in runs if group_id}
+    event_rows = (EventRow(*values) for values in events.values_list(*EVENT_FIELDS))
+
     names_by_subject: dict[str, list[str]] = defaultdict(list)
     milestones: list[Milestone] = []
-    for name, subject_id, event in _name_events(map(EventRow._make, events.values_list(*EVENT_FIELDS)), group_ids):
-        if _is_milestone(name, event.kind, names_by_subject[subject_id]):
-            names_by_subject[subject_id].append(name)
-            run_kind = run_kinds.get(subject_id, "rollback")
-            stages = (event.stage, event.stages) if event.stages else (None, None)
-            milestones.append(Milestone(len(milestones) + 1, name, event.occurred_at, run_kind, *stages))
+    for name, subject_id, event in _name_events(event_rows, group_ids):
+        if not _is_milestone(name, event.kind, names_by_subject[subject_id]):
+            continue
+        names_by_subject[subject_id].append(name)
+        run_kind = run_kinds.get(subject_id, "rollback")
+        milestone = Milestone(number=len(milestones) + 1, name=name, created_at=event.occurred_at, run_kind=run_kind)
+        if event.stages:
+            milestone = replace(milestone, stage=event.stage, stages=event.stages)
+        milestones.append(milestone)
+
     if incident.resolved_at and incident.resolved_at < incident.declared_at:
         return _backdate(milestones, incident.started_at, incident.resolved_at)
     return milestones
@@ -120,19 +133,19 @@ def list_milestones(incident: Incident, *, include_runs: bool = True) -> list[Mi
 def list_merged_milestones(duplicate: Incident, survivor: Incident, *, include_runs: bool) -> list[Milestone]:
     """Return a duplicate's milestones without any resolution, then the merge, then the survivor's since the merge."""
     assert duplicate.merged_at is not None
-    own, inherited = (list_milestones(incident, include_runs=include_runs) for incident in (duplicate, survivor))
-    milestones = [
-        *(milestone for milestone in own if milestone.name not in RESOLUTIONS),
-        Milestone(0, "merged", duplicate.merged_at),
-        *(milestone for milestone in inherited if milestone.created_at >= duplicate.merged_at),
-    ]
+    own = list_milestones(duplicate, include_runs=include_runs)
+    inherited = list_milestones(survivor, include_runs=include_runs)
+    milestones = [milestone for milestone in own if milestone.name not in RESOLUTIONS]
+    milestones.append(Milestone(number=0, name="merged", created_at=duplicate.merged_at))
+    milestones += [milestone for milestone in inherited if milestone.created_at >= duplicate.merged_at]
     return [replace(milestone, number=number) for number, milestone in enumerate(milestones, start=1)]
 
 
 def _name_events(events: Iterable[EventRow], group_ids: Mapping[str, str]) -> Iterator[tuple[str, str, EventRow]]:
-    """Yield the milestone name and the subject of each event. `group_ids` maps members to their groups.
+    """Yield (milestone name, subject ID, event). `group_ids` maps run IDs to their coordinated rollback's ID.
 
-    A member speaks for its group only about freezes and follow-up checks, which the group does not record.
+    Events of a run in such a group are skipped, except for freezes and failed follow-up checks. The group does not
+    record those itself, so they are attributed to it.
     """
     frozen_group_ids = set()
     for event in events:
@@ -142,7 +155,8 @@ def _name_events(events: Iterable[EventRow], group_ids: Mapping[str, str]) -> It
             if name := _name_group_event(event):
                 yield name, event.subject_id, event
         elif group_id is None:
-            yield INCIDENT_MILESTONES.get(event.kind) or RUN_MILESTONES[event.kind], event.subject_id, event
+            name = INCIDENT_MILESTONES.get(event.kind) or RUN_MILESTONES[event.kind]
+            yield name, event.subject_id, event
         elif event.kind in FREEZE_EVENT_KINDS:
             frozen_group_ids.add(group_id)
             yield "delayed", group_id, event
@@ -154,9 +168,12 @@ def _name_events(events: Iterable[EventRow], group_ids: Mapping[str, str]) -> It
 
 
 def _name_group_event(event: EventRow) -> str:
+    """Return the milestone name for an event of a coordinated rollback, or "" if it is not a milestone."""
     if event.kind == group_events.STAGE_STARTED.name and event.stage != 1:
         return "next_stage"
-    return GROUP_MILESTONES[event.kind] or GROUP_STATE_MILESTONES.get(event.state or "", "")
+    if event.kind == group_events.STATE_CHANGED.name:
+        return GROUP_STATE_MILESTONES.get(event.state or "", "")
+    return GROUP_MILESTONES[event.kind]
 
 
 def _backdate(milestones: list[Milestone], started_at: datetime, resolved_at: datetime) -> list[Milestone]:
@@ -168,13 +185,19 @@ def _backdate(milestones: list[Milestone], started_at: datetime, resolved_at: da
 def _is_milestone(name: str, event_kind: str, earlier_names: list[str]) -> bool:
     """Return True if the event changes what stakeholders were last told about the same run or incident."""
     previous_name = earlier_names[-1] if earlier_names else None
+    is_repeat = name == previous_name
+    was_announced = bool(earlier_names)
+    has_started = "started" in earlier_names
     if name == "resumed":
-        return previous_name == "delayed" and "started" in earlier_names and "undoing" not in earlier_names
+        is_running_forward = has_started and "undoing" not in earlier_names
+        return previous_name == "delayed" and is_running_forward
     if event_kind == run_events.CANCEL_REQUESTED.name:
         # A queued run may end with this event. A started run is cancelled only once it has stopped.
-        return bool(earlier_names) and "started" not in earlier_names and previous_name != name
+        is_waiting_to_start = was_announced and not has_started
+        return is_waiting_to_start and not is_repeat
     if event_kind == group_events.CANCELLED.name:
-        return bool(earlier_names)  # stakeholders have not heard of a proposal that was never approved
+        return was_announced  # stakeholders have not heard of a proposal that was never approved
     if name == "resolved":
         return previous_name != "resolved_while_failing"
-    return name in ("monitoring", "next_stage") or name != previous_name
+    may_repeat = name in ("monitoring", "next_stage")
+    return may_repeat or not is_repeat

@@ -67,7 +67,7 @@ def apply_update_deadlines() -> int:
     unhandled_steps = (
         steps.filter(pk__in=step_ids - _handled_step_ids).select_related("rollback__plan").order_by("finished_at")
     )
-    _handled_step_ids.intersection_update(step_ids)
+    _handled_step_ids.intersection_update(step_ids)  # evict steps that are no longer recent from the cache
     return sum(process_each(unhandled_steps, _handle_chat_step))
 
 
@@ -85,20 +85,25 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
         deadline = events.UpdateDeadlineDetails.parse(event.details)
         due_at = datetime.fromisoformat(deadline.due_at)
         url = f"{incident.get_absolute_url()}#update"
-        fulfilled_at = next_update.created_at if next_update else incident.resolved_at
+        fulfilled_at: datetime | None
         if next_update:
+            fulfilled_at = next_update.created_at
             evidence = next_update.text
         else:
+            fulfilled_at = incident.resolved_at
             evidence = "Incident resolved" if fulfilled_at else ""
         yield FollowUp(f"Next update by {deadline.due_text}", "", due_at, fulfilled_at, evidence, url)
 
 
 @transaction.atomic
 def _apply_update_deadline(step: Step) -> int:
-    """Set the deadline announced in a step's message, once, unless an external update has been posted since."""
-    match = NEXT_UPDATE_RE.search(
-        str(load_planned_steps(step.rollback)[step.position].build_call("").parameters.get("text", ""))
-    )
+    """Set the next-update deadline announced in a step's message. Return 1 if it was set, otherwise 0.
+
+    Does nothing if it was set before, an external update has been posted since, or the incident is resolved.
+    """
+    planned_step = load_planned_steps(step.rollback)[step.position]
+    message = planned_step.build_call("").parameters.get("text", "")
+    match = NEXT_UPDATE_RE.search(str(message))
     if match is None or step.finished_at is None or step.rollback.incident_id is None:
         return 0
     incident = lock_incident(step.rollback.incident_id, step.organisation_id)
@@ -106,7 +111,9 @@ def _apply_update_deadline(step: Step) -> int:
     later_updates = incident.updates.exclude(audience=Visibility.INTERNAL).filter(created_at__gt=step.finished_at)
     if incident.state == IncidentState.RESOLVED or deadline_events.exists() or later_updates.exists():
         return 0
-    due_at = step.finished_at + timedelta(minutes=int(match[1]))
+
+    announced_minutes = int(match[1])
+    due_at = step.finished_at + timedelta(minutes=announced_minutes)
     incident.next_update_at = due_at
     incident.save(update_fields=["next_update_at"])
     due_text = format_local_time(incident.organisation, due_at)
@@ -121,8 +128,9 @@ def _build_entry(step: Step) -> StatusPageEntry:
     planned_step = load_planned_steps(step.rollback)[step.position]
     successful_attempts = step.attempts.filter(state__in=(AttemptState.SUCCEEDED, AttemptState.RECONCILED_APPLIED))
     evidence = successful_attempts.values_list("evidence", flat=True).first() or {}
-    reference = evidence.get("incident") or evidence.get("id") or planned_step.build_call("").parameters.get("name", "")
-    return StatusPageEntry(planned_step.spec["connection"]["id"], str(reference)[:120])
+    external_id = evidence.get("incident") or evidence.get("id")
+    reference = external_id or planned_step.build_call("").parameters.get("name", "")
+    return StatusPageEntry(connection_id=planned_step.spec["connection"]["id"], reference=str(reference)[:120])
 
 
 def _get_succeeded_steps(role: str) -> QuerySet[Step]:

@@ -28,6 +28,8 @@ from apps.timeline.models import Event, Visibility
 SWEEP_WINDOW = timedelta(hours=1)
 SUMMARY_DEADLINE = timedelta(hours=24)
 RESOLVED_PHASE = IncidentState.RESOLVED
+MAX_DATA_LOSS_ITEMS = 5
+MAX_ITEM_LENGTH = 500
 LEGACY_CHECKLIST_TITLE = "What those outside are owed"  # matches checklists stored by earlier versions
 
 
@@ -43,17 +45,18 @@ def get_unannounced_resolutions() -> QuerySet[Incident]:
     has_duplicates = Exists(
         Incident.objects.filter(merged_into=OuterRef("pk"), merged_at__lt=OuterRef("marked_resolved_at"))
     )
-    pending_resolutions = PendingUpdate.objects.filter(incident=OuterRef("pk"), phase=RESOLVED_PHASE)
+    has_status_entry = Exists(playbook_messages.get_entry_creation_steps().filter(rollback__incident=OuterRef("pk")))
+    may_be_announced = Exists(external_updates) | has_status_entry | has_duplicates
+
     is_recent = Q(resolved_at__gt=Now() - SWEEP_WINDOW) | Q(marked_resolved_at__gt=Now() - SWEEP_WINDOW)
     resolved = Incident.objects.unmerged().filter(is_recent, state=RESOLVED_PHASE)
+    pending_resolutions = PendingUpdate.objects.filter(incident=OuterRef("pk"), phase=RESOLVED_PHASE)
+    candidates = resolved.filter(may_be_announced, ~Exists(pending_resolutions))
+
     # "public" sorts before "stakeholder", so this is the latest phase announced to the widest audience.
     last_phase = Subquery(external_updates.order_by("audience", "-created_at").values("phase")[:1])
-    has_status_entry = Exists(playbook_messages.get_entry_creation_steps().filter(rollback__incident=OuterRef("pk")))
-    unannounced = resolved.filter(
-        Exists(external_updates) | has_status_entry | has_duplicates, ~Exists(pending_resolutions)
-    )
-    unannounced = unannounced.annotate(last_phase=last_phase)
-    return unannounced.filter(Q(last_phase=None) | ~Q(last_phase=RESOLVED_PHASE))
+    lacks_resolution = Q(last_phase=None) | ~Q(last_phase=RESOLVED_PHASE)
+    return candidates.annotate(last_phase=last_phase).filter(lacks_resolution)
 
 
 @transaction.atomic
@@ -70,11 +73,7 @@ def post_resolution(incident: Incident) -> int:
     if incident.state != RESOLVED_PHASE or incident.merged_into_id or not audiences:
         return 0
     audience = Visibility.PUBLIC if Visibility.PUBLIC in audiences else Visibility.STAKEHOLDER
-    # Check only the latest update: the incident may have been reopened since an earlier resolution.
-    # A duplicate's resolution says nothing about this incident.
-    updates = external_updates.filter(Q(incident=incident) | ~Q(phase=RESOLVED_PHASE), audience=audience)
-    latest_update = updates.order_by("-created_at").first()
-    if latest_update and latest_update.phase == RESOLVED_PHASE:
+    if _is_resolution_posted(incident, external_updates.filter(audience=audience)):
         return 0
     fields = {"audience": str(audience), "phase": str(RESOLVED_PHASE), "text": _get_resolution_text(incident)}
     actor = _get_resolver(incident)
@@ -87,6 +86,17 @@ def post_resolution(incident: Incident) -> int:
     else:
         return 0  # only a person can request approval
     return 1
+
+
+def _is_resolution_posted(incident: Incident, updates: QuerySet[Update]) -> bool:
+    """Return True if the latest of `updates` is the incident's resolution.
+
+    An earlier resolution does not count, because the incident may have been reopened since.
+    """
+    # A duplicate's resolution says nothing about this incident.
+    relevant_updates = updates.filter(Q(incident=incident) | ~Q(phase=RESOLVED_PHASE))
+    latest_update = relevant_updates.order_by("-created_at").first()
+    return latest_update is not None and latest_update.phase == RESOLVED_PHASE
 
 
 def _get_resolution_text(incident: Incident) -> str:
@@ -106,8 +116,9 @@ def _create_follow_up_checklist(incident: Incident) -> None:
             "due_at": due_at,
         }
     ]
-    for loss in list_data_losses(incident)[:5]:
-        items.append({"text": f"Notify affected users of data loss: {loss}"[:500], "due_at": due_at})
+    for loss in list_data_losses(incident)[:MAX_DATA_LOSS_ITEMS]:
+        text = f"Notify affected users of data loss: {loss}"
+        items.append({"text": text[:MAX_ITEM_LENGTH], "due_at": due_at})
     lifecycle.create_checklist(incident, None, "External follow-ups", items, by=SYSTEM)
 
 

@@ -26,11 +26,13 @@ class ConfirmOwnershipForm(forms.Form):
 
 @require_http_methods(["GET", "POST"])
 def link_chat_account(request: Request, word: str) -> HttpResponse:
-    """Confirm that the chat account in the token belongs to the user, and link it."""
+    """Confirm that a chat account belongs to the user, and link it. `word` is the link token from the URL."""
     require_recent_sign_in(request, next_url=request.path, save_form=False)
     token = accounts.parse_link_token(word, request.organisation.pk)
     profile = accounts.fetch_profile(token)
-    email_matches = bool(profile and profile.email and profile.email.casefold() == request.person.email.casefold())
+    email_matches = False
+    if profile and profile.email:
+        email_matches = profile.email.casefold() == request.person.email.casefold()
     form = ConfirmOwnershipForm(request.POST if request.method == "POST" else None)
     if request.method == "POST" and (email_matches or form.is_valid()):
         chat_account = accounts.link_account(token, by=request.person)

@@ -31,7 +31,10 @@ def compose(request: Request, pk: UUID) -> HttpResponse:
         if form.requested_template is not None:
             return _render_templates(request, form)
         if form.is_valid():
-            next_url = submit_note(request, incident, form) if form.is_note else submit_update(request, incident, form)
+            if form.is_note:
+                next_url = submit_note(request, incident, form)
+            else:
+                next_url = submit_update(request, incident, form)
             return _redirect_after_save(request, next_url)
     except ApplicationError as error:
         add_form_error(form, error)
@@ -59,7 +62,8 @@ def _render_templates(request: Request, submitted_form: ComposerForm) -> HttpRes
         values |= get_template_values(template)
         if typed_text and typed_text != submitted_form.default_update_text:
             values["text"] = f"{typed_text}\n\n{template.text}"
-            if typed_audience in AUDIENCES:  # neither text may reach a wider audience than it was written for
+            if typed_audience in AUDIENCES:
+                # Neither text may reach a wider audience than it was written for. AUDIENCES is narrowest first.
                 values["audience"] = min(typed_audience, template.audience, key=AUDIENCES.index)
         context = {"template_problem": template.problem}
     else:

@@ -78,10 +78,11 @@ class RouteForm(forms.Form):
         bind_pickers(self, service=get_picker("services", person))
         connections = Connection.objects.active_in(person.organisation_id)
         notifiable_ids = [connection.pk for connection in connections if supports_notifications(connection.provider)]
-        for name, queryset in {
+        querysets_by_field = {
             "connection": Connection.objects.filter(pk__in=notifiable_ids).order_by("name"),
             "client": Client.objects.filter(organisation_id=person.organisation_id, retired=False),
-        }.items():
+        }
+        for name, queryset in querysets_by_field.items():
             field = self.fields[name]
             assert isinstance(field, forms.ModelChoiceField)
             field.queryset = queryset
@@ -176,12 +177,14 @@ class StatusPageForm(forms.Form):
         self.environments = [
             environment for environment in environments if not data or f"name_{environment.pk}" in data
         ]
+        suggest_service_names = page.pk is not None and not names
         for environment in self.environments:
+            default_name = environment.service.name if suggest_service_names else ""
             self.fields[f"name_{environment.pk}"] = forms.CharField(
                 label=f"{environment.service.name}, {environment.name}",
                 required=False,
                 max_length=120,
-                initial=names.get(environment.pk, "" if names or page.pk is None else environment.service.name),
+                initial=names.get(environment.pk, default_name),
                 help_text="Public component name. Leave blank to hide this environment.",
             )
 

@@ -79,9 +79,11 @@ def _get_initial(
             "ends_at": window.ends_at,
             "parts": window_component_ids,
         }
-    start = timezone.localtime(timezone.now() + timedelta(days=1)).replace(minute=0, second=0, microsecond=0)
+    tomorrow = timezone.localtime(timezone.now() + timedelta(days=1))
+    start = tomorrow.replace(minute=0, second=0, microsecond=0)
+    preselected_ids = [str(components[0].pk)] if len(components) == 1 else []
     return {
         "starts_at": start,
         "ends_at": start + DEFAULT_DURATION,
-        "parts": [str(component.pk) for component in components if len(components) == 1],
+        "parts": preselected_ids,
     }
