@@ -44,21 +44,22 @@ def record_production_accounts(environment: Environment) -> None:
         (row.connection_id, json.dumps(row.accounts, sort_keys=True)): row
         for row in ProductionAccount.objects.filter(environment=environment)
     }
+    links = environment.connections.exclude(role__in=sorted(NOTIFICATION_ROLES))
     to_create = {}
-    for use in environment.connections.exclude(role__in=sorted(NOTIFICATION_ROLES)).select_related(
-        "connection__runner"
-    ):
-        identities = (*get_target_accounts(use.connection), *list_ambient_credentials(use.connection))
+    for link in links.select_related("connection__runner"):
+        identities = (*get_target_accounts(link.connection), *list_ambient_credentials(link.connection))
         accounts = [account.as_json() for account in identities]
-        key = use.connection_id, json.dumps(accounts, sort_keys=True)
-        if accounts and key not in existing:
+        if not accounts:
+            continue
+        key = (link.connection_id, json.dumps(accounts, sort_keys=True))
+        if key not in existing:
             to_create[key] = ProductionAccount(
                 organisation_id=environment.organisation_id,
                 environment=environment,
-                connection=use.connection,
+                connection=link.connection,
                 accounts=accounts,
             )
-        elif accounts and existing[key].released_at:
+        elif existing[key].released_at:
             ProductionAccount.objects.filter(pk=existing[key].pk).update(released_at=None, released_by=None)
     ProductionAccount.objects.bulk_create(to_create.values())
 
@@ -75,7 +76,8 @@ def release_accounts(connection: Connection, *, by: Person) -> bool:
     change = SensitiveChange(
         RELEASE_CHANGE_KIND, connection, title, {"connection": str(connection.pk)}, AFFECTED_PERMISSIONS
     )
-    if request_second_approval(change, by=by):
+    is_pending = request_second_approval(change, by=by)
+    if is_pending:
         return False
     _mark_released(connection, by)
     return True
@@ -90,12 +92,14 @@ def apply_approved_release(by: Person, payload: Mapping[str, str]) -> None:
 
 
 def _mark_released(connection: Connection, by: Person) -> None:
+    """Stop treating the connection's accounts as production, and write the audit event."""
     accounts = get_target_accounts(connection)
     unreleased = ProductionAccount.objects.filter(organisation_id=connection.organisation_id, released_at=None)
-    rows = list(unreleased.select_for_update().order_by("pk"))
-    for row in [row for row in rows if any_account_matches(accounts, map(Account.from_json, row.accounts))]:
-        row.released_at, row.released_by_id = timezone.now(), by.pk
-        row.save(update_fields=["released_at", "released_by"])
+    for row in unreleased.select_for_update().order_by("pk"):
+        if any_account_matches(accounts, map(Account.from_json, row.accounts)):
+            row.released_at = timezone.now()
+            row.released_by_id = by.pk
+            row.save(update_fields=["released_at", "released_by"])
     record_event(events.PRODUCTION_ACCOUNT_RELEASED, connection, by=by, connection=connection.name)
 
 

@@ -64,38 +64,31 @@ def list_account_uses(organisation_id: UUID) -> list[AccountUse]:
     Hundreds of environments share a few connections, so each is loaded once and its accounts are resolved once.
     """
     links = EnvironmentConnection.objects.filter(organisation_id=organisation_id).order_by("pk")
-    link_values = list(links.values_list("environment_id", "connection_id", "role"))
-    environments = Environment.objects.select_related("service").in_bulk(
-        {environment_id for environment_id, _, _ in link_values}
-    )
-    connections = Connection.objects.in_bulk({connection_id for _, connection_id, _ in link_values})
+    rows = list(links.values_list("environment_id", "connection_id", "role", named=True))
+    environments = Environment.objects.select_related("service").in_bulk({row.environment_id for row in rows})
+    connections = Connection.objects.in_bulk({row.connection_id for row in rows})
     accounts_by_connection = {pk: get_target_accounts(connection) for pk, connection in connections.items()}
-    return [
-        *(
-            AccountUse(
-                environments[environment_id], connections[connection_id], accounts_by_connection[connection_id], role
-            )
-            for environment_id, connection_id, role in link_values
-            if environment_id in environments and connection_id in connections  # unless deleted concurrently
-        ),
-        *_list_past_uses(organisation_id),
-    ]
+
+    uses = []
+    for environment_id, connection_id, role in rows:
+        environment = environments.get(environment_id)
+        connection = connections.get(connection_id)
+        if environment and connection:  # either may have been deleted concurrently
+            uses.append(AccountUse(environment, connection, accounts_by_connection[connection_id], role))
+    return uses + _list_past_uses(organisation_id)
 
 
 def list_production_uses(organisation_id: UUID) -> list[AccountUse]:
     """Return production's current uses, one per connection, and its past uses. Three queries."""
     links = EnvironmentConnection.objects.filter(organisation_id=organisation_id).exclude(role__in=NOTIFICATION_ROLES)
-    first_link = (
-        links.exclude(non_production_filter("environment__"))
-        .filter(connection=OuterRef("pk"))
-        .order_by("pk")
-        .values("pk")[:1]
-    )
-    link_ids = Connection.objects.filter(organisation_id=organisation_id).values_list(Subquery(first_link), flat=True)
-    current_links = (
-        links.filter(pk__in=list(link_ids)).select_related("connection__runner", "environment__service").order_by("pk")
-    )
-    return [*map(_build_use, current_links), *_list_past_uses(organisation_id)]
+    production_links = links.exclude(non_production_filter("environment__"))
+    first_link = production_links.filter(connection=OuterRef("pk")).order_by("pk").values("pk")[:1]
+    connections = Connection.objects.filter(organisation_id=organisation_id)
+    first_link_ids = list(connections.values_list(Subquery(first_link), flat=True))
+
+    first_links = links.filter(pk__in=first_link_ids).select_related("connection__runner", "environment__service")
+    current_uses = [_build_use(link) for link in first_links.order_by("pk")]
+    return current_uses + _list_past_uses(organisation_id)
 
 
 def _build_use(link: EnvironmentConnection) -> AccountUse:
@@ -103,16 +96,13 @@ def _build_use(link: EnvironmentConnection) -> AccountUse:
 
 
 def _list_past_uses(organisation_id: UUID) -> list[AccountUse]:
-    """Return production's past uses that have not been released."""
-    past_uses = ProductionAccount.objects.filter(organisation_id=organisation_id, released_at=None).order_by(
-        "since", "pk"
-    )
-    return [
-        AccountUse(
-            past_use.environment, past_use.connection, tuple(map(Account.from_json, past_use.accounts)), is_past=True
-        )
-        for past_use in past_uses.select_related("connection", "environment__service")
-    ]
+    """Return production's past uses of accounts that still count as production."""
+    unreleased = ProductionAccount.objects.filter(organisation_id=organisation_id, released_at=None)
+    uses = []
+    for row in unreleased.select_related("connection", "environment__service").order_by("since", "pk"):
+        accounts = tuple(Account.from_json(account) for account in row.accounts)
+        uses.append(AccountUse(row.environment, row.connection, accounts, is_past=True))
+    return uses
 
 
 def get_roles_reaching_production(environment: Environment) -> dict[str, AccountUse]:
@@ -135,8 +125,11 @@ def match_production_uses(
 def find_production_use(production_uses: Sequence[AccountUse], connection: Connection) -> AccountUse | None:
     """Return the production use that makes the connection count as production, if any."""
     accounts = get_target_accounts(connection)
-    if shared_use := next((use for use in production_uses if use.acts_on(accounts)), None):
-        return shared_use
+    for use in production_uses:
+        if use.acts_on(accounts):
+            return use
+
+    # Sharing an ambient credential with production counts too, unless the connection is marked as separate.
     if connection.is_marked_separate or not production_uses:
         return None
     for credential in list_ambient_credentials(connection):

@@ -35,18 +35,23 @@ ADOPTED_FIELDS = (
 
 
 def confirm_deployments(environment: Environment, report: HostReport) -> None:
-    """Match pending rows to the report, and add the deployments that polling missed. The caller holds the row lock."""
+    """Match unconfirmed deployments to the provider's report, and add the deployments that polling missed.
+
+    The caller holds the environment's row lock.
+    """
     deployment_identity.sync_identities(environment, report)
     deployments = _load_deployments(environment, report)
     pending = [deployment for deployment in deployments if not deployment.confirmed]
-    # A row that holds a listed reference has the first claim to it.
+    # Process the rows whose reference the provider lists first, so that no other row is matched to that entry.
     pending.sort(key=lambda deployment: deployment.reference not in report.deployments)
     candidates = _build_candidates(environment, report, deployments)
     registered = [deployment for deployment in deployments if not deployment.discovered]
     latest = max(registered, key=lambda deployment: deployment.registered_at or deployment.created_at, default=None)
+
     for deployment in pending:
         is_replaced = deployment.served_at is not None and deployment.pk != environment.live_id
-        match = _match_pending(deployment, candidates, may_match_by_time=deployment == latest and not is_replaced)
+        may_match_by_time = deployment == latest and not is_replaced  # only for the most recent registration
+        match = _match_pending(deployment, candidates, may_match_by_time=may_match_by_time)
         if survivor := find_survivor(deployment, deployments):
             merge_deployments(survivor, deployment)
         elif match is None:
@@ -56,45 +61,61 @@ def confirm_deployments(environment: Environment, report: HostReport) -> None:
             merge_deployments(match.deployment, deployment)
         elif match.hosted:
             _adopt(environment, deployment, match.hosted, report)
+        # Merging and adopting change the stored rows, so reload them before the next match.
         environment.refresh_from_db(fields=["live", "desired"])
         deployments = _load_deployments(environment, report)
         candidates = _build_candidates(environment, report, deployments)
+
     _discover_missed(environment, report, candidates, deployments)
     _store_provider_urls(candidates)
 
 
 def list_candidates(environment: Environment, report: HostReport | None, reference: str = "") -> list[Candidate]:
-    """Return what a registration may describe: the report's entries, then confirmed rows that it does not list."""
-    candidates = _build_candidates(environment, report, _load_deployments(environment, report)) if report else []
+    """Return the deployments that a registration may match: the report's entries, then other confirmed rows.
+
+    Of the confirmed rows, only the most recent ones and the one with `reference` are considered.
+    """
+    candidates: list[Candidate] = []
+    if report:
+        candidates = _build_candidates(environment, report, _load_deployments(environment, report))
+    listed_ids = [candidate.deployment.pk for candidate in candidates if candidate.deployment]
+
     confirmed = environment.deployments.filter(confirmed=True).order_by("-deployed_at", "-pk")
-    unlisted = confirmed.filter(Q(pk__in=confirmed.values("pk")[:MAX_UNLISTED_CANDIDATES]) | Q(reference=reference))
-    unlisted = unlisted.exclude(pk__in=[candidate.deployment.pk for candidate in candidates if candidate.deployment])
-    return candidates + [
-        Candidate(
-            Identity.from_deployment(deployment), tuple(deployment.aliases), deployment.deployed_at, None, deployment
-        )
-        for deployment in unlisted
-    ]
+    recent_ids = confirmed.values("pk")[:MAX_UNLISTED_CANDIDATES]
+    unlisted = confirmed.filter(Q(pk__in=recent_ids) | Q(reference=reference)).exclude(pk__in=listed_ids)
+    for row in unlisted:
+        identity = Identity.from_deployment(row)
+        candidates.append(Candidate(identity, tuple(row.aliases), row.deployed_at, hosted=None, deployment=row))
+    return candidates
 
 
 def _list_entries(report: HostReport) -> list[HostedDeployment]:
     """Return the listed deployments, newest first, and a bare entry for each live reference that is not listed."""
-    entries = list(dict.fromkeys(report.deployments.values()))
+    entries = list(dict.fromkeys(report.deployments.values()))  # a deployment can appear under several references
     unlisted = sorted(_get_live_references(report) - report.deployments.keys())
-    return entries + [HostedDeployment(reference, None, True, None) for reference in unlisted]
+    return entries + [
+        HostedDeployment(reference, created_at=None, ready=True, served_production=None) for reference in unlisted
+    ]
 
 
 def _get_live_references(report: HostReport) -> set[str]:
-    return {report.live.reference, report.live.moving_to, *report.live.shares} - {""} if report.live else set()
+    """Return the references of the deployments that serve traffic or are being rolled out."""
+    if not report.live:
+        return set()
+    references = [report.live.reference, report.live.moving_to, *report.live.shares]
+    return {reference for reference in references if reference}
 
 
 def _load_deployments(environment: Environment, report: HostReport) -> list[Deployment]:
-    """Return the rows of the report's entries and the pending rows from the period that it covers, newest first."""
+    """Return the deployments that the report lists, and unconfirmed ones that it could match, newest first."""
     entries = _list_entries(report)
-    condition = Q(reference__in=[reference for hosted in entries for reference in hosted.references])
-    condition |= Q(immutable_id__in=[hosted.immutable_id for hosted in entries if hosted.immutable_id])
+    references = [reference for hosted in entries for reference in hosted.references]
+    immutable_ids = [hosted.immutable_id for hosted in entries if hosted.immutable_id]
+    condition = Q(reference__in=references) | Q(immutable_id__in=immutable_ids)
     if report.deployments or report.is_complete:
-        oldest = min((hosted.created_at for hosted in entries if hosted.created_at), default=environment.created_at)
+        creation_times = [hosted.created_at for hosted in entries if hosted.created_at]
+        oldest = min(creation_times, default=environment.created_at)
+        # `confirmed` is False if the provider did not list the deployment earlier, and None if that is undecided.
         condition |= Q(confirmed=False) | Q(confirmed=None, deployed_at__gte=oldest - MAX_REGISTRATION_LEAD)
     return list(environment.deployments.filter(condition).order_by("-deployed_at", "-pk"))
 
@@ -103,32 +124,42 @@ def _build_candidates(
     environment: Environment, report: HostReport, deployments: Sequence[Deployment]
 ) -> list[Candidate]:
     confirmed = [deployment for deployment in deployments if deployment.confirmed]
-    confirmed.sort(key=lambda deployment: deployment.pk != environment.live_id)
+    confirmed.sort(key=lambda deployment: deployment.pk != environment.live_id)  # the live deployment first
     return [_build_candidate(hosted, confirmed, report) for hosted in _list_entries(report)]
 
 
 def _build_candidate(hosted: HostedDeployment, confirmed: Sequence[Deployment], report: HostReport) -> Candidate:
+    """Build a match candidate from a provider's entry and its confirmed deployment, if it has one."""
     if hosted.immutable_id:
-        related = [deployment for deployment in confirmed if deployment.immutable_id == hosted.immutable_id]
-        matches = [row for row in related if not hosted.image_digest or row.image_digest == hosted.image_digest]
-        matches = matches or [deployment for deployment in related if not deployment.image_digest]
+        related = [row for row in confirmed if row.immutable_id == hosted.immutable_id]
     else:
-        related = matches = [deployment for deployment in confirmed if deployment.reference in hosted.references]
+        related = [row for row in confirmed if row.reference in hosted.references]
+    matches = related
+    if hosted.immutable_id and hosted.image_digest:
+        # One revision can have run several images, because an image tag can move.
+        with_same_digest = [row for row in related if row.image_digest == hosted.image_digest]
+        without_digest = [row for row in related if not row.image_digest]
+        matches = with_same_digest or without_digest
+
     is_revision_number = bool(hosted.immutable_id) and not hosted.version
     version = "" if is_revision_number else infer_version(hosted.reference, hosted)
     identity = Identity(hosted.reference, version, hosted.commit, hosted.image_digest)
     if not matches:
-        has_moved_tag = bool(related)
-        return Candidate(identity, hosted.aliases, _estimate_time(hosted, report, has_moved_tag), hosted, None)
+        deployed_at = _estimate_time(hosted, report, has_moved_tag=bool(related))
+        return Candidate(identity, hosted.aliases, deployed_at, hosted, deployment=None)
+
     deployment = matches[0]
     identity = replace(identity, image_digest=hosted.image_digest or deployment.image_digest)
-    if not deployment.discovered:
+    if not deployment.discovered:  # a registered version and commit take precedence over the provider's
         identity = replace(identity, version=deployment.version, commit=deployment.commit)
     return Candidate(identity, (*hosted.aliases, *deployment.aliases), deployment.deployed_at, hosted, deployment)
 
 
 def _estimate_time(hosted: HostedDeployment, report: HostReport, has_moved_tag: bool) -> datetime | None:
-    """Return the time that the entry's row would get, or None for an undated entry that is not live."""
+    """Estimate when a provider's entry was deployed, or return None if that is unknown.
+
+    Its creation time does not apply once its image tag has moved. A live entry falls back to the time of the report.
+    """
     if hosted.created_at and not has_moved_tag:
         return hosted.created_at
     is_live = hosted.reference in report.deployments and hosted.reference in _get_live_references(report)
@@ -138,18 +169,23 @@ def _estimate_time(hosted: HostedDeployment, report: HostReport, has_moved_tag: 
 def _match_pending(
     deployment: Deployment, candidates: Sequence[Candidate], *, may_match_by_time: bool
 ) -> Candidate | None:
+    """Return the provider's entry that an unconfirmed deployment describes, or None if there is no safe match."""
     claim = Identity.from_deployment(deployment)
     match = matching.match_by_evidence(claim, deployment.deployed_at, candidates)
     if match is None and may_match_by_time:
         match = matching.match_by_time(claim, deployment.deployed_at, candidates)
-    if match is None or match.hosted is None or deployment.immutable_id not in ("", match.hosted.immutable_id):
+    if match is None or match.hosted is None:
+        return None
+    if deployment.immutable_id and deployment.immutable_id != match.hosted.immutable_id:
         return None
     if deployment.reference in match.hosted.references:
         return match
+
+    # The references differ, which is acceptable only for a registration within the provider's current history.
+    if deployment.discovered:
+        return None
     history_started_at = match.hosted.history_started_at
-    if deployment.discovered or (
-        history_started_at and history_started_at - deployment.created_at > MAX_REGISTRATION_LEAD
-    ):
+    if history_started_at and history_started_at - deployment.created_at > MAX_REGISTRATION_LEAD:
         return None
     # A row that has been live must not be matched to a later rebuild.
     is_other_deployment = deployment.served_at and match.get_gap(deployment.deployed_at) > MAX_REGISTRATION_LEAD
@@ -157,53 +193,85 @@ def _match_pending(
 
 
 def _adopt(environment: Environment, deployment: Deployment, hosted: HostedDeployment, report: HostReport) -> None:
-    """Make a pending row the row of an entry that has none."""
-    was_unconfirmed = deployment.confirmed is False
-    has_other_reference = deployment.reference not in hosted.references
-    if was_unconfirmed and not hosted.immutable_id:  # it gets the same reference as if polling had come first
-        has_other_reference = deployment.reference != hosted.reference
-    if has_other_reference:
-        fields: deployment_identity.IdentityFields = {}
-        if hosted.immutable_id:  # its tag may have moved
-            fields = deployment_identity.get_identity_fields(environment, hosted, deployment.version, report.fetched_at)
-        reference = fields.get("reference", hosted.reference[:200])
-        if environment.deployments.filter(reference=reference).exists():  # its holder could not be merged yet
+    """Confirm a pending deployment as the provider's entry `hosted`, and complete it with the entry's data."""
+    was_unlisted = deployment.confirmed is False
+    if was_unlisted and not hosted.immutable_id:
+        # Use the primary reference, as polling would have if it had seen the entry first.
+        needs_new_reference = deployment.reference != hosted.reference
+    else:
+        needs_new_reference = deployment.reference not in hosted.references
+
+    if needs_new_reference:
+        is_adopted = _adopt_reference(environment, deployment, hosted, report)
+        if not is_adopted:
             return
-        deployment.replace_reference(reference)
-        deployment.immutable_id = hosted.immutable_id
-        deployment.deployed_at = fields.get("deployed_at") or hosted.created_at or report.fetched_at
-    elif was_unconfirmed:
+    elif was_unlisted:
         deployment.deployed_at = hosted.created_at or report.fetched_at
-    if has_other_reference or not hosted.immutable_id:  # otherwise `find_deployment` decides whether the tag has moved
+    # In the remaining case, `find_deployment` records the digest after checking whether the image tag has moved.
+    if needs_new_reference or not hosted.immutable_id:
         deployment.image_digest = deployment.image_digest or hosted.image_digest
-    if len(hosted.commit) > len(deployment.commit) and hosted.commit.startswith(deployment.commit):
-        deployment.commit = hosted.commit[:64]
-    deployment.author = deployment.author or hosted.author[:200]
-    deployment.summary = deployment.summary or hosted.message.partition("\n")[0][:300]
-    if has_other_reference or was_unconfirmed:
-        deployment.usable, deployment.usable_reason, deployment.checked_at = None, "", None
+    _fill_commit_details(deployment, hosted)
+
+    is_correction = needs_new_reference or was_unlisted
+    if is_correction:  # the stored availability check no longer applies
+        deployment.usable = None
+        deployment.usable_reason = ""
+        deployment.checked_at = None
     deployment.confirmed = True
     deployment.save(update_fields=ADOPTED_FIELDS)
     link_deployment(deployment)
-    if has_other_reference or was_unconfirmed:
+    if is_correction:
         details = {"host": report.host, "reference": deployment.reference}
         record_event(events.DEPLOYMENT_CONFIRMED, deployment, details, by=SYSTEM, **get_deployment_names(deployment))
 
 
+def _adopt_reference(
+    environment: Environment, deployment: Deployment, hosted: HostedDeployment, report: HostReport
+) -> bool:
+    """Copy the reference, immutable ID and time of the provider's entry to the deployment, without saving.
+
+    Returns False and changes nothing if the reference belongs to a row that could not be merged yet.
+    """
+    overrides: deployment_identity.IdentityFields = {}
+    if hosted.immutable_id:  # a revision whose image tag has moved needs its own reference and time
+        overrides = deployment_identity.get_identity_fields(environment, hosted, deployment.version, report.fetched_at)
+    reference = overrides.get("reference", hosted.reference[:200])
+    if environment.deployments.filter(reference=reference).exists():
+        return False
+    deployment.replace_reference(reference)
+    deployment.immutable_id = hosted.immutable_id
+    deployment.deployed_at = overrides.get("deployed_at") or hosted.created_at or report.fetched_at
+    return True
+
+
+def _fill_commit_details(deployment: Deployment, hosted: HostedDeployment) -> None:
+    """Complete an abbreviated commit and a missing author or summary, truncated to their columns. Does not save."""
+    if len(hosted.commit) > len(deployment.commit) and hosted.commit.startswith(deployment.commit):
+        deployment.commit = hosted.commit[:64]
+    deployment.author = deployment.author or hosted.author[:200]
+    subject_line, _, _ = hosted.message.partition("\n")
+    deployment.summary = deployment.summary or subject_line[:300]
+
+
 def _keep_unmatched(environment: Environment, deployment: Deployment, report: HostReport) -> None:
-    """Mark a pending row as unconfirmed if the provider would have listed it, and take a listed reference from it."""
+    """Update the `confirmed` state of a pending deployment that matched no entry in the provider's report."""
     is_listed = deployment.reference in report.deployments
-    if deployment.immutable_id or (is_listed and deployment.served_at):  # it is already bound to the entry
+    served_under_listed_reference = is_listed and deployment.served_at is not None
+    if deployment.immutable_id or served_under_listed_reference:  # either proves that the provider had it
         deployment.confirmed = True
         deployment.save(update_fields=["confirmed"])
         return
-    if is_listed:
+    if is_listed:  # the provider uses this reference for another deployment, so free it
         deployment.replace_reference(deployment_identity.build_unique_reference(deployment.reference, deployment.pk))
         deployment.save(update_fields=["reference", "aliases"])
-    # The provider may have deleted a deployment that was seen live.
+
+    # Absence from the report does not disprove a deployment that was seen live: the provider may have deleted it.
     is_assumed_live = environment.live_id == deployment.pk and environment.live_source == SOURCE_REGISTRATION
-    is_unproven = deployment.served_at is None or (is_assumed_live and bool(_get_live_references(report)))
-    if deployment.confirmed is None and is_unproven and report.is_complete_since(deployment.deployed_at):
+    is_contradicted = is_assumed_live and bool(_get_live_references(report))
+    was_seen_live = deployment.served_at is not None and not is_contradicted
+    if was_seen_live:
+        return
+    if deployment.confirmed is None and report.is_complete_since(deployment.deployed_at):
         deployment.confirmed = False
         deployment.save(update_fields=["confirmed"])
 
@@ -213,24 +281,31 @@ def _discover_missed(
 ) -> None:
     """Create rows for deployments that were made after the environment was added and replaced before a poll."""
     live_references = _get_live_references(report)
-    stored_ids = {deployment.immutable_id for deployment in deployments} - {""}
+    stored_ids = {deployment.immutable_id for deployment in deployments if deployment.immutable_id}
     is_older_than_live = False
-    for candidate in candidates:
+    for candidate in candidates:  # newest first
         hosted = candidate.hosted
         assert hosted is not None
-        if not live_references.isdisjoint(hosted.references):
+        if any(reference in live_references for reference in hosted.references):
             is_older_than_live = True
             continue
-        if candidate.deployment or hosted.immutable_id in stored_ids or not hosted.ready:
+        is_stored = candidate.deployment is not None or hosted.immutable_id in stored_ids
+        if is_stored or not hosted.ready:
             continue
+
         was_deployed = hosted.served_production
-        if was_deployed is None:  # a newer entry may be only a build, unless it is a revision
+        if was_deployed is None:
+            # An entry newer than the live one may be only a build, unless an immutable ID shows that it is a revision.
             was_deployed = is_older_than_live or bool(hosted.immutable_id)
-        if was_deployed and hosted.created_at and hosted.created_at > environment.created_at:
-            deployment = get_or_create_listed(environment, hosted, report)
-            if hosted.served_production and is_older_than_live:
-                deployment.served_at = deployment.served_at or hosted.created_at
-                deployment.save(update_fields=["served_at"])
+        if not was_deployed:
+            continue
+        if hosted.created_at is None or hosted.created_at <= environment.created_at:
+            continue
+
+        deployment = get_or_create_listed(environment, hosted, report)
+        if hosted.served_production and is_older_than_live:
+            deployment.served_at = deployment.served_at or hosted.created_at
+            deployment.save(update_fields=["served_at"])
 
 
 def _store_provider_urls(candidates: Sequence[Candidate]) -> None:
@@ -238,12 +313,9 @@ def _store_provider_urls(candidates: Sequence[Candidate]) -> None:
     changed = []
     for candidate in candidates:
         deployment = candidate.deployment
-        if (
-            deployment
-            and candidate.hosted
-            and not deployment.provider_url
-            and (url := sanitise_url(candidate.hosted.page))
-        ):
+        if deployment is None or candidate.hosted is None or deployment.provider_url:
+            continue
+        if url := sanitise_url(candidate.hosted.page):
             deployment.provider_url = url
             changed.append(deployment)
     Deployment.objects.bulk_update(changed, ["provider_url"])

@@ -37,6 +37,7 @@ def sync_identities(environment: Environment, report: HostReport) -> None:
     by_id = {hosted.immutable_id: hosted for hosted in by_reference.values()}
     related = environment.deployments.filter(Q(reference__in=by_reference) | Q(immutable_id__in=by_id))
     deployments = list(related.order_by("deployed_at", "pk"))
+
     for deployment in deployments:
         hosted = by_reference.get(deployment.reference)
         if hosted is None or hosted.immutable_id == deployment.immutable_id:
@@ -45,11 +46,14 @@ def sync_identities(environment: Environment, report: HostReport) -> None:
             deployment.immutable_id = hosted.immutable_id
             deployment.save(update_fields=["immutable_id"])
             link_deployment(deployment)
-        else:
+        else:  # the provider has reused the reference for another deployment
             _free_reference(deployment)
+
+    # If the provider has renumbered a revision, give its new reference to the oldest deployment of that revision.
     for hosted in by_id.values():
         matches = [deployment for deployment in deployments if deployment.immutable_id == hosted.immutable_id]
-        if matches and not any(deployment.reference in hosted.references for deployment in matches):
+        has_current_reference = any(deployment.reference in hosted.references for deployment in matches)
+        if matches and not has_current_reference:
             _set_reference(matches[0], hosted.reference)
 
 
@@ -59,13 +63,14 @@ def find_deployment(environment: Environment, hosted: HostedDeployment) -> Deplo
     A deployment without a digest matches any, and records it. Returns None if the revision is new or runs a new digest.
     """
     matches = list(environment.deployments.filter(immutable_id=hosted.immutable_id).order_by("-deployed_at", "-pk"))
-    matches.sort(key=lambda deployment: deployment.pk != environment.live_id)
+    matches.sort(key=lambda deployment: deployment.pk != environment.live_id)  # the live deployment first
     if not hosted.image_digest:
-        return next(iter(matches), None)
+        return matches[0] if matches else None
+    has_exact_match = any(deployment.image_digest == hosted.image_digest for deployment in matches)
     for deployment in matches:
         if deployment.image_digest == hosted.image_digest:
             return deployment
-        if not deployment.image_digest and not any(other.image_digest == hosted.image_digest for other in matches):
+        if not deployment.image_digest and not has_exact_match:
             _record_digest(deployment, hosted.image_digest)
             return deployment
     return None
@@ -85,19 +90,27 @@ class IdentityFields(TypedDict, total=False):
 def get_identity_fields(
     environment: Environment, hosted: HostedDeployment, version: str, observed_at: datetime
 ) -> IdentityFields:
-    """Return the identity of a new deployment. If its revision ran another digest before, it gets its own labels."""
+    """Return the identifying fields for a new deployment of the provider's entry.
+
+    If the same revision ran another image before, the fields include a distinct reference and version.
+    """
     fields: IdentityFields = {"immutable_id": hosted.immutable_id, "image_digest": hosted.image_digest}
-    used_references = set(
-        environment.deployments.filter(reference__in=hosted.references).values_list("reference", flat=True)
-    )
+    existing = environment.deployments.filter(reference__in=hosted.references)
+    used_references = set(existing.values_list("reference", flat=True))
     if not used_references or not hosted.image_digest:
         return fields
-    short_digest = hosted.image_digest.rpartition(":")[2][:SUFFIX_LENGTH]
+
+    _, _, digest_hex = hosted.image_digest.rpartition(":")
+    short_digest = digest_hex[:SUFFIX_LENGTH]
     # A restart gives the revision a new number, which is the reference that a pipeline would register.
     free_references = [reference for reference in hosted.references if reference not in used_references]
+    if free_references:
+        new_reference = free_references[-1]
+    else:
+        new_reference = _add_suffix(hosted.reference, f"@{short_digest}", max_length=200)
     return fields | {
-        "reference": free_references[-1] if free_references else _add_suffix(hosted.reference, f"@{short_digest}", 200),
-        "version": _add_suffix(version, f" ({short_digest})", 100),
+        "reference": new_reference,
+        "version": _add_suffix(version, f" ({short_digest})", max_length=100),
         "commit": "",  # parsed from the tag, which has moved
         "deployed_at": observed_at,
     }
@@ -108,10 +121,13 @@ def free_reference_if_gone(environment: Environment, reference: str) -> None:
 
     The caller holds the environment's row lock.
     """
-    if retained := environment.host_report.get("identities"):
-        holders = environment.deployments.filter(reference=reference).exclude(immutable_id__in=["", *retained])
-        if deployment := holders.first():
-            _free_reference(deployment)
+    retained_ids = environment.host_report.get("identities")
+    if not retained_ids:
+        return
+    # A deployment without an immutable ID cannot be shown to be gone, so it keeps its reference.
+    holders = environment.deployments.filter(reference=reference).exclude(immutable_id__in=["", *retained_ids])
+    if deployment := holders.first():
+        _free_reference(deployment)
 
 
 def build_unique_reference(reference: str, deployment_id: UUID) -> str:
@@ -125,8 +141,9 @@ def has_unique_suffix(deployment: Deployment) -> bool:
 
 
 def _can_adopt(deployment: Deployment, hosted: HostedDeployment) -> bool:
-    """Return True if a deployment that is known only by its reference is the one that has this reference now."""
+    """Return True if a deployment without an immutable ID is the entry that the provider lists under its reference."""
     if hosted.history_started_at and deployment.created_at < hosted.history_started_at:
+        # The row predates the workload, so it matches only if a pipeline registered the same code just beforehand.
         is_recent = hosted.history_started_at - deployment.created_at < MAX_REGISTRATION_LEAD
         has_same_commit = bool(hosted.commit) and deployment.commit.startswith(hosted.commit)
         has_same_code = has_same_commit or is_same_version(deployment.version, hosted.version)
@@ -134,12 +151,15 @@ def _can_adopt(deployment: Deployment, hosted: HostedDeployment) -> bool:
     # A discovered deployment got its version from the provider. A pipeline may use any name.
     has_provider_version = deployment.discovered and deployment.version != deployment.reference
     if has_provider_version and hosted.version:
-        return deployment.version.partition(" ")[0] == hosted.version.partition(" ")[0]  # without "(revision 3)"
+        # Ignore suffixes such as " (revision 3)".
+        stored_version, _, _ = deployment.version.partition(" ")
+        hosted_version, _, _ = hosted.version.partition(" ")
+        return stored_version == hosted_version
     return True
 
 
 def _record_digest(deployment: Deployment, digest: str) -> None:
-    """Store the digest, unless a later deployment ran it first: this one's tag may have moved there."""
+    """Store the digest, unless a later deployment has it: this deployment's tag may have moved to that image."""
     later = Deployment.objects.filter(environment_id=deployment.environment_id, deployed_at__gt=deployment.deployed_at)
     if not later.filter(image_digest=digest).exists():
         deployment.image_digest = digest
@@ -155,7 +175,9 @@ def _free_reference(deployment: Deployment) -> None:
 def _set_reference(deployment: Deployment, reference: str) -> None:
     details = {"previous": deployment.reference, "reference": reference}
     deployment.reference = reference
-    deployment.usable, deployment.usable_reason, deployment.checked_at = None, "", None
+    deployment.usable = None
+    deployment.usable_reason = ""
+    deployment.checked_at = None
     deployment.save(update_fields=["reference", "usable", "usable_reason", "checked_at"])
     record_event(events.REFERENCE_CHANGED, deployment, details, by=SYSTEM, **get_deployment_names(deployment))
 

@@ -28,9 +28,12 @@ def get_or_create_release(
     if hosted and hosted.immutable_id:
         existing = deployment_identity.find_deployment(environment, hosted)
     else:
-        existing = _find_registered(environment, hosted.references if hosted else (reference,))
+        references = hosted.references if hosted else (reference,)
+        existing = _find_registered(environment, references)
     if existing:
         return existing
+
+    # Text from the provider is truncated to fit its column.
     version = infer_version(reference, hosted)[:100]
     fields: deployment_identity.IdentityFields = {
         "reference": reference[:200],
@@ -38,18 +41,22 @@ def get_or_create_release(
         "commit": "",
         "deployed_at": observed_at,
     }
+    subject_line = ""
     if hosted:
-        fields |= {"commit": hosted.commit[:64], "deployed_at": hosted.created_at or observed_at}
+        fields["commit"] = hosted.commit[:64]
+        fields["deployed_at"] = hosted.created_at or observed_at
         fields |= deployment_identity.get_identity_fields(environment, hosted, version, observed_at)
+        subject_line, _, _ = hosted.message.partition("\n")
+    has_provider = hosted is not None or get_hosting_connection(environment) is not None
     deployment = Deployment.objects.create(
         organisation_id=environment.organisation_id,
         service_id=environment.service_id,
         environment=environment,
         author=hosted.author[:200] if hosted else "",
-        summary=hosted.message.partition("\n")[0][:300] if hosted else "",
+        summary=subject_line[:300],
         provider_url=sanitise_url(hosted.page) if hosted else "",
         discovered=True,
-        confirmed=True if hosted or get_hosting_connection(environment) else None,
+        confirmed=True if has_provider else None,
         **fields,
     )
     link_deployment(deployment)
@@ -63,8 +70,10 @@ def get_or_create_listed(environment: Environment, hosted: HostedDeployment, rep
     """
     deployment = get_or_create_release(environment, hosted.reference, hosted, report.fetched_at)
     live = environment.live
-    references = list(report.deployments)
-    if hosted.created_at is None and live and {live.reference, deployment.reference} <= set(references):
+    if hosted.created_at is not None or live is None:
+        return deployment
+    references = list(report.deployments)  # newest first
+    if live.reference in references and deployment.reference in references:
         positions_older = references.index(deployment.reference) - references.index(live.reference)
         if positions_older > 0:
             deployment.deployed_at = min(deployment.deployed_at, live.deployed_at - positions_older * ORDER_STEP)
@@ -75,15 +84,18 @@ def get_or_create_listed(environment: Environment, hosted: HostedDeployment, rep
 def _find_registered(environment: Environment, references: Sequence[str]) -> Deployment | None:
     """Return the deployment with one of these references, preferring the live one, then the latest."""
     matches = list(environment.deployments.filter(reference__in=references).order_by("-deployed_at", "-pk"))
-    return next(
-        (deployment for deployment in matches if deployment.pk == environment.live_id), matches[0] if matches else None
-    )
+    for deployment in matches:
+        if deployment.pk == environment.live_id:
+            return deployment
+    return matches[0] if matches else None
 
 
 def infer_version(reference: str, hosted: HostedDeployment | None) -> str:
     """Return a label for an unregistered release: its version, the version in its message, or its commit."""
-    if hosted and hosted.version:
+    if hosted is None:
+        return reference
+    if hosted.version:
         return hosted.version
-    if hosted and (version := VERSION_RE.match(hosted.message)):
-        return version[0]
-    return hosted.commit[:SHORT_COMMIT_LENGTH] if hosted and hosted.commit else reference
+    if match := VERSION_RE.match(hosted.message):
+        return match.group()
+    return hosted.commit[:SHORT_COMMIT_LENGTH] if hosted.commit else reference

@@ -57,11 +57,13 @@ class HostReport:
     def find(self, deployment: Deployment) -> HostedDeployment | None:
         """Return the provider's entry for a deployment. An immutable ID takes precedence over the reference."""
         hosted = self.deployments.get(deployment.reference)
-        if not deployment.immutable_id or (hosted and not hosted.immutable_id):
+        entry_lacks_id = hosted is not None and not hosted.immutable_id
+        if not deployment.immutable_id or entry_lacks_id:
             return hosted
-        return next(
-            (entry for entry in self.deployments.values() if entry.immutable_id == deployment.immutable_id), None
-        )
+        for entry in self.deployments.values():
+            if entry.immutable_id == deployment.immutable_id:
+                return entry
+        return None
 
     def rejects_as_target(self, reference: str) -> bool:
         """Return True if the provider does not offer this deployment as a rollback target.
@@ -74,18 +76,19 @@ class HostReport:
 
     def is_complete_since(self, timestamp: datetime) -> bool:
         """Return True if a deployment created at `timestamp` would have to be in the list."""
-        oldest = min(
-            (deployment.created_at for deployment in self.deployments.values() if deployment.created_at), default=None
-        )
-        return self.is_complete or (oldest is not None and oldest <= timestamp)
+        if self.is_complete:
+            return True
+        return any(entry.created_at <= timestamp for entry in self.deployments.values() if entry.created_at)
 
 
 def get_hosting_connection(environment: Environment) -> Connection | None:
     """Return the environment's hosting connection if its provider can report what it serves, else None."""
     hosting_links = [link for link in environment.connections.all() if link.role == "hosting"]
-    if hosting_links and _supports_hosting(type(get_provider(hosting_links[0].connection.provider))):
-        return hosting_links[0].connection
-    return None
+    if not hosting_links:
+        return None
+    connection = hosting_links[0].connection
+    provider_class = type(get_provider(connection.provider))
+    return connection if _supports_hosting(provider_class) else None
 
 
 @cache
@@ -105,15 +108,20 @@ def fetch_host_report(
     if connection is None:
         return None
     cache_key = f"{connection.pk}:{connection.version}"
-    if not refresh and (cached := _cache.get(cache_key)) and cached[0] > time.monotonic():
-        return cached[1]
+    cached = None if refresh else _cache.get(cache_key)
+    if cached:
+        expires_at, report = cached
+        if expires_at > time.monotonic():
+            return report
+
     provider_name = get_provider(connection.provider).name
     try:
         access = credentials.load_config(connection)
     except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
         return HostReport(provider_name, timezone.now(), problem=str(error))
     try:
-        return _get_or_start_fetch(cache_key, connection.provider, access, refresh=refresh).result(within_seconds)
+        future = _get_or_start_fetch(cache_key, connection.provider, access, refresh=refresh)
+        return future.result(within_seconds)
     except TimeoutError:
         return HostReport(
             provider_name, timezone.now(), problem=f"{provider_name} did not respond within {within_seconds:g}s."
@@ -146,7 +154,8 @@ def _get_or_start_fetch(
 ) -> Future[HostReport]:
     """Return the in-flight query or start one. It runs in a daemon thread, so a hung provider cannot delay shutdown."""
     with _lock:
-        if (pending := _in_flight.get(cache_key)) and not refresh:
+        pending = _in_flight.get(cache_key)
+        if pending and not refresh:
             return pending
         future: Future[HostReport] = Future()
         thread_args = (cache_key, provider_slug, access, future)
@@ -165,7 +174,8 @@ def _run_fetch(key: str, slug: str, access: ConnectionConfig, future: Future[Hos
         future.set_exception(error)
         return
     with _lock:
-        if _finish_fetch(key, future):
+        is_latest = _finish_fetch(key, future)
+        if is_latest:
             _cache[key] = (time.monotonic() + CACHE_TTL_SECONDS, report)
     future.set_result(report)
 
@@ -179,15 +189,22 @@ def _finish_fetch(cache_key: str, future: Future[HostReport]) -> bool:
 
 
 def _query_provider(provider_slug: str, access: ConnectionConfig, *, with_deployments: bool = True) -> HostReport:
-    hosting, requested_at = get_provider(provider_slug), timezone.now()
+    """Query the provider for its live release, pin and deployments. A ProviderError becomes the report's `problem`."""
+    hosting = get_provider(provider_slug)
+    requested_at = timezone.now()
     assert isinstance(hosting, SupportsHosting)
     try:
         deployments = hosting.deployments(access) if with_deployments else HostedDeployments((), is_complete=False)
         live_and_pinned = hosting.live_and_pinned(access) if isinstance(hosting, SupportsLiveAndPinned) else None
-        live, pinned = live_and_pinned or (hosting.live(access), hosting.pinned(access))
+        if live_and_pinned:
+            live, pinned = live_and_pinned
+        else:
+            live = hosting.live(access)
+            pinned = hosting.pinned(access)
     except ProviderError as error:
         return HostReport(hosting.name, timezone.now(), problem=str(error), error_category=error.category)
-    # A list that was read together with the live release cannot disagree with it about what a reference means.
+
+    # Prefer the list that was read together with the live release, because their references are consistent.
     listed = live.deployments or deployments.deployments
     by_reference = {reference: deployment for deployment in listed for reference in deployment.references}
     return HostReport(

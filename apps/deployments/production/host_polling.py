@@ -99,6 +99,7 @@ def _save_finished(
     unchanged: dict[UUID, HostReport] = {}
 
     def save_poll(connection_id: UUID | None) -> None:
+        """Apply a finished poll to the environments that it changes, and collect the others in `unchanged`."""
         poll = polls[connection_id]
         report = poll.future.result()
         if report is None:
@@ -106,10 +107,13 @@ def _save_finished(
         environments = poll.environments.values()
         outdated = [environment for environment in environments if not is_report_unchanged(environment, report)]
         if not poll.is_full and any(_has_unknown_release(environment, report) for environment in outdated):
+            # The environments share one connection, so any of them yields the same full report.
             future = executor.submit(FETCH_FULL_REPORT, outdated[0])
             pending[connection_id] = PendingPoll(future, poll.environments, is_full=True)
             return
-        unchanged.update({environment.pk: report for environment in environments if environment not in outdated})
+        for environment in environments:
+            if environment not in outdated:
+                unchanged[environment.pk] = report
         process_each(outdated, partial(apply_host_report, report=report), lease=POLL_INTERVAL)
 
     def refresh_unchanged(environment_ids: Sequence[UUID]) -> None:
@@ -122,7 +126,10 @@ def _save_finished(
 
 
 def _has_unknown_release(environment: Environment, report: HostReport) -> bool:
+    """Return True if the report names a release that has no confirmed deployment, and lists no details for it."""
     if report.live is None or report.live.deployments:
         return False
-    references = {get_served_reference(report.live), report.live.moving_to, get_pending_pin_reference(report)} - {""}
-    return environment.deployments.filter(reference__in=references, confirmed=True).count() < len(references)
+    references = {get_served_reference(report.live), report.live.moving_to, get_pending_pin_reference(report)}
+    references.discard("")
+    confirmed_count = environment.deployments.filter(reference__in=references, confirmed=True).count()
+    return confirmed_count < len(references)

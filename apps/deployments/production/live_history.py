@@ -36,6 +36,7 @@ def get_introduced_at(deployment: Deployment) -> datetime:
 
     A restart or a redeployment keeps the original's time. A rebuild has its own.
     """
+    # Compare image digests where both deployments have one, and releases otherwise.
     is_same_artefact = Q(pk=deployment.pk)
     if deployment.release_id and deployment.image_digest:
         is_same_artefact |= Q(release=deployment.release_id, image_digest="")
@@ -45,14 +46,15 @@ def get_introduced_at(deployment: Deployment) -> datetime:
         is_same_artefact |= Q(image_digest=deployment.image_digest)
     copies = _filter_served(deployment).filter(is_same_artefact)
     # A late registration can date a deployment after it went live.
-    first_served_at = copies.aggregate(at=Min(Least("deployed_at", "served_at")))["at"]
+    first_served_at = copies.aggregate(earliest=Min(Least("deployed_at", "served_at")))["earliest"]
     return min(deployment.deployed_at, first_served_at or deployment.deployed_at)
 
 
 def is_ahead_of(deployment: Deployment, other: Deployment) -> bool:
     """Return True if the deployment is a later release than `other`."""
+    # A rollback from one to the other establishes their order, even if the provider gives no dates.
     if deployment.rolled_back_by and deployment.rolled_back_to_id == other.pk:
-        return True  # even if the provider gives no dates
+        return True
     if other.rolled_back_by and other.rolled_back_to_id == deployment.pk:
         return False
     return get_introduced_at(deployment) > get_introduced_at(other)
@@ -60,23 +62,27 @@ def is_ahead_of(deployment: Deployment, other: Deployment) -> bool:
 
 def find_restored_deployment(deployment: Deployment, live: Deployment) -> Deployment | None:
     """Return the earlier deployment that `deployment` restores by replacing `live`, or None if it restores none."""
-    if deployment.served_at and deployment.deployed_at < live.deployed_at and has_same_artefact(deployment, live):
-        return deployment  # configuration only
+    served_earlier = deployment.served_at is not None and deployment.deployed_at < live.deployed_at
+    if served_earlier and has_same_artefact(deployment, live):
+        return deployment  # the build is the same, so only the earlier configuration is restored
     original = deployment if deployment.served_at else find_original(deployment)
     return original if original and is_ahead_of(live, original) else None
 
 
 def find_original(deployment: Deployment) -> Deployment | None:
     """Return the latest other deployment that served the same artefact or, for a rebuild, the same commit."""
-    is_same_code = Q(release=deployment.release_id) if deployment.release_id else Q(pk=None)
+    matches_nothing = Q(pk=None)
+    is_same_code = Q(release=deployment.release_id) if deployment.release_id else matches_nothing
     if deployment.image_digest:
         is_same_code |= Q(image_digest=deployment.image_digest)
     if deployment.commit:
         is_same_code |= Q(commit=deployment.commit)
     served = _filter_served(deployment).filter(is_same_code).exclude(pk=deployment.pk)
     candidates = list(served.order_by("-deployed_at"))
-    copies = [candidate for candidate in candidates if has_same_artefact(candidate, deployment)]
-    return next(iter(copies or candidates), None)
+    for candidate in candidates:
+        if has_same_artefact(candidate, deployment):
+            return candidate
+    return candidates[0] if candidates else None
 
 
 def list_reverted_deployments(replaced: Deployment, target: Deployment) -> list[Deployment]:

@@ -70,17 +70,18 @@ def record_went_live(
         )
     previous = environment.live
     now = timezone.now()
-    verifies = not (rollback and rollback.is_unattended_drill)  # a drill must not change a release's verdict
-    replaced = (rollback.previous or previous) if rollback else None
-    if rollback and pinned and replaced and replaced != deployment:  # a roll-forward neither pins nor marks releases
-        mark_rolled_back_by_run(replaced, deployment, rollback)
-        # The run also replaces a release that went live after planning, or that served during a stuck rollout.
-        if previous and previous != replaced and live_history.is_ahead_of(previous, deployment):
-            mark_rolled_back_by_run(previous, deployment, rollback)
-    if rollback and not pinned:
-        _clear_rolled_back_marks(deployment, rollback)
-    if previous == deployment and replaced and replaced.pk == environment.desired_id:
-        previous = replaced  # the target served throughout; the run undid an incomplete rollout
+    verifies = rollback is None or not rollback.is_unattended_drill  # a drill must not change a release's verdict
+
+    if rollback:
+        replaced = rollback.previous or previous
+        if not pinned:  # a roll-forward or an undone rollback
+            _clear_rolled_back_marks(deployment, rollback)
+        elif replaced and replaced != deployment:
+            _mark_replaced_releases(rollback, replaced=replaced, last_live=previous, target=deployment)
+        undid_incomplete_rollout = replaced is not None and replaced.pk == environment.desired_id
+        if previous == deployment and undid_incomplete_rollout:
+            previous = replaced  # the target served throughout, so report the rollout as what it replaced
+
     if previous != deployment or rollback is None:
         set_live(environment, deployment, since=now, source=SOURCE_RUN, verifies=verifies)
     if previous != deployment:
@@ -96,6 +97,20 @@ def record_went_live(
     environment.next_poll_at = None  # poll the provider immediately
     environment.save(update_fields=["next_poll_at"])
     return environment
+
+
+def _mark_replaced_releases(
+    rollback: Run, *, replaced: Deployment, last_live: Deployment | None, target: Deployment
+) -> None:
+    """Mark `replaced` as rolled back, and `last_live` too if it is another release that is later than the target.
+
+    The two differ if a release went live after planning, or served during a stuck rollout.
+    """
+    mark_rolled_back_by_run(replaced, target, rollback)
+    if last_live is None or last_live == replaced:
+        return
+    if live_history.is_ahead_of(last_live, target):
+        mark_rolled_back_by_run(last_live, target, rollback)
 
 
 @transaction.atomic
@@ -159,27 +174,36 @@ def set_live(
 ) -> None:
     """Set the live release and its source. The caller must lock the environment and write the audit event.
 
-    Clears the deployment's rolled-back mark, since putting it live again overrides that decision. With `keeps_mark`,
-    or for a new deployment of rolled-back code, marks are cleared only if the redeployment was approved. If the release
-    `was_already_live` when it was observed at `since`, its deployment time is the best estimate of when it went live.
-    A newly live deployment is queued for verification unless `verifies` is False.
+    - `was_already_live`: the release went live before it was observed at `since`, so use its deployment time instead.
+    - `keeps_mark`: keep the deployment's rolled-back mark, which putting it live again otherwise overrides.
+    - `verifies`: queue a newly live deployment for verification.
+
+    Any remaining rolled-back marks on the same code are cleared only if its redeployment was approved.
     """
     deployment.already_live_at = since if was_already_live else None
     if was_already_live:
         since = min(since, deployment.deployed_at)
-    environment.live, environment.live_since = deployment, since
-    environment.live_source, environment.live_seen_at = source, timezone.now()
-    environment.desired, environment.stuck_reason = None, ""  # the host reports it again if it still applies
+
+    environment.live = deployment
+    environment.live_since = since
+    environment.live_source = source
+    environment.live_seen_at = timezone.now()
+    environment.desired = None  # the provider reports a rollout again if it is still in progress
+    environment.stuck_reason = ""
     environment.save(update_fields=["live", "live_since", "live_source", "live_seen_at", "desired", "stuck_reason"])
-    if _start_live_period(environment, deployment, since) and verifies:
+    is_newly_live = _start_live_period(environment, deployment, since)
+    if is_newly_live and verifies:
         request_verification(deployment)
+
     deployment.served_at = deployment.served_at or since
     if not keeps_mark:
-        deployment.rolled_back_by, deployment.rolled_back_for_incident = "", False
+        deployment.rolled_back_by = ""
+        deployment.rolled_back_for_incident = False
     deployment.went_live_at = since
     deployment.save(
         update_fields=["served_at", "went_live_at", "already_live_at", "rolled_back_by", "rolled_back_for_incident"]
     )
+
     rollbacks = _list_own_rollbacks(deployment)
     if rollbacks and is_redeployment_approved(deployment):
         clear_verdicts(deployment, rollbacks)
@@ -250,7 +274,8 @@ def request_verification(deployment: Deployment) -> None:
     unverified = Deployment.objects.filter(pk=deployment.pk).exclude(
         verification_state=VerificationState.VERIFIED, rolled_back_for_incident=False
     )
-    if unverified.update(verification_state=VerificationState.PENDING, verification_reason=QUEUED_REASON):
+    updated_count = unverified.update(verification_state=VerificationState.PENDING, verification_reason=QUEUED_REASON)
+    if updated_count:
         deployment.verification_state = VerificationState.PENDING
         deployment.verification_reason = QUEUED_REASON
 
@@ -282,8 +307,11 @@ def _set_pin(
 ) -> None:
     """Replace the active pin with one on `deployment`, or lift it if that is None. Idempotent for the same run."""
     pin = get_active_pin(environment)
-    if pin and deployment and rollback and pin.rollback_id == rollback.pk and pin.deployment_id == deployment.pk:
-        return
+    if pin and deployment and rollback:
+        is_already_pinned = pin.rollback_id == rollback.pk and pin.deployment_id == deployment.pk
+        if is_already_pinned:
+            return
+
     incident_id = rollback.incident_id if rollback else None
     if pin:
         pin.lifted_at = now

@@ -42,7 +42,8 @@ class LiveStatus:
 def get_live_status(environment: Environment, now: datetime | None = None) -> LiveStatus:
     """Return the live status of an environment. Runs no query if `environment.live` is loaded."""
     now = now or timezone.now()
-    host_report, live = environment.host_report, environment.live
+    host_report = environment.host_report
+    live = environment.live
     host_name = str(host_report.get("host") or "Hosting provider")
     source_labels = {
         SOURCE_HOST: host_name,
@@ -50,18 +51,24 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
         SOURCE_RUN: "the last rollback",
         SOURCE_REGISTRATION: "the deployment registration",
     }
-    seen_at = environment.live_seen_at
     shares = host_report.get("shares") or {}
     percent = shares.get(live.reference) if live else None
-    max_age = MAX_CURRENT_AGE + (get_poll_delay(host_report) if environment.live_source == SOURCE_HOST else timedelta())
-    is_current = bool(seen_at and environment.live_source != SOURCE_REGISTRATION and is_recent(seen_at, now, max_age))
+
+    max_age = MAX_CURRENT_AGE
+    if environment.live_source == SOURCE_HOST:
+        max_age += get_poll_delay(host_report)
+    seen_at = environment.live_seen_at
+    is_current = False
+    if seen_at and environment.live_source != SOURCE_REGISTRATION:  # a registration is not an observation
+        is_current = is_recent(seen_at, now, max_age)
+    is_polled = bool(host_report) or environment.live_source == SOURCE_PUBLIC_URL
     return LiveStatus(
         release=live,
         since=environment.live_since,
         source=source_labels.get(environment.live_source, "") if live else "",
         seen_at=seen_at,
         is_current=is_current,
-        is_stale=not is_current and bool(host_report or environment.live_source == SOURCE_PUBLIC_URL),
+        is_stale=is_polled and not is_current,
         percent=percent if percent != 100 else None,
         warnings=tuple(_list_warnings(environment, host_name, now)),
         problem=environment.live_problem,
@@ -70,7 +77,7 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
 
 def _list_warnings(environment: Environment, host_name: str, now: datetime) -> list[str]:
     """Return warnings if the hosting provider's report is missing or unclear, or the public URL contradicts it."""
-    host_report, url_report, live = environment.host_report, environment.url_report, environment.live
+    host_report = environment.host_report
     warnings = []
     if host_report.get("problem"):
         warnings.append(f"Could not query {host_name}: {host_report['problem']}")
@@ -83,9 +90,13 @@ def _list_warnings(environment: Environment, host_name: str, now: datetime) -> l
             warnings.append(f"{host_name} splits traffic between {len(shares)} releases.")
         else:
             warnings.append(f"{host_name} did not report a live release.")
+
+    url_report = environment.url_report
     reported_at = parse_datetime(url_report["at"]) if url_report.get("version") else None
     is_url_report_recent = reported_at is not None and is_recent(reported_at, now, MAX_URL_REPORT_AGE)
     has_propagated = environment.live_since is None or not is_recent(environment.live_since, now, PROPAGATION_DELAY)
-    if live and is_url_report_recent and has_propagated and not matches_version(live, url_report["version"]):
+    is_url_report_reliable = is_url_report_recent and has_propagated
+    live = environment.live
+    if live and is_url_report_reliable and not matches_version(live, url_report["version"]):
         warnings.append(f"The public URL is serving {url_report['version']} instead of {live.version}.")
     return warnings
