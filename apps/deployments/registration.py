@@ -132,18 +132,23 @@ def register_deployment(
         playbook=_clean_playbook_slug(environment, playbook),
         reference=validation.clean_name(reference, "reference", limit=200) if reference.strip() else "",
     )
-    return _store_registration(environment, registration, None if report is None or report.problem else report, by)
+    successful_report = report if report and not report.problem else None
+    return _store_registration(environment, registration, successful_report, by)
 
 
 def _store_registration(
     environment: Environment, registration: Registration, report: HostReport | None, by: Actor
 ) -> Deployment:
+    """Create or update the registration's deployment, update the live release and write the audit event."""
     deployment = _find_deployment(environment, registration, report)
     is_amendment = deployment is not None and _is_amendment(deployment, registration)
     if deployment is None:
         deployment = _create_pending(environment, registration, report)
-    elif not _add_registration(environment, deployment, registration):
-        return deployment
+    else:
+        is_updated = _add_registration(environment, deployment, registration)
+        if not is_updated:
+            return deployment
+
     link_deployment(deployment)
     mark_if_registered_as_rebuild(environment, deployment)
     live_note = _update_live_release(environment, deployment, registration, report, is_amendment=is_amendment)
@@ -163,20 +168,32 @@ def _find_deployment(
         confirm_deployments(environment, report)
     elif registration.reference:
         free_reference_if_gone(environment, registration.reference)
+
     claim = registration.identity
     candidates = list_candidates(environment, report, claim.reference) if get_hosting_connection(environment) else []
     match = matching.match_by_evidence(claim, registration.deployed_at, candidates)
     if match and report and report.live:
         live_reference = report.live.moving_to or report.live.reference
         match = matching.match_rebuild(claim, registration.deployed_at, match, candidates, live_reference) or match
-    if match is None and (earlier := _find_earlier_registration(environment, claim, report)):
-        return earlier
-    match = match or matching.match_by_time(claim, registration.deployed_at, candidates)
-    if match and match.deployment is None and match.hosted and report:
-        return get_or_create_listed(environment, match.hosted, report)
-    if match:
+    if match is None:
+        if earlier := _find_earlier_registration(environment, claim, report):
+            return earlier
+        match = matching.match_by_time(claim, registration.deployed_at, candidates)
+    if match is None:
+        return _find_retried_live_deployment(environment, claim)
+
+    if match.deployment:
         return match.deployment
-    # A retry under a moving name such as "main", with no new deployment since.
+    if match.hosted and report:
+        return get_or_create_listed(environment, match.hosted, report)
+    return None
+
+
+def _find_retried_live_deployment(environment: Environment, claim: Identity) -> Deployment | None:
+    """Return the live deployment if a claim without a reference repeats its registration.
+
+    This recognises a retry under a moving name such as "main", when nothing new has been deployed since.
+    """
     live = environment.live
     if live is None or live.discovered or claim.reference:
         return None
@@ -186,7 +203,10 @@ def _find_deployment(
 def _find_earlier_registration(
     environment: Environment, claim: Identity, report: HostReport | None
 ) -> Deployment | None:
-    """Return the row that has the claim's reference or, if it has none, a pending row of the same release."""
+    """Return the row that has the claim's reference or, if it has none, an unconfirmed row of the same release.
+
+    Raises ApplicationError if the reference belongs to a confirmed deployment that is already registered.
+    """
     deployments = environment.deployments.order_by("-deployed_at", "-pk")
     if claim.reference:
         matches = list(deployments.filter(Q(reference=claim.reference) | Q(aliases__contains=[claim.reference])))
@@ -195,12 +215,16 @@ def _find_earlier_registration(
     for deployment in matches:
         if not deployment.confirmed and claim.is_repeat_of(Identity.from_deployment(deployment)):
             return deployment
+
     holder = next((deployment for deployment in matches if deployment.reference == claim.reference), None)
     if holder is None or get_hosting_connection(environment) is None:
         return holder
-    if holder.confirmed and claim.has_own_reference and not holder.discovered:
+    if not claim.has_own_reference:  # the reference only repeats the version or the commit
+        return None
+    if holder.confirmed and not holder.discovered:
         raise _build_duplicate_error(environment, claim.reference)
-    return holder if holder.confirmed is None and report is None and claim.has_own_reference else None
+    lacks_provider_evidence = holder.confirmed is None and report is None
+    return holder if lacks_provider_evidence else None
 
 
 def _create_pending(environment: Environment, registration: Registration, report: HostReport | None) -> Deployment:
@@ -212,20 +236,23 @@ def _create_pending(environment: Environment, registration: Registration, report
         registered_at=timezone.now(),
         **asdict(registration),
     )
+
+    # Avoid a reference that is in use, or that the provider might later assign as a revision number.
     has_host = get_hosting_connection(environment) is not None
     reference = registration.reference or registration.version
-    is_taken = environment.deployments.filter(reference=reference).exists() or (
-        report and reference in report.deployments
-    )
+    is_stored = environment.deployments.filter(reference=reference).exists()
+    is_listed = report is not None and reference in report.deployments
     resembles_revision = has_host and not registration.reference and reference.isdecimal()
-    deployment.reference = (
-        build_unique_reference(reference, deployment.pk) if is_taken or resembles_revision else reference
-    )
+    if is_stored or is_listed or resembles_revision:
+        reference = build_unique_reference(reference, deployment.pk)
+    deployment.reference = reference
     deployment.add_alias(registration.reference)
+
     if report and report.is_complete_since(registration.deployed_at):
-        deployment.confirmed = False
+        deployment.confirmed = False  # the provider would have listed it
     deployment.save(force_insert=True)
-    if has_host and report is None:  # the target check lists the provider's deployments
+    if has_host and report is None:
+        # Make the rollback target check due now, because it fetches the provider's list of deployments.
         Environment.objects.filter(pk=environment.pk).update(next_targets_poll_at=None)
     return deployment
 
@@ -233,35 +260,44 @@ def _create_pending(environment: Environment, registration: Registration, report
 def _add_registration(environment: Environment, deployment: Deployment, registration: Registration) -> bool:
     """Add the registration to an existing row. Return False for a retry that adds nothing.
 
-    Such a retry raises ApplicationError instead if it has the row's reference. One with an alias must not, because
-    clients up to 0.5.0 recover from the error by looking for a deployment with their reference.
+    If such a retry uses the row's own reference, ApplicationError is raised instead. A retry that uses an alias must
+    not raise, because clients up to 0.5.0 recover from the error by looking for a deployment with their reference.
     """
     deployment.environment = environment
     is_same_release = deployment.discovered or registration.identity.is_repeat_of(Identity.from_deployment(deployment))
     if deployment.confirmed and is_same_version(registration.version, deployment.version):
         is_same_release = True  # the provider's commit may differ from the one that CI reports
     updates = _get_updates(deployment, registration) if is_same_release else {}
-    has_new_reference = registration.reference not in ("", deployment.reference, *deployment.aliases)
-    adds_details = deployment.discovered or updates or has_new_reference
+
+    existing_references = [deployment.reference, *deployment.aliases]
+    has_new_reference = bool(registration.reference) and registration.reference not in existing_references
+    adds_details = deployment.discovered or bool(updates) or has_new_reference
     if not adds_details and not _is_redeployment(environment, deployment, registration):
         if registration.reference == deployment.reference:
             raise _build_duplicate_error(environment, registration.reference)
         return False
+
     provider_label = deployment.version
     for name, value in updates.items():
         setattr(deployment, name, value)
     deployment.add_alias(registration.reference)
     if provider_label != deployment.version:
         deployment.add_alias(provider_label)
-    deployment.discovered, deployment.registered_at = False, timezone.now()
+    deployment.discovered = False
+    deployment.registered_at = timezone.now()
     deployment.save(update_fields=[*updates, "aliases", "discovered", "registered_at"])
     return True
 
 
 def _get_updates(deployment: Deployment, registration: Registration) -> dict[str, object]:
     """Return the fields that change. The provider's facts and an earlier registration's values are kept."""
-    open_fields = [name for name in DESCRIPTIVE_FIELDS if deployment.discovered or not getattr(deployment, name)]
-    values = {name: getattr(registration, name) for name in open_fields if getattr(registration, name)}
+    values: dict[str, object] = {}
+    for name in DESCRIPTIVE_FIELDS:
+        new_value = getattr(registration, name)
+        may_overwrite = deployment.discovered or not getattr(deployment, name)
+        if new_value and may_overwrite:
+            values[name] = new_value
+
     if deployment.discovered:
         values["version"] = registration.version
     if deployment.discovered and not deployment.confirmed:  # only the public URL has seen it, so the time is a guess
@@ -269,11 +305,12 @@ def _get_updates(deployment: Deployment, registration: Registration) -> dict[str
     if registration.commit.startswith(deployment.commit):  # a missing or abbreviated commit
         values["commit"] = registration.commit
     values["image_digest"] = deployment.image_digest or registration.image_digest
+
     if registration.migrations_reported and not deployment.has_migration_report:
         values.update(migrations=registration.migrations, migrations_reported=True)
     else:
         values["migrations"] = _add_down_steps(deployment.migrations, registration.migrations)
-    if deployment.good is None or registration.good is False:  # only `mark_good` clears a verdict
+    if deployment.good is None or registration.good is False:  # only `mark_good` may clear a known-bad verdict
         values["good"] = registration.good
     if deployment.preview_reviewed is None:
         values["preview_reviewed"] = registration.preview_reviewed
@@ -283,25 +320,31 @@ def _get_updates(deployment: Deployment, registration: Registration) -> dict[str
 def _add_down_steps(stored: Sequence[StoredMigration], reported: Sequence[StoredMigration]) -> list[StoredMigration]:
     """Return the stored migrations, with the reported compensating steps for those that have none."""
     steps_by_id = {migration["id"]: migration["down"] for migration in reported if migration["down"]}
-    return [
-        migration | {"down": steps_by_id[migration["id"]]}
-        if migration["id"] in steps_by_id and not migration.get("down")
-        else migration
-        for migration in stored
-    ]
+    migrations = []
+    for migration in stored:
+        reported_step = steps_by_id.get(migration["id"])
+        if reported_step and not migration.get("down"):
+            migrations.append(migration | {"down": reported_step})
+        else:
+            migrations.append(migration)
+    return migrations
 
 
 def _is_amendment(deployment: Deployment, registration: Registration) -> bool:
     """Return True if the registration adds a verdict or migrations to an earlier one."""
-    return not deployment.discovered and not AMENDABLE_FIELDS.isdisjoint(_get_updates(deployment, registration))
+    if deployment.discovered:
+        return False
+    return any(name in AMENDABLE_FIELDS for name in _get_updates(deployment, registration))
 
 
 def _is_redeployment(environment: Environment, deployment: Deployment, registration: Registration) -> bool:
     """Return True if the deployment is about to go live again, or has done so since it was last registered."""
     if environment.live_id != deployment.pk:
         return registration.deployed_at > deployment.deployed_at
+    if not deployment.confirmed or deployment.went_live_at is None:
+        return False
     registered_at = deployment.registered_at or deployment.created_at
-    return bool(deployment.confirmed and deployment.went_live_at and deployment.went_live_at > registered_at)
+    return deployment.went_live_at > registered_at
 
 
 def _update_live_release(
@@ -312,33 +355,42 @@ def _update_live_release(
     *,
     is_amendment: bool,
 ) -> str:
-    """Count the deployment as live if nothing can observe that. Return a clause about it for the audit event."""
+    """Set a registered deployment live, unless the hosting provider reports which release is live.
+
+    Returns a suffix for the audit event's message that states whether it is live, or "" if there is nothing to add.
+    """
     if deployment.confirmed is False:
         return " (unconfirmed: the hosting provider does not list it)"
     if report and report.live and report.live.reference:
         hosted = report.find(deployment)
-        return " (now live)" if hosted and report.live.reference in hosted.references else ""
+        is_reported_live = hosted is not None and report.live.reference in hosted.references
+        return " (now live)" if is_reported_live else ""
     if environment.live_id == deployment.pk:
         return " (now live)"
     if has_fresh_host_report(environment):
         return ""
+
     deployed_at = registration.deployed_at
-    if deployment.served_at and deployed_at <= deployment.deployed_at:  # it describes the original deployment
-        return ""
+    if deployment.served_at and deployed_at <= deployment.deployed_at:
+        return ""  # the registration describes the original deployment, not a redeployment
     if not should_assume_live(environment, deployed_at):
         return format_not_live_reason(environment)
-    # A claim that nothing has observed does not overrule an incident's rollback, and neither does `good`.
-    keeps_mark = bool(deployment.rolled_back_by) and bool(
-        deployment.rolled_back_for_incident or is_amendment or registration.good
-    )
-    if not keeps_mark and not is_amendment and _can_imply_rollback(environment, deployment, registration):
+
+    # The rolled-back mark stays if an incident caused it, or if the registration is an amendment or sets `good`.
+    is_mark_protected = deployment.rolled_back_for_incident or is_amendment or bool(registration.good)
+    keeps_mark = bool(deployment.rolled_back_by) and is_mark_protected
+    may_change_marks = not keeps_mark and not is_amendment
+    if may_change_marks and _can_imply_rollback(environment, deployment, registration):
         apply_registered_change(environment, deployment)
     set_live(environment, deployment, since=deployed_at, source=SOURCE_REGISTRATION, keeps_mark=keeps_mark)
     return " (now live)"
 
 
 def _can_imply_rollback(environment: Environment, deployment: Deployment, registration: Registration) -> bool:
-    """Return False for imported history, for a row that the provider has yet to list, and for a name such as "main"."""
+    """Return True if the registration is reliable enough to infer a rollback from it.
+
+    Imported history is not, nor is a deployment that the provider has yet to list, or a moving name such as "main".
+    """
     if environment.live is None or registration.deployed_at < environment.live.created_at:
         return False
     if get_hosting_connection(environment) and not deployment.confirmed:

@@ -64,38 +64,48 @@ class Rollout:
 def apply_host_report(environment: Environment, report: HostReport) -> Environment:
     """Store the hosting provider's live release and pin state, and return the updated environment.
 
-    Locks the environment row. A report requested before the last change is ignored. If clock skew dated that change in
-    the future, the report counts as later when `environment`, which was loaded before the request, already includes the
-    change.
+    Locks the environment row, and ignores an outdated report. Load `environment` before requesting the report.
     """
     locked_env = lock_environment(environment)
-    is_after_last_change = _is_seen_in_future(locked_env) and locked_env.live_seen_at == environment.live_seen_at
-    if locked_env.live_seen_at and report.requested_at < locked_env.live_seen_at and not is_after_last_change:
+    predates_last_change = locked_env.live_seen_at is not None and report.requested_at < locked_env.live_seen_at
+    # Clock skew can date the last change in the future. If the caller's copy has that change, the report is newer.
+    is_clock_skew = _is_seen_in_future(locked_env) and locked_env.live_seen_at == environment.live_seen_at
+    if predates_last_change and not is_clock_skew:
         return locked_env
+
     had_problem = bool(locked_env.live_problem)
-    if not report.problem or not locked_env.host_report:
-        manual_promotion = report.live.by_hand if report.live and get_active_pin(locked_env) is None else None
-        locked_env.host_report = serialize_host_report(report) | {
-            "by_hand": locked_env.host_report.get("by_hand") if manual_promotion is None else manual_promotion
-        }
-    else:  # keep the last report and its age, and add the error
-        locked_env.host_report = {**locked_env.host_report, "problem": report.problem[:500]}
-    locked_env.save(update_fields=["host_report"])
+    _store_host_report(locked_env, report)
     if report.problem or report.live is None:
         return locked_env
+
     confirm_deployments(locked_env, report)
-    was_stuck = locked_env.stuck_release
+    previously_stuck_release = locked_env.stuck_release
     rollout = _read_rollout(locked_env, report, report.live)
     if rollout.serving:
         locked_env = _apply_serving_release(locked_env, rollout, report, had_problem=had_problem)
-    _save_rollout(locked_env, rollout.desired, rollout.stuck_reason, was_stuck)
+    _save_rollout(locked_env, rollout.desired, rollout.stuck_reason, previously_stuck_release)
     _sync_pin(locked_env, report)
     _discover_blocked_releases(locked_env, report)
     return locked_env
 
 
+def _store_host_report(environment: Environment, report: HostReport) -> None:
+    """Save the report. A failed query only adds its error to the previous report, which keeps its age."""
+    if report.problem and environment.host_report:
+        environment.host_report = {**environment.host_report, "problem": report.problem[:500]}
+    else:
+        # Update the manual promotion setting ("by_hand") only while no rollback has pinned the environment.
+        manual_promotion = None
+        if report.live and get_active_pin(environment) is None:
+            manual_promotion = report.live.by_hand
+        if manual_promotion is None:
+            manual_promotion = environment.host_report.get("by_hand")
+        environment.host_report = serialize_host_report(report) | {"by_hand": manual_promotion}
+    environment.save(update_fields=["host_report"])
+
+
 def _read_rollout(environment: Environment, report: HostReport, live: LiveRelease) -> Rollout:
-    """Resolve the report's references. A rollback counts only once the replaced release has stopped serving."""
+    """Return the deployment that counts as live according to the report, and the one that is being rolled out."""
 
     def resolve(reference: str) -> Deployment:
         return get_or_create_release(environment, reference, report.deployments.get(reference), report.fetched_at)
@@ -103,20 +113,25 @@ def _read_rollout(environment: Environment, report: HostReport, live: LiveReleas
     desired = resolve(live.moving_to) if live.moving_to else None
     reference = get_served_reference(live)
     if not reference:
-        return Rollout(None, desired, live.stuck_reason)
+        return Rollout(serving=None, desired=desired, stuck_reason=live.stuck_reason)
     release = resolve(reference)
-    if reference != live.reference and is_switch_back(environment, release):
-        return Rollout(resolve(live.reference), desired, live.stuck_reason)
+    is_partial_rollout = reference != live.reference
+    if is_partial_rollout and is_switch_back(environment, release):
+        # A rollback counts only once the replaced release has stopped serving.
+        return Rollout(serving=resolve(live.reference), desired=desired, stuck_reason=live.stuck_reason)
+
     if live.problem and environment.live and release != environment.live:
+        # An unhealthy new release is not live while a run is still switching to it, or if nothing confirms the switch.
         cause = find_cause(environment, release)
-        is_awaited = (cause.is_target and not cause.is_switch_done) or cause.is_undo
-        if is_awaited and cause.is_in_progress:
-            return Rollout(None, release)
-        is_at_public_url = matches_version(release, environment.url_report.get("version", ""))
-        is_attested = cause.is_target and cause.is_switch_done
-        if live.is_unconfirmed and not is_attested and not is_at_public_url:
-            return Rollout(None, release, UNCONFIRMED_SWITCH_REASON)
-    return Rollout(release, desired, live.stuck_reason)
+        is_switch_pending = cause.is_target and not cause.is_switch_done
+        if cause.is_in_progress and (is_switch_pending or cause.is_undo):
+            return Rollout(serving=None, desired=release)
+        is_confirmed_by_url = matches_version(release, environment.url_report.get("version", ""))
+        is_confirmed_by_run = cause.is_target and cause.is_switch_done
+        is_confirmed_elsewhere = is_confirmed_by_run or is_confirmed_by_url
+        if live.is_unconfirmed and not is_confirmed_elsewhere:
+            return Rollout(serving=None, desired=release, stuck_reason=UNCONFIRMED_SWITCH_REASON)
+    return Rollout(serving=release, desired=desired, stuck_reason=live.stuck_reason)
 
 
 def _apply_serving_release(
@@ -126,9 +141,10 @@ def _apply_serving_release(
     release = rollout.serving
     assert release is not None
     if release == environment.live:
-        environment.live = release  # its reference or digest may have just changed
+        environment.live = release  # use the fresh instance, whose reference or digest may have just changed
         if rollout.desired is None:
             environment = record_undone_rollout(environment, release, report.host)
+
     hosted_previous = report.find(environment.live) if environment.live else None
     has_problem = "live_problem" in environment.host_report
     sighting = Sighting(
@@ -153,22 +169,32 @@ def _sync_pin(environment: Environment, report: HostReport) -> None:
         run = find_cause(environment, target).rollback
         if run is None or run.finished_at:  # an unfinished run pins its target itself
             sync_pin(environment, target, report)
-    elif not (report.pinned and _is_being_replaced(environment)):
-        sync_pin(environment, environment.live, report)
+        return
+    if report.pinned and _is_being_replaced(environment):
+        return  # do not pin the release that a run is switching away from
+    sync_pin(environment, environment.live, report)
 
 
 def _is_being_replaced(environment: Environment) -> bool:
     """Return True if a run is switching away from the live release. It may block releases before it switches."""
-    cause = find_cause(environment, environment.live) if environment.live else None
-    return cause is not None and cause.is_in_progress and not cause.is_target and not cause.is_switch_done
+    if environment.live is None:
+        return False
+    cause = find_cause(environment, environment.live)
+    is_switching = cause.is_in_progress and not cause.is_switch_done
+    return is_switching and not cause.is_target
 
 
 def _discover_blocked_releases(environment: Environment, report: HostReport) -> None:
     """Store the releases that were built while production is pinned, so that a roll-forward can offer them."""
-    if report.pinned and report.live and (pin := get_active_pin(environment)):
-        for hosted in report.live.deployments:
-            if hosted.ready and hosted.created_at and hosted.created_at > pin.since:
-                get_or_create_release(environment, hosted.reference, hosted, report.fetched_at)
+    if not report.pinned or not report.live:
+        return
+    pin = get_active_pin(environment)
+    if pin is None:
+        return
+    for hosted in report.live.deployments:
+        is_built_since_pin = hosted.created_at is not None and hosted.created_at > pin.since
+        if hosted.ready and is_built_since_pin:
+            get_or_create_release(environment, hosted.reference, hosted, report.fetched_at)
 
 
 def _save_rollout(
@@ -176,10 +202,12 @@ def _save_rollout(
 ) -> None:
     """Store the rollout in progress, and add a timeline event when it becomes stuck. The caller holds the row lock."""
     stuck_reason = stuck_reason[:500] if desired else ""
-    if (environment.desired, environment.stuck_reason) != (desired, stuck_reason):
-        environment.desired, environment.stuck_reason = desired, stuck_reason
+    if environment.desired != desired or environment.stuck_reason != stuck_reason:
+        environment.desired = desired
+        environment.stuck_reason = stuck_reason
         environment.save(update_fields=["desired", "stuck_reason"])
-    if desired and stuck_reason and desired != was_stuck:
+    is_newly_stuck = bool(stuck_reason) and desired != was_stuck
+    if desired and is_newly_stuck:
         incident = find_cause(environment, desired).incident
         names = get_deployment_names(desired)
         record_event(events.ROLLOUT_STALLED, desired, by=SYSTEM, incident=incident, reason=stuck_reason, **names)
@@ -201,11 +229,16 @@ def is_report_unchanged(environment: Environment, report: HostReport) -> bool:
         return False
     if report.pinned or environment.open_pins:
         return False
-    is_awaiting_run = environment.desired_id and not report.live.moving_to
-    if is_awaiting_run or environment.live_source != SOURCE_HOST or _is_seen_in_future(environment):
+    has_unreported_rollout = environment.desired_id is not None and not report.live.moving_to
+    if has_unreported_rollout:
         return False
+    if environment.live_source != SOURCE_HOST or _is_seen_in_future(environment):
+        return False
+
+    # Ignore the timestamp, and the manual promotion setting ("by_hand") if the provider did not report it.
     manual_promotion = stored_report.get("by_hand") if report.live.by_hand is None else report.live.by_hand
-    return stored_report == serialize_host_report(report) | {"at": stored_report.get("at"), "by_hand": manual_promotion}
+    new_report = serialize_host_report(report) | {"at": stored_report.get("at"), "by_hand": manual_promotion}
+    return new_report == stored_report
 
 
 def refresh_host_timestamps(reports: Mapping[UUID, HostReport]) -> None:
@@ -215,6 +248,7 @@ def refresh_host_timestamps(reports: Mapping[UUID, HostReport]) -> None:
     """
     if not reports:
         return
+    # `live_by` and `host_says` are the columns of `Environment.live_source` and `Environment.host_report`.
     with connection.cursor() as cursor:
         cursor.execute(
             """WITH report AS (SELECT * FROM unnest(%s::uuid[], %s::timestamptz[], %s::text[])
@@ -246,32 +280,39 @@ def apply_url_reports(reports: Sequence[VersionReport], *, lease: timedelta = NO
         else:
             apply_url_report(environment, version, observed_at)
 
-    process_each(reports, apply_if_changed, key=lambda report: report[0].pk, lease=lease)
-    process_batch(unchanged, _refresh_url_timestamps, key=lambda report: report[0].pk, lease=lease)
+    def get_environment_id(report: VersionReport) -> UUID:
+        environment, _, _ = report
+        return environment.pk
+
+    process_each(reports, apply_if_changed, key=get_environment_id, lease=lease)
+    process_batch(unchanged, _refresh_url_timestamps, key=get_environment_id, lease=lease)
 
 
 def apply_url_report(environment: Environment, version: str, observed_at: datetime) -> None:
     """Store the version reported by the public URL. It sets the live release only without a hosting provider."""
     stored_report = environment.url_report
-    if stored_report.get("version") != version or not is_recent(
-        datetime.fromisoformat(stored_report["at"]), observed_at, MIN_OBSERVATION_INTERVAL
-    ):
-        _store_url_report(environment, version, observed_at)
+    if stored_report.get("version") == version:
+        last_observed_at = datetime.fromisoformat(stored_report["at"])
+        if is_recent(last_observed_at, observed_at, MIN_OBSERVATION_INTERVAL):
+            return  # too soon to count as a second observation
+    _store_url_report(environment, version, observed_at)
 
 
 def _is_url_report_unchanged(environment: Environment, version: str) -> bool:
     """Return True if the URL reported this version before and the repeat changes nothing."""
     live = environment.live
-    already_applied = (
-        environment.live_source == SOURCE_PUBLIC_URL and live is not None and matches_version(live, version)
-    )
-    return environment.url_report.get("version") == version and (
-        already_applied or get_hosting_connection(environment) is not None
-    )
+    matches_live = live is not None and matches_version(live, version)
+    if environment.url_report.get("version") != version:
+        return False
+    if matches_live and environment.live_source == SOURCE_PUBLIC_URL:
+        return True
+    # With a hosting provider, the public URL never changes the live release.
+    return get_hosting_connection(environment) is not None
 
 
 def _refresh_url_timestamps(reports: Sequence[VersionReport]) -> None:
     """Update the last-seen time for unchanged public URL reports in one statement, skipping locked rows."""
+    # `live_by` and `address_says` are the columns of `Environment.live_source` and `Environment.url_report`.
     with connection.cursor() as cursor:
         cursor.execute(
             """WITH report AS (SELECT * FROM unnest(%s::uuid[], %s::text[], %s::timestamptz[], %s::text[])
@@ -299,17 +340,22 @@ def _store_url_report(environment: Environment, version: str, observed_at: datet
     locked_env = lock_environment(environment)
     locked_env.url_report = {"version": version, "at": observed_at.isoformat()}
     locked_env.save(update_fields=["url_report"])
+
     # Require two sightings, to rule out one stray server.
-    if get_hosting_connection(locked_env) or not version or previous_report.get("version") != version:
+    is_second_sighting = bool(version) and previous_report.get("version") == version
+    if get_hosting_connection(locked_env) or not is_second_sighting:
         return
+
     version_filter = Q(version=version) | Q(reference=version)
     if len(version) >= SHORT_COMMIT_LENGTH:
         version_filter |= Q(commit__startswith=version)
-    matches = list(locked_env.deployments.filter(version_filter)[:2])
-    matches = matches or list(locked_env.deployments.filter(version__in=list_spellings(version))[:2])
-    if len(matches) < 2:  # an ambiguous version identifies no release
-        release = matches[0] if matches else get_or_create_release(locked_env, version, None, observed_at)
-        apply_sighting(locked_env, Sighting(release, SOURCE_PUBLIC_URL, "the public URL", observed_at))
+    matches = list(locked_env.deployments.filter(version_filter)[:2])  # two are enough to detect ambiguity
+    if not matches:
+        matches = list(locked_env.deployments.filter(version__in=list_spellings(version))[:2])
+    if len(matches) > 1:
+        return
+    release = matches[0] if matches else get_or_create_release(locked_env, version, None, observed_at)
+    apply_sighting(locked_env, Sighting(release, SOURCE_PUBLIC_URL, "the public URL", observed_at))
 
 
 def get_served_reference(live: LiveRelease) -> str:
@@ -317,7 +363,9 @@ def get_served_reference(live: LiveRelease) -> str:
     rolling_out = [
         reference for reference, percent in live.shares.items() if percent > 0 and reference != live.reference
     ]
-    return rolling_out[0] if len(rolling_out) == 1 and live.reference else live.reference
+    if live.reference and len(rolling_out) == 1:
+        return rolling_out[0]
+    return live.reference
 
 
 def matches_version(deployment: Deployment, reported_version: str) -> bool:
@@ -333,7 +381,8 @@ def has_fresh_host_report(environment: Environment) -> bool:
     report = environment.host_report
     if not report.get("live") or report.get("problem") or get_hosting_connection(environment) is None:
         return False
-    return is_recent(datetime.fromisoformat(report["at"]), timezone.now(), MAX_HOST_REPORT_AGE + get_poll_delay(report))
+    max_age = MAX_HOST_REPORT_AGE + get_poll_delay(report)
+    return is_recent(datetime.fromisoformat(report["at"]), timezone.now(), max_age)
 
 
 def get_poll_delay(host_report: Mapping[str, Any]) -> timedelta:
@@ -343,7 +392,8 @@ def get_poll_delay(host_report: Mapping[str, Any]) -> timedelta:
     """
     if host_report.get("problem") or not host_report.get("live"):
         return timedelta()
-    return max(timedelta(seconds=host_report.get("min_poll_seconds", 0)) - POLL_INTERVAL, timedelta())
+    min_interval = timedelta(seconds=host_report.get("min_poll_seconds", 0))
+    return max(min_interval - POLL_INTERVAL, timedelta())
 
 
 def serialize_host_report(report: HostReport) -> dict[str, object]:
@@ -368,4 +418,5 @@ def serialize_host_report(report: HostReport) -> dict[str, object]:
         "min_poll_seconds": report.min_poll_seconds,
         "identities": {hosted.immutable_id: hosted.image_digest for hosted in live.deployments if hosted.immutable_id},
     }
-    return {**required, **{key: value for key, value in optional.items() if value}}
+    non_empty_optional = {key: value for key, value in optional.items() if value}
+    return {**required, **non_empty_optional}

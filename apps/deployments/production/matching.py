@@ -59,7 +59,8 @@ class Identity:
         """Return True if the digests or the commits prove that the two differ."""
         if self.image_digest and other.image_digest:
             return self.image_digest != other.image_digest
-        return bool(self.commit_hash and other.commit_hash) and not self.shares_commit(other)
+        has_both_commits = bool(self.commit_hash and other.commit_hash)
+        return has_both_commits and not self.shares_commit(other)
 
     def has_other_version(self, other: Identity) -> bool:
         """Return True if versions of one scheme differ. `v1.4.0` is not comparable with `latest` or Heroku's `v42`."""
@@ -94,7 +95,8 @@ class Candidate:
     def get_gap(self, timestamp: datetime) -> timedelta:
         """Return how far `timestamp` is from its creation or from the end of its rollout, whichever is nearer."""
         served_at = self.deployment.served_at if self.deployment else None
-        return min((abs(time - timestamp) for time in (self.deployed_at, served_at) if time), default=timedelta.max)
+        gaps = [abs(time - timestamp) for time in (self.deployed_at, served_at) if time]
+        return min(gaps, default=timedelta.max)
 
 
 def match_by_evidence(claim: Identity, claimed_at: datetime, candidates: Sequence[Candidate]) -> Candidate | None:
@@ -106,28 +108,31 @@ def match_by_evidence(claim: Identity, claimed_at: datetime, candidates: Sequenc
         if _is_named_by_reference(claim, candidate):
             return candidate
     if _has_provider_reference(claim, candidates):
-        return None
+        return None  # the claim names a specific deployment that is not among the candidates
+
+    def rank(match: Candidate) -> tuple[bool, bool, bool, timedelta]:
+        """Return a sort key that puts the best match first. The most serious drawback is compared first."""
+        lacks_same_digest = not claim.shares_digest(match.identity)
+        has_other_version = claim.has_other_version(match.identity)
+        is_not_ready = match.hosted is not None and not match.hosted.ready
+        return lacks_same_digest, has_other_version, is_not_ready, match.get_gap(claimed_at)
+
     matches = [candidate for candidate in candidates if _has_evidence(claim, candidate)]
-    return min(
-        matches,
-        key=lambda match: (
-            not claim.shares_digest(match.identity),
-            claim.has_other_version(match.identity),
-            match.hosted is not None and not match.hosted.ready,
-            match.get_gap(claimed_at),
-        ),
-        default=None,
-    )
+    return min(matches, key=rank, default=None)
 
 
 def match_by_time(claim: Identity, claimed_at: datetime, candidates: Sequence[Candidate]) -> Candidate | None:
     """Return the provider's newest deployment if it is unregistered, near in time and does not contradict the claim.
 
-    This is the only link between `v1.4.0` and an unlabelled `latest` image.
+    Timing is the only way to match a registration such as `v1.4.0` to an image that is just tagged `latest`.
     """
     dated = [candidate for candidate in candidates if candidate.hosted and candidate.deployed_at]
     latest = max(dated, key=lambda candidate: candidate.deployed_at or claimed_at, default=None)
-    if latest is None or latest.is_registered or latest.is_marked or _has_provider_reference(claim, candidates):
+    if latest is None or latest.is_registered:
+        return None
+    if latest.is_marked:  # timing alone must not attach a rolled-back or known-bad verdict to the claim
+        return None
+    if _has_provider_reference(claim, candidates):
         return None
     if claim.has_other_content(latest.identity) or claim.has_other_version(latest.identity):
         return None
@@ -139,62 +144,80 @@ def match_rebuild(
 ) -> Candidate | None:
     """Return the deployment that has just gone live, if the claim describes it rather than repeating `earlier`.
 
-    A pipeline that runs again for one commit sends the same registration, and an unlabelled image shares none of it.
+    A pipeline that reruns a commit sends an identical registration, which matches `earlier`. If the rebuilt image has
+    no version or commit label, only timing shows that the registration belongs to it.
     """
     if not earlier.is_registered or earlier.get_gap(claimed_at) <= MAX_REGISTRATION_GAP:
         return None
     if claim.shares_digest(earlier.identity) or _is_named_by_reference(claim, earlier):
         return None
     latest = match_by_time(claim, claimed_at, candidates)
-    return latest if latest and latest.hosted and live_reference in latest.hosted.references else None
+    if latest is None or latest.hosted is None:
+        return None
+    return latest if live_reference in latest.hosted.references else None
 
 
 def _is_named_by_reference(claim: Identity, candidate: Candidate) -> bool:
-    """A provider's ID outweighs one difference: CI may report a merge commit, or use other version names."""
+    """Return True if the claim has the candidate's reference or alias, and its other details do not rule it out."""
     identity = candidate.identity
     is_canonical = claim.reference == identity.reference
-    if not is_canonical and not (claim.has_own_reference and claim.reference in candidate.aliases):
+    is_alias = claim.has_own_reference and claim.reference in candidate.aliases
+    if not (is_canonical or is_alias):
         return False
     if not candidate.is_registered:
-        return not (claim.has_other_content(identity) and claim.has_other_version(identity))
+        # Tolerate one difference, because CI may report a merge commit or use other version names.
+        differs_in_both = claim.has_other_content(identity) and claim.has_other_version(identity)
+        return not differs_in_both
     if is_canonical and claim.has_own_reference:
         return is_same_version(claim.version, identity.version)
     return claim.is_repeat_of(identity)
 
 
 def _has_evidence(claim: Identity, candidate: Candidate) -> bool:
+    """Return True if the claim shares a digest, commit, version or alias with the candidate, without contradiction."""
     identity = candidate.identity
-    if claim.has_other_content(identity) or (candidate.is_registered and not claim.is_repeat_of(identity)):
+    if claim.has_other_content(identity):
+        return False
+    if candidate.is_registered and not claim.is_repeat_of(identity):
         return False
     if claim.shares_digest(identity) or claim.shares_commit(identity):
         return True
     is_moving_name = not NUMBER_RE.search(claim.version)  # such as "main"
-    return (claim.shares_version(identity) and not is_moving_name) or claim.reference in candidate.aliases
+    shares_fixed_version = claim.shares_version(identity) and not is_moving_name
+    return shares_fixed_version or claim.reference in candidate.aliases
 
 
 def _has_provider_reference(claim: Identity, candidates: Sequence[Candidate]) -> bool:
-    """Return True if the claim's reference has the form of the provider's IDs. It then names no other deployment."""
+    """Return True if the claim's reference looks like an ID that the hosting provider assigned."""
     if not claim.has_own_reference:
         return False
-    references = [name for candidate in candidates if candidate.hosted for name in candidate.hosted.references]
-    references = references or [candidate.identity.reference for candidate in candidates]
-    if claim.reference.isdecimal():  # the next revision, unlike a CI build number
+    references: list[str] = []
+    for candidate in candidates:
+        if candidate.hosted:
+            references.extend(candidate.hosted.references)
+    if not references:
+        references = [candidate.identity.reference for candidate in candidates]
+
+    if claim.reference.isdecimal():
+        # Accept only the provider's next revision number. Any other number may be a CI build number.
         numbers = [int(reference) for reference in references if reference.isdecimal()]
         return bool(numbers) and int(claim.reference) == max(numbers) + 1
-    return _get_id_format(claim.reference) in map(_get_id_format, references)
+    provider_formats = {_get_id_format(reference) for reference in references}
+    return _get_id_format(claim.reference) in provider_formats
 
 
 def _get_id_format(reference: str) -> str:
     """Return what IDs of one kind have in common: a prefix such as `dpl_`, or the layout of a UUID or a hash."""
     layout = HEX_DIGIT_RE.sub("0", reference)
-    if len(reference) >= MIN_OPAQUE_ID_LENGTH and set(layout) <= {"0", "-"}:
+    is_hexadecimal = all(char in "0-" for char in layout)
+    if is_hexadecimal and len(reference) >= MIN_OPAQUE_ID_LENGTH:
         return layout
     prefix = ID_PREFIX_RE.match(reference)
-    return prefix[0] if prefix else reference
+    return prefix.group() if prefix else reference
 
 
 def _get_version_scheme(version: str) -> str:
     """Return what versions of one scheme have in common, such as `build-0` for `build-41`."""
     if "." in get_version_number(version):
-        return "0.0"
+        return "0.0"  # all dotted version numbers count as one scheme
     return NUMBER_RE.sub("0", version)

@@ -15,15 +15,16 @@ from apps.timeline.audit_log import SYSTEM, record_event
 
 
 def merge_deployments(survivor: Deployment, duplicate: Deployment) -> bool:
-    """Move a registration and every reference to it to the provider's row. The caller holds the environment's lock.
+    """Merge `duplicate` and all references to it into `survivor`. The caller holds the environment's lock.
 
-    Returns False, with nothing changed, while a row is locked. While a run is executing with the duplicate, it only
-    adds the duplicate to the survivor's `merged_ids` and returns False; `confirm_deployments` merges it later.
+    Returns False if the merge cannot happen yet. If a row is locked, nothing changes. If a run is using the duplicate,
+    its ID is added to the survivor's `merged_ids`, and `confirm_deployments` merges it later.
     """
     with connection.cursor() as cursor:
         cursor.execute("SELECT merge_deployments(%s, %s)", [survivor.pk, duplicate.pk])
-        if not cursor.fetchone()[0]:
-            return False
+        (is_merged,) = cursor.fetchone()
+    if not is_merged:
+        return False
     survivor.refresh_from_db()
     link_deployment(survivor)
     details = {"reference": survivor.reference, "duplicate": str(duplicate.pk)}

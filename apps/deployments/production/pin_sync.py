@@ -13,11 +13,13 @@ from apps.timeline.audit_log import SYSTEM, record_event
 
 def get_pending_pin_reference(report: HostReport) -> str:
     """Return the reference of the pinned release if the host has not switched all traffic to it, else ""."""
-    live, pinned = report.live, report.pinned
+    live = report.live
+    pinned = report.pinned
     if live is None or pinned is None or pinned.reference == live.reference:
         return ""
-    is_split = not live.reference and pinned.reference in live.addresses.values()
-    return pinned.reference if is_split or pinned.reference == live.moving_to else ""
+    serves_some_urls = not live.reference and pinned.reference in live.addresses.values()
+    is_rolling_out = pinned.reference == live.moving_to
+    return pinned.reference if serves_some_urls or is_rolling_out else ""
 
 
 def sync_pin(environment: Environment, deployment: Deployment | None, report: HostReport) -> None:
@@ -27,25 +29,25 @@ def sync_pin(environment: Environment, deployment: Deployment | None, report: Ho
     """
     pin = get_active_pin(environment)
     is_blocking = report.pinned is not None
-    if pin and deployment and _is_redeployment_of_pinned(pin, deployment):
-        pin.deployment = deployment
-        pin.save(update_fields=["deployment"])
-    if pin and deployment and _has_bypassed_block(pin, deployment, report):
-        return  # a new pin would void the approvals of this one, and present the fix as a rollback
-    is_same_deployment = pin is not None and pin.deployment == deployment
-    is_rolled_back = deployment is not None and bool(deployment.rolled_back_by)
-    if pin and is_same_deployment and pin.holds != is_blocking:
-        held_before = pin.holds
-        pin.holds = is_blocking
-        pin.save(update_fields=["holds"])
-        if is_blocking or held_before:
-            _record_pin_event(environment, pin)
-    elif pin and not is_same_deployment and (is_blocking or not is_rolled_back):
+    if pin and deployment:
+        if _is_redeployment_of_pinned(pin, deployment):
+            pin.deployment = deployment
+            pin.save(update_fields=["deployment"])
+        if _has_bypassed_block(pin, deployment, report):
+            return  # a new pin would void the existing pin's approvals, and present the later release as a rollback
+
+    if pin:
+        if pin.deployment == deployment:
+            _update_provider_block(environment, pin, is_blocking=is_blocking)
+            return
+        is_rolled_back = deployment is not None and bool(deployment.rolled_back_by)
+        if is_rolled_back and not is_blocking:
+            return  # the pin remains in force while a rolled-back release is live
         pin.lifted_at = report.fetched_at
         pin.save(update_fields=["lifted_at"])
         record_event(events.UNPINNED, environment, by=SYSTEM, **get_deployment_names(pin.deployment))
-        pin = None
-    if report.pinned and deployment and pin is None:
+
+    if report.pinned and deployment:
         pin = Pin.objects.create(
             organisation_id=environment.organisation_id,
             environment=environment,
@@ -53,6 +55,17 @@ def sync_pin(environment: Environment, deployment: Deployment | None, report: Ho
             holds=True,
             since=report.pinned.since or report.fetched_at,
         )
+        _record_pin_event(environment, pin)
+
+
+def _update_provider_block(environment: Environment, pin: Pin, *, is_blocking: bool) -> None:
+    """Store whether the provider blocks new releases, and record an event when it starts or stops doing so."""
+    was_blocking = pin.holds  # None if unknown
+    if was_blocking == is_blocking:
+        return
+    pin.holds = is_blocking
+    pin.save(update_fields=["holds"])
+    if is_blocking or was_blocking:
         _record_pin_event(environment, pin)
 
 

@@ -38,13 +38,15 @@ def _claim_ids(due_field: str, interval: timedelta) -> list[UUID]:
     now = database_now()
     due = get_due(due_field, now).order_by(F(due_field).asc(nulls_first=True))
     unlocked = due.select_for_update(of=("self",), skip_locked=True, no_key=True)
-    claimed = dict(unlocked.values_list("pk", "connections__connection__provider")[:BATCH_SIZE])
+    provider_by_environment = dict(unlocked.values_list("pk", "connections__connection__provider")[:BATCH_SIZE])
+
     ids_by_interval = defaultdict(list)
-    for environment_id, slug in claimed.items():
-        ids_by_interval[max(interval, get_min_interval(slug))].append(environment_id)
+    for environment_id, provider_slug in provider_by_environment.items():
+        provider_interval = max(interval, get_min_interval(provider_slug))
+        ids_by_interval[provider_interval].append(environment_id)
     for provider_interval, environment_ids in ids_by_interval.items():
         Environment.objects.filter(pk__in=environment_ids).update(**{due_field: now + provider_interval})
-    return list(claimed)
+    return list(provider_by_environment)
 
 
 def get_min_interval(provider_slug: str) -> timedelta:

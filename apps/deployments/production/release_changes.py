@@ -87,9 +87,12 @@ def is_switch_back(environment: Environment, deployment: Deployment) -> bool:
 
 def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
     """Record that a source reports a release as live, and return the environment. The caller holds the row lock."""
-    deployment, previous = sighting.deployment, environment.live
+    deployment = sighting.deployment
+    previous = environment.live
     if previous == deployment:
         return _confirm_live_release(environment, sighting)
+
+    # If a run made the switch, attribute it to that run. A rollback pins the environment, and undoing one unpins it.
     cause = find_cause(environment, deployment)
     run = cause.rollback
     if run and cause.is_undo:
@@ -98,14 +101,12 @@ def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
         is_copy_of_target = run.target_id != deployment.pk and run.target_id == environment.live_id
         if not is_copy_of_target:
             return record_went_live(environment, deployment, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
-    builder = cause.builder
-    if previous and builder and builder.kind == "rollback" and previous.pk == builder.previous_id:
-        mark_rolled_back_by_run(previous, deployment, builder)
-    elif previous and not cause.is_target and sighting.desired != previous:  # it may only have lost its traffic
-        _apply_external_change(environment, previous, sighting)
-    is_first_report = previous is None or (
-        sighting.source == SOURCE_HOST and environment.live_source in (SOURCE_PUBLIC_URL, SOURCE_REGISTRATION)
-    )
+
+    if previous:
+        _update_rolled_back_marks(environment, previous, sighting, cause)
+    had_indirect_source = environment.live_source in (SOURCE_PUBLIC_URL, SOURCE_REGISTRATION)
+    is_first_host_report = sighting.source == SOURCE_HOST and had_indirect_source
+    is_first_report = previous is None or is_first_host_report
     set_live(
         environment, deployment, since=sighting.observed_at, source=sighting.source, was_already_live=is_first_report
     )
@@ -114,35 +115,55 @@ def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
     return environment
 
 
+def _update_rolled_back_marks(
+    environment: Environment, previous: Deployment, sighting: Sighting, cause: ReleaseCause
+) -> None:
+    """Update the rolled-back marks if `previous` was replaced by a rollback's build, or from outside the portal."""
+    building_run = cause.builder
+    if building_run and building_run.kind == "rollback" and building_run.previous_id == previous.pk:
+        mark_rolled_back_by_run(previous, sighting.deployment, building_run)
+        return
+    # A release that the provider is still rolling out may only have lost its traffic.
+    is_still_rolling_out = sighting.desired == previous
+    if not cause.is_target and not is_still_rolling_out:
+        _apply_external_change(environment, previous, sighting)
+
+
 def record_undone_rollout(environment: Environment, live: Deployment, host: str) -> Environment:
-    """Mark the desired release as rolled back, now that the host has dropped it and `live` still serves."""
+    """Mark the release that was rolling out as rolled back, now that the host has dropped it and `live` serves."""
     desired = environment.desired
     if desired is None or desired == live:
         return environment
     run = find_cause(environment, desired).rollback
-    if run and (run.previous_id, run.target_id) == (desired.pk, live.pk):
-        return record_went_live(environment, live, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
-    if run is None and environment.stuck_upgrade and _is_later_release(desired, live):
+    if run:
+        has_undone_rollout = run.previous_id == desired.pk and run.target_id == live.pk
+        if has_undone_rollout:
+            return record_went_live(environment, live, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+    elif environment.stuck_upgrade and _is_later_release(desired, live):
         mark_rolled_back(desired, live, by=f"someone in {host}")
     return environment
 
 
 def _is_later_release(desired: Deployment, live: Deployment) -> bool:
-    """Kubernetes dates revisions to the second. In a tie, the one that is still rolling out is the later release."""
+    """Return True if `desired`, which is still rolling out, is a later release than `live`."""
     if desired.deployed_at == live.deployed_at:
+        # Kubernetes dates revisions to the second. In a tie, a different build that is rolling out counts as later.
         return not live_history.has_same_artefact(desired, live)
     return live_history.is_ahead_of(desired, live)
 
 
 def mark_if_registered_as_rebuild(environment: Environment, deployment: Deployment) -> None:
-    """Mark what the live deployment replaced, if its registration shows that it rebuilt an earlier commit.
+    """Mark the previous release as rolled back if a registration reveals that the live one rebuilt an older commit.
 
     Many hosts know no commits, so the change looked like a new release when it was observed. The caller holds the lock.
     """
     if environment.live_id != deployment.pk or environment.live_source != SOURCE_HOST:
         return
     last_period = environment.live_periods.exclude(ended_at=None).order_by("-ended_at", "-started_at").first()
-    if last_period is None or deployment.live_periods.count() > 1:
+    if last_period is None:
+        return
+    was_live_before = deployment.live_periods.count() > 1
+    if was_live_before:
         return
     previous = last_period.deployment
     if previous.rolled_back_to_id == deployment.pk:  # already marked, and perhaps cleared since
@@ -150,7 +171,8 @@ def mark_if_registered_as_rebuild(environment: Environment, deployment: Deployme
     original = live_history.find_original(deployment)
     if original and live_history.is_ahead_of(previous, original):
         host = environment.host_report.get("host")  # changing the hosting connection can clear the report
-        mark_rolled_back(previous, deployment, by=f"someone in {host}" if host else "someone", restored=original)
+        actor_label = f"someone in {host}" if host else "someone"
+        mark_rolled_back(previous, deployment, by=actor_label, restored=original)
 
 
 def apply_registered_change(environment: Environment, deployment: Deployment) -> None:
@@ -169,14 +191,16 @@ def apply_registered_change(environment: Environment, deployment: Deployment) ->
 def _confirm_live_release(environment: Environment, sighting: Sighting) -> Environment:
     """Refresh the live release. If it is a run's target and has only now become healthy, that run took effect."""
     environment.live_source = sighting.source
-    # With the time of the response, a slow report would make one that was requested later look outdated.
+    # Prefer the request time: a slow response would otherwise make a report that was requested later look outdated.
     environment.live_seen_at = sighting.requested_at or sighting.observed_at
     environment.save(update_fields=["live_source", "live_seen_at"])
     if not sighting.has_recovered or sighting.desired:
         return environment
+
     cause = find_cause(environment, sighting.deployment)
     run = cause.rollback
-    if run is None or not cause.is_target or cause.is_switch_done:
+    is_switch_pending = cause.is_target and not cause.is_switch_done
+    if run is None or not is_switch_pending:
         return environment
     return record_went_live(environment, sighting.deployment, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
 
@@ -190,19 +214,21 @@ def _apply_external_change(environment: Environment, previous: Deployment, sight
     deployment = sighting.deployment
     restored = live_history.find_restored_deployment(deployment, previous)
     if restored is None and sighting.is_pinned and live_history.is_ahead_of(previous, deployment):
-        restored = deployment  # it served before the portal was set up
+        restored = deployment  # the host reports a rollback to a release that served before the portal was set up
     if restored is None:
         _clear_marks_up_to(deployment)
         return
+
     was_only_registered = environment.live_source == SOURCE_REGISTRATION
-    if was_only_registered and not sighting.is_pinned and not sighting.has_previous_served:
-        return
+    has_host_evidence = sighting.is_pinned or sighting.has_previous_served
+    if was_only_registered and not has_host_evidence:
+        return  # the previous release may never have been live
     actor_label = f"someone in {sighting.source_name}" if sighting.source == SOURCE_HOST else "someone"
     mark_rolled_back(previous, deployment, by=actor_label, restored=restored)
 
 
 def _clear_marks_up_to(deployment: Deployment) -> None:
-    """Clear the marks that the deployment's rollback made, except on later releases."""
+    """Clear the rolled-back mark of the deployment, and of the earlier releases that the same rollback marked."""
     if not deployment.rolled_back_by:
         return
     same_rollback = Deployment.objects.filter(
@@ -218,10 +244,12 @@ def _is_same_release_again(previous: Deployment, deployment: Deployment, *, is_f
     """Return True for a restart, or for the host's first report of what another source has already reported."""
     if previous.version != deployment.version or not live_history.has_same_artefact(previous, deployment):
         return False
-    return is_first_report or bool(previous.image_digest and deployment.image_digest)
+    has_both_digests = bool(previous.image_digest and deployment.image_digest)
+    return is_first_report or has_both_digests
 
 
 def _record_change(sighting: Sighting, previous: Deployment | None, cause: ReleaseCause) -> None:
+    """Write the audit event for a new live release, naming the run that switched to it or built it, if any."""
     deployment = sighting.deployment
     details = {"witness": sighting.source_name, "previous": describe_previous(previous, deployment)}
     run = cause.rollback if cause.is_target else cause.builder

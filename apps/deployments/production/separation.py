@@ -45,7 +45,8 @@ def mark_separate(connection: Connection, *, by: Actor) -> bool:
             "changed. Point it at another account or project first.",
             code="in_use",
         )
-    if request_second_approval(_build_change(connection, shared_use), by=by):
+    is_pending = request_second_approval(_build_change(connection, shared_use), by=by)
+    if is_pending:
         return False
     _save_mark(connection, by)
     return True
@@ -69,7 +70,9 @@ def _lock(connection: Connection, by: Actor) -> Connection:
 
 
 def _build_change(connection: Connection, shared_use: AccountUse) -> SensitiveChange:
-    target = ", ".join(filter(None, [connection.base_url, *map(str, connection.settings.values())]))
+    """Describe the change for the second approver, including the connection's URL and settings."""
+    setting_values = [str(value) for value in connection.settings.values()]
+    target = ", ".join(filter(None, [connection.base_url, *setting_values]))
     return SensitiveChange(
         SEPARATION_CHANGE_KIND,
         connection,

@@ -7,7 +7,7 @@ from uuid import UUID
 from apps.deployments.production.account_usage import AccountUse, find_production_use, list_production_uses
 from apps.providers.connections.target_accounts import get_target_accounts
 from apps.providers.models import Connection
-from rollback_portal.sdk.account_identity.account import WILDCARD_KIND, Account
+from rollback_portal.sdk.account_identity.account import WILDCARD_KIND
 
 COUNTS_AS_PRODUCTION_MESSAGE = "Changes made through this connection count as production changes."
 
@@ -39,12 +39,7 @@ def _describe_overlap(connection: Connection, shared_use: AccountUse) -> str:
         return "Production previously used this connection's resources, and they still have production status."
     if shared_use.is_past:
         return f"Targets the same account or project that production previously used through {quoted_name}."
-    if all(
-        _is_uncertain_match(account, production_account)
-        for account in get_target_accounts(connection)
-        for production_account in shared_use.accounts
-        if account.is_same(production_account)
-    ):
+    if not _has_certain_match(connection, shared_use):
         return (
             f"May target the same account or project as the production connection {quoted_name}: one uses an "
             "ID and the other a name. Check both connections to confirm."
@@ -52,5 +47,13 @@ def _describe_overlap(connection: Connection, shared_use: AccountUse) -> str:
     return f"Targets the same account or project as the production connection {quoted_name}."
 
 
-def _is_uncertain_match(account: Account, other_account: Account) -> bool:
-    return WILDCARD_KIND not in (account.kind, other_account.kind) and not account.is_comparable(other_account)
+def _has_certain_match(connection: Connection, shared_use: AccountUse) -> bool:
+    """Return True if an account matches production's through a wildcard or a directly comparable identifier."""
+    for account in get_target_accounts(connection):
+        for production_account in shared_use.accounts:
+            if not account.is_same(production_account):
+                continue
+            has_wildcard = WILDCARD_KIND in (account.kind, production_account.kind)
+            if has_wildcard or account.is_comparable(production_account):
+                return True
+    return False

@@ -32,34 +32,46 @@ def get_traffic_slots(
     `host_report` is the hosting provider's `{shares, addresses}`. It is empty if the report predates the last change.
     """
     by_reference = {deployment.reference: deployment for deployment in newest_first}
-    reference_by_url: Mapping[str, str] = host_report.get("addresses") or {}
-    shares: dict[str, float | None] = dict(host_report.get("shares") or {})
-    if not shares and len(set(reference_by_url.values())) > 1:
-        shares = dict.fromkeys(reference_by_url.values())
-    if not shares and live is not None and not host_report.get("stuck_reason"):  # a stuck release is no standby
-        standby = _find_standby(live, newest_first)
-        shares = {live.reference: 100, standby.reference: 0} if standby else {}
-    if len(shares) != len(COLOURS) or not set(shares) <= set(by_reference):
+    shares = _get_shares(live, newest_first, host_report)
+    are_all_registered = all(reference in by_reference for reference in shares)
+    if len(shares) != len(COLOURS) or not are_all_registered:
         return []
-    pair = sorted((by_reference[reference] for reference in shares), key=lambda deployment: deployment.deployed_at)
-    return [
-        TrafficSlot(
-            colour,
-            deployment,
-            shares[deployment.reference],
-            tuple(sorted(url for url in reference_by_url if reference_by_url[url] == deployment.reference)),
-        )
-        for colour, deployment in zip(COLOURS, pair, strict=True)
-    ]
+
+    deployments = [by_reference[reference] for reference in shares]
+    deployments.sort(key=lambda deployment: deployment.deployed_at)
+    reference_by_url: Mapping[str, str] = host_report.get("addresses") or {}
+    slots = []
+    for colour, deployment in zip(COLOURS, deployments, strict=True):
+        urls = sorted(url for url, reference in reference_by_url.items() if reference == deployment.reference)
+        slots.append(TrafficSlot(colour, deployment, shares[deployment.reference], tuple(urls)))
+    return slots
+
+
+def _get_shares(
+    live: Deployment | None, newest_first: Sequence[Deployment], host_report: Mapping[str, Any]
+) -> dict[str, float | None]:
+    """Return the traffic percentage by deployment reference. The percentages are None if traffic is split by URL."""
+    if reported_shares := host_report.get("shares"):
+        return dict(reported_shares)
+    reference_by_url: Mapping[str, str] = host_report.get("addresses") or {}
+    is_split_by_url = len(set(reference_by_url.values())) > 1
+    if is_split_by_url:
+        return dict.fromkeys(reference_by_url.values())
+    if live is None or host_report.get("stuck_reason"):  # a stuck release cannot be the standby
+        return {}
+    standby = _find_standby(live, newest_first)
+    return {live.reference: 100, standby.reference: 0} if standby else {}
 
 
 def _find_standby(live: Deployment, newest_first: Sequence[Deployment]) -> Deployment | None:
     """Return the release that could take all traffic immediately: a newer inactive one, else the previous one."""
-    others = [deployment for deployment in newest_first if deployment.pk != live.pk]
-    candidates = [deployment for deployment in others if False not in (deployment.usable, deployment.confirmed)]
-    candidates = [deployment for deployment in candidates if not deployment.has_missing_image]
-    newer = [deployment for deployment in candidates if deployment.deployed_at > live.deployed_at]
-    older = [
-        deployment for deployment in candidates if deployment.deployed_at <= live.deployed_at and deployment.served_at
-    ]
-    return next(iter([*newer, *older]), None)
+    previous = None
+    for deployment in newest_first:
+        is_unavailable = deployment.usable is False or deployment.confirmed is False or deployment.has_missing_image
+        if deployment.pk == live.pk or is_unavailable:
+            continue
+        if deployment.deployed_at > live.deployed_at:
+            return deployment
+        if previous is None and deployment.served_at:
+            previous = deployment
+    return previous

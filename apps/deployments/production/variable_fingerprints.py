@@ -43,13 +43,18 @@ def sync_variables(environment: Environment) -> int:
         return 0
     recent = list(environment.deployments.order_by("-deployed_at", "-pk")[:MAX_RECENT_DEPLOYMENTS])
     key_id = _get_key_id(derive_fingerprint_key(environment))
-    pending = [deployment for deployment in recent if (deployment.variables or {}).get("key") != key_id][:BATCH_SIZE]
+    pending = []
+    for deployment in recent:
+        snapshot = deployment.variables or {}
+        if snapshot.get("key") != key_id:  # never fetched, or fingerprinted with an earlier key
+            pending.append(deployment)
     if not pending:
         return 0
+
     fetched_count = 0
     try:
         access = credentials.load_config(connection)
-        for deployment in pending:
+        for deployment in pending[:BATCH_SIZE]:
             _fetch_and_store(host, access, deployment)
             fetched_count += 1
     except (ProviderError, credentials.DecryptionError, credentials.EncryptionKeysError) as error:
@@ -60,9 +65,8 @@ def sync_variables(environment: Environment) -> int:
 
 def derive_fingerprint_key(environment: Environment) -> bytes:
     """Return the per-organisation HMAC key for fingerprints."""
-    return hmac.new(
-        settings.SECRET_KEY.encode(), f"variables:{environment.organisation_id}".encode(), "sha256"
-    ).digest()
+    message = f"variables:{environment.organisation_id}"
+    return hmac.new(settings.SECRET_KEY.encode(), message.encode(), "sha256").digest()
 
 
 def _get_key_id(key: bytes) -> str:
@@ -71,12 +75,12 @@ def _get_key_id(key: bytes) -> str:
 
 
 def _fetch_and_store(host: SupportsVariables, access: ConnectionConfig, deployment: Deployment) -> None:
+    """Store the fingerprints of the deployment's environment variables, or the reason why access was denied."""
     key = derive_fingerprint_key(deployment.environment)
     snapshot: dict[str, object] = {"at": timezone.now().isoformat(), "key": _get_key_id(key)}
     try:
-        snapshot["seen"] = [
-            _serialize_variable(variable) for variable in host.variables(access, key, deployment.reference)
-        ]
+        variables = host.variables(access, key, deployment.reference)
+        snapshot["seen"] = [_serialize_variable(variable) for variable in variables]
     except AccessDeniedError as error:
         snapshot["problem"] = str(error)[:300]
     deployment.variables = snapshot
@@ -96,8 +100,10 @@ def _backfill_env_changes(newest_first: list[Deployment]) -> None:
 
 def _are_comparable(deployment: Deployment, previous: Deployment) -> bool:
     """Return True if both deployments have fingerprints made with the same key."""
-    snapshot, previous_snapshot = deployment.variables or {}, previous.variables or {}
-    return "seen" in snapshot and "seen" in previous_snapshot and snapshot["key"] == previous_snapshot["key"]
+    snapshot = deployment.variables or {}
+    previous_snapshot = previous.variables or {}
+    both_have_fingerprints = "seen" in snapshot and "seen" in previous_snapshot
+    return both_have_fingerprints and snapshot["key"] == previous_snapshot["key"]
 
 
 def _serialize_change(change: VariableChange) -> dict[str, str]:
