@@ -64,7 +64,7 @@ def list_account_uses(organisation_id: UUID) -> list[AccountUse]:
     Hundreds of environments share a few connections, so each is loaded once and its accounts are resolved once.
     """
     links = EnvironmentConnection.objects.filter(organisation_id=organisation_id).order_by("pk")
-    rows = list(links.values_list("environment_id", "connection_id", "role", named=True))
+    rows = links.values_list("environment_id", "connection_id", "role", named=True)
     environments = Environment.objects.select_related("service").in_bulk({row.environment_id for row in rows})
     connections = Connection.objects.in_bulk({row.connection_id for row in rows})
     accounts_by_connection = {pk: get_target_accounts(connection) for pk, connection in connections.items()}
