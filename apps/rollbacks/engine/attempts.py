@@ -123,22 +123,28 @@ def _require_expected_state(
 ) -> None:
     """Raise `BaselineDeniedError` or `DriftError` unless the observation shows that the part is safe to send."""
     cause = leased_run.build_cause(planned_step.position, observation.cause, "baseline")
-    expected_identity = planned_step.get_expected_identity(part)
+    expected_identity = planned_step.get_expected_identity(part)  # the provider's state when the run was planned
     is_required = planned_step.spec["on_failure"] != "continue"
     may_duplicate = is_required and _has_unresolved_findable_attempt(leased_run, planned_step, part)
     # Some credentials may write but not read, so a state that was unreadable during planning is not required now.
-    needs_baseline = may_duplicate or (is_required and expected_identity is not None)
-    if cause and causes.is_fixable(cause) and needs_baseline:
+    must_compare_with_plan = is_required and expected_identity is not None
+    must_be_readable = may_duplicate or must_compare_with_plan
+    if must_be_readable and cause and causes.is_fixable(cause):
         raise BaselineDeniedError(cause)
-    if may_duplicate and (observation.state is ObservedState.UNREADABLE or observation.in_progress):
+
+    is_inconclusive = observation.state is ObservedState.UNREADABLE or observation.in_progress
+    if may_duplicate and is_inconclusive:
         raise DriftError(
             f"Could not determine whether the earlier request took effect: {observation.summary} It was not sent "
             "again. Retry later."
         )
+
     if expected_identity is None or not observation.identity or observation.in_progress:
-        return
-    is_own_partial_change = observation.is_partial and leased_run.get_attempts(planned_step.position, "apply", part)
-    if dict(observation.identity) != dict(expected_identity) and not is_own_partial_change:
+        return  # there is no settled state to compare
+    earlier_attempts = leased_run.get_attempts(planned_step.position, "apply", part)
+    if observation.is_partial and earlier_attempts:
+        return  # the difference is this run's own unfinished change
+    if dict(observation.identity) != dict(expected_identity):
         raise DriftError(
             f"The current state does not match the plan: {observation.summary} No request was sent. Review the step, "
             "or cancel and propose a new rollback."
@@ -160,11 +166,11 @@ def _require_destructive_call_allowed(
 
 
 def _has_unresolved_findable_attempt(leased_run: LeasedRun, planned_step: PlannedStep, part: str) -> bool:
-    """Return True if an earlier class C request may have taken effect, so that only a read can prevent a duplicate."""
-    return planned_step.action.idempotency_class is IdempotencyClass.FINDABLE and any(
-        attempt.state == AttemptState.CONFLICT
-        for attempt in leased_run.get_attempts(planned_step.position, "apply", part)
-    )
+    """Return True if an earlier request may have created something, so that only a read can prevent a duplicate."""
+    if planned_step.action.idempotency_class is not IdempotencyClass.FINDABLE:
+        return False
+    attempts = leased_run.get_attempts(planned_step.position, "apply", part)
+    return any(attempt.state == AttemptState.CONFLICT for attempt in attempts)  # its outcome is unknown
 
 
 def send_attempt(
@@ -197,7 +203,7 @@ def send_attempt(
         leased_run.heartbeat,
         intent_time,
         is_cleanup="turns_off" in planned_step.spec,
-        through=planned_step.mutating_connection_id,
+        connection_id=planned_step.mutating_connection_id,
     )
     journal = Journal()
     failpoint("before_send")
@@ -216,9 +222,11 @@ def send_attempt(
 
 def reclassify_rejection(outcome: Outcome, earlier_attempts: Sequence[Attempt]) -> Outcome:
     """Treat a rejection as ambiguous if an earlier attempt may have succeeded and so caused the rejection."""
-    rejected = outcome.kind is OutcomeKind.REJECTED and not outcome.retryable
-    reconciled_states = {AttemptState.RECONCILED_NOT_APPLIED, AttemptState.CONFLICT}
-    if not rejected or not any(attempt.state in reconciled_states for attempt in earlier_attempts):
+    if outcome.kind is not OutcomeKind.REJECTED or outcome.retryable:
+        return outcome
+    # These attempts lost their response, so they may have taken effect after they were last observed.
+    lost_response_states = {AttemptState.RECONCILED_NOT_APPLIED, AttemptState.CONFLICT}
+    if not any(attempt.state in lost_response_states for attempt in earlier_attempts):
         return outcome
     status = f" ({outcome.status})" if outcome.status else ""
     message = f"The request was rejected{status}, but an earlier attempt may have succeeded."
@@ -358,13 +366,18 @@ def close_attempt(run: Rollback, step: Step, attempt: Attempt, outcome: Outcome)
     attempt.status = outcome.status
     attempt.retryable = outcome.retryable or outcome.kind in {OutcomeKind.RETRY_LATER, OutcomeKind.NOT_SENT}
     attempt.needs_operator = outcome.needs_operator
-    prior_readings = {name: entry for name, entry in attempt.evidence.items() if name == "before"}
-    attempt.evidence = {**_serialize_outcome(outcome), **prior_readings}
+    evidence = _serialize_outcome(outcome)
+    if "before" in attempt.evidence:  # the readings taken before the change
+        evidence["before"] = attempt.evidence["before"]
+    attempt.evidence = evidence
     attempt.sent_at = None if outcome.kind is OutcomeKind.NOT_SENT else attempt.intended_at
-    retry_delay = (
-        timedelta(seconds=outcome.retry_after_seconds) if outcome.retry_after_seconds else get_backoff(attempt.number)
-    )
-    attempt.retry_at = now + retry_delay if attempt.retryable else None
+    if not attempt.retryable:
+        attempt.retry_at = None
+    elif outcome.retry_after_seconds:
+        attempt.retry_at = now + timedelta(seconds=outcome.retry_after_seconds)
+    else:
+        attempt.retry_at = now + get_backoff(attempt.number)
+
     transition_attempt(attempt, ATTEMPT_STATE_BY_OUTCOME[outcome.kind], message=outcome.message)
     _update_indicators(step, attempt, outcome)
     if attempt.sent_at:

@@ -45,8 +45,10 @@ def check_finished_runs() -> int:
 
 def _claim_and_check(rollback: Rollback) -> int:
     is_claimed = attempt_counter.claim_first(f"finished-run:{rollback.pk}", MIN_POLL_INTERVAL)
-    # Nested, so that a pass in which another worker holds the claim does not count as a recovery.
-    return sum(process_each([rollback], _check_run, lease=MIN_POLL_INTERVAL)) if is_claimed else 0
+    if not is_claimed:
+        return 0
+    # Failures are tracked here and not by the caller, where skipping a claimed run would count as a success.
+    return sum(process_each([rollback], _check_run, lease=MIN_POLL_INTERVAL))
 
 
 def _check_run(rollback: Rollback) -> int:
@@ -54,18 +56,19 @@ def _check_run(rollback: Rollback) -> int:
     applied_attempts = Attempt.objects.filter(
         rollback=rollback, kind="apply", state__in=sorted(APPLIED_STATES), step__compensated=False
     )
-    planned_steps, drift_count = load_planned_steps(rollback), 0
+    planned_steps = load_planned_steps(rollback)
+    drift_count = 0
     for position, part in applied_attempts.values_list("position", "part"):
         step = planned_steps[position]
         # Only lasting state can be compared later. A message is a one-off event, and a toggle that was turned on for
         # the duration of the run is off again.
         if step.action.idempotency_class is not IdempotencyClass.ABSOLUTE or "turns_on" in step.spec:
             continue
-        min_interval = timedelta(seconds=step.provider.min_poll_seconds)
-        if min_interval > MIN_POLL_INTERVAL and not attempt_counter.claim_first(
-            f"finished-run:{rollback.pk}:{position}:{part}", min_interval
-        ):
-            continue
+        provider_interval = timedelta(seconds=step.provider.min_poll_seconds)
+        if provider_interval > MIN_POLL_INTERVAL:
+            is_due = attempt_counter.claim_first(f"finished-run:{rollback.pk}:{position}:{part}", provider_interval)
+            if not is_due:
+                continue
         observation = _observe_part(rollback, step, part)
         if observation and observation.state is ObservedState.OTHER and not observation.in_progress:
             drift_count += _record_drift(rollback, position, part, observation.summary)

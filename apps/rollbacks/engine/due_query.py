@@ -24,7 +24,8 @@ class DueQuery:
     @cached_property
     def sql(self) -> str:
         """The statement. Its parameters are inlined, so that Postgres plans it only once per connection."""
-        return "SELECT " + ", ".join(" OR ".join(map(_compile, conditions)) for conditions in self.condition_groups)
+        columns = [" OR ".join(map(_compile, conditions)) for conditions in self.condition_groups]
+        return "SELECT " + ", ".join(columns)
 
     def execute(self) -> tuple[bool, ...]:
         """Return, for each group, whether any of its querysets has a row."""

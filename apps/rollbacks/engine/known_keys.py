@@ -39,10 +39,11 @@ def register_keys(*, check_instance: bool = False) -> str:
     local = _get_local_fingerprints()
     stored, _ = KnownKeys.objects.get_or_create(pk=1, defaults=asdict(local))
     _require_match(local, stored, check_instance=check_instance)
-    latest = local.encryption_keys[:1]
-    if latest and latest[0] not in stored.encryption_keys:
+    latest_key = next(iter(local.encryption_keys), None)
+    if latest_key and latest_key not in stored.encryption_keys:
+        # Compare-and-swap, so that a concurrent change by another process is not overwritten.
         unchanged_row = KnownKeys.objects.filter(pk=1, encryption_keys=stored.encryption_keys)
-        unchanged_row.update(encryption_keys=[*latest, *stored.encryption_keys])
+        unchanged_row.update(encryption_keys=[latest_key, *stored.encryption_keys])
     return str(stored.instance)
 
 
@@ -53,9 +54,9 @@ def require_matching_keys(*, check_instance: bool = False, using: str = "default
 
 
 def _require_match(local: KeyFingerprints, stored: KnownKeys, *, check_instance: bool) -> None:
-    if mismatches := list_mismatches(
-        local, KeyFingerprints(stored.secret_key, stored.encryption_keys, stored.instance)
-    ):
+    stored_fingerprints = KeyFingerprints(stored.secret_key, stored.encryption_keys, stored.instance)
+    mismatches = list_mismatches(local, stored_fingerprints)
+    if mismatches:
         raise KeyMismatchError(_format_mismatch(mismatches))
     if check_instance and local.instance != stored.instance:
         raise KeyMismatchError(
@@ -90,11 +91,13 @@ def list_mismatches(local: KeyFingerprints, stored: KeyFingerprints) -> list[str
 
     A process that has the active encryption key can decrypt what the others encrypt, whatever older keys they have.
     """
-    active_key = stored.encryption_keys[:1]
-    return [
-        *(["SECRET_KEY"] if local.secret_key != stored.secret_key else []),
-        *(["ENCRYPTION_KEYS"] if not set(active_key) <= set(local.encryption_keys) else []),
-    ]
+    mismatches = []
+    if local.secret_key != stored.secret_key:
+        mismatches.append("SECRET_KEY")
+    active_key = next(iter(stored.encryption_keys), None)
+    if active_key and active_key not in local.encryption_keys:
+        mismatches.append("ENCRYPTION_KEYS")
+    return mismatches
 
 
 def _get_local_fingerprints() -> KeyFingerprints:

@@ -109,7 +109,7 @@ def advance(rollback_id: UUID) -> bool:
     except StopAdvancingError as stop:
         wake_in = stop.wake_in
     except (LeaseLostError, attempts.CommitUnknownError):
-        return True
+        return True  # the next lease holder recovers from the stored state
     except StaleStateError:
         wake_in = NO_DELAY
     except ApplicationError as conflict:
@@ -134,7 +134,7 @@ def advance(rollback_id: UUID) -> bool:
                 return True
     release(lease, wake_in)
     failpoint("released")
-    if wake_in is None and group_id:
+    if wake_in is None and group_id:  # the run has stopped, so its group may be able to start the next stage
         coordinator.coordinate(group_id)
     return True
 
@@ -167,14 +167,18 @@ def _advance_once(leased_run: LeasedRun) -> None:
     now = leased_run.refresh()
     run = leased_run.rollback
     if run.state == RollbackState.QUEUED and not run.cancel_requested:
-        if run.group_id and not admission.has_stage_started(run):
-            raise StopAdvancingError(None)  # the coordinator wakes it
-        if not run.group_id and not admission.try_admit(leased_run):
-            raise StopAdvancingError(QUEUE_POLL_SECONDS)
+        if run.group_id:
+            if not admission.has_stage_started(run):
+                raise StopAdvancingError(wake_in=None)  # the coordinator wakes it
+        else:
+            is_admitted = admission.try_admit(leased_run)
+            if not is_admitted:
+                raise StopAdvancingError(wake_in=QUEUE_POLL_SECONDS)
         if not run.pause_requested:
             step_start.begin_run(leased_run)
             return
-    _execute_decision(decide(leased_run.snapshot(), now), leased_run)
+    decision = decide(leased_run.snapshot(), now)
+    _execute_decision(decision, leased_run)
 
 
 def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
@@ -229,7 +233,8 @@ def _send_part(leased_run: LeasedRun, position: int, part: str, kind: str) -> No
         else:
             attempts.send_attempt(leased_run, position, part, kind)
     except attempts.DriftError as drift:
-        _execute_decision(fail_if_optional(leased_run.steps[position], AskOperator(position, str(drift))), leased_run)
+        decision = fail_if_optional(leased_run.steps[position], AskOperator(position, str(drift)))
+        _execute_decision(decision, leased_run)
     except attempts.BaselineDeniedError as denial:
         _execute_decision(AskOperator(position, str(denial), denial.cause), leased_run)
     except attempts.FrozenError:

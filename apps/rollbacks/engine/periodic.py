@@ -58,13 +58,18 @@ class TaskRunner:
         return self.task.interval_seconds
 
     def _run_when_due(self) -> None:
+        """Call the task when it has work, and now and then regardless, in case its due conditions miss some."""
         skip_until = _get_skip_deadline()
         while not self.stopping.is_set():
-            was_checked = self.checked.wait(self.task.interval_seconds + MAX_CHECK_DELAY_SECONDS)
-            is_due = self.is_due or not was_checked or bool(self.task.tracker.failures)
-            is_overdue = self.task.runs_when_idle and time.monotonic() >= skip_until
-            if not self.stopping.is_set() and (is_due or is_overdue):
-                if self._call() and not is_due:
+            check_arrived = self.checked.wait(self.task.interval_seconds + MAX_CHECK_DELAY_SECONDS)
+            if self.stopping.is_set():
+                return
+            has_failures = bool(self.task.tracker.failures)
+            is_due = self.is_due or has_failures or not check_arrived
+            was_skipped_too_long = self.task.runs_when_idle and time.monotonic() >= skip_until
+            if is_due or was_skipped_too_long:
+                did_work = self._call()
+                if did_work and not is_due:
                     logger.warning("Periodic task “%s” found work that its due conditions missed.", self.task.name)
                 skip_until = _get_skip_deadline()
             self.checked.clear()
@@ -126,7 +131,8 @@ def _run_checks(checks: Sequence[DueCheck], stopping: threading.Event) -> None:
     try:
         while True:
             check = min(checks, key=lambda check: check.next_at)
-            if stopping.wait(max(0.0, check.next_at - time.monotonic())):
+            delay_seconds = max(0.0, check.next_at - time.monotonic())
+            if stopping.wait(delay_seconds):
                 return
             check.run()
     finally:

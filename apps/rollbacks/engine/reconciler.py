@@ -110,7 +110,8 @@ def _evaluate_unchanged_state(
 ) -> ReconcileVerdict:
     """Conclude that the request had no effect once two observations after the settle time show the baseline."""
     _, latest = observations[-1]
-    if sum(observed_at >= settled_at for observed_at, _ in observations) < 2:
+    settled_observations = [observation for observed_at, observation in observations if observed_at >= settled_at]
+    if len(settled_observations) < 2:
         return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))
     if rejection:
         return ReconcileVerdict(AttemptState.RECONCILED_NOT_APPLIED, "The earlier request also had no effect.")
@@ -153,7 +154,7 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
             "looks": [_serialize_observation(observed_at, entry) for observed_at, entry in observations[-20:]],
         }
         leased_run.write_log_lines(journal, attempt.position)
-        if not verdict.state:
+        if not verdict.state:  # not conclusive yet
             attempt.save(update_fields=["evidence"])
             return max(verdict.poll_in_seconds, planned_step.provider.get_rollout_poll_seconds())
         if attempt.cause is None:  # its worker stopped before recording one
@@ -175,7 +176,8 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
 
 def _close_attempt(attempt: Attempt, verdict: ReconcileVerdict, read_cause: Cause | None) -> None:
     """Store the verdict next to the provider's status and message, which stay as they were received."""
-    attempt.retryable, attempt.verdict = verdict.retryable, verdict.message
+    attempt.retryable = verdict.retryable
+    attempt.verdict = verdict.message
     if read_cause:
         attempt.evidence = {**attempt.evidence, READ_CAUSE_KEY: read_cause}
     message = attempt.message.replace(f" {UNKNOWN_EFFECT_MESSAGE}", "")  # the verdict supersedes this sentence
@@ -231,7 +233,9 @@ def _get_latest_send_time(attempt: Attempt, call_seconds: float) -> datetime:
 def _get_quiet_since(attempt: Attempt) -> datetime:
     """Return when the attempt could no longer send anything: the call ended, or its worker was dead or overdue."""
     stored_time = attempt.evidence.get("quiet_since")
-    return datetime.fromisoformat(stored_time) if stored_time else attempt.finished_at or attempt.send_before
+    if stored_time:
+        return datetime.fromisoformat(stored_time)
+    return attempt.finished_at or attempt.send_before
 
 
 def _get_rejection(attempt: Attempt) -> str:
@@ -247,13 +251,10 @@ def _get_unreadable_timeout(step: Step) -> timedelta:
 
 def _collect_observations(attempt: Attempt, latest: Observation) -> list[tuple[datetime, Observation]]:
     """Return the observations stored on the attempt, followed by the latest one."""
-    earlier = [
-        (
-            datetime.fromisoformat(entry["at"]),
-            Observation(ObservedState(entry["seen"]), entry["summary"], entry["identity"]),
-        )
-        for entry in attempt.evidence.get("looks", [])
-    ]
+    earlier = []
+    for stored in attempt.evidence.get("looks", []):
+        observation = Observation(ObservedState(stored["seen"]), stored["summary"], stored["identity"])
+        earlier.append((datetime.fromisoformat(stored["at"]), observation))
     return [*earlier, (database_now(), latest)]
 
 
@@ -267,10 +268,13 @@ def _serialize_observation(observed_at: datetime, observation: Observation) -> d
 
 
 def _update_indicator(step: Step, attempt: Attempt) -> None:
-    state = {AttemptState.RECONCILED_APPLIED: "done", AttemptState.CONFLICT: "unknown"}.get(
-        AttemptState(attempt.state), "waiting"
-    )
-    text = attempt.verdict if state == "done" else f"{attempt.message} {attempt.verdict}"
+    """Show the result of reconciliation in the step's Accepted progress indicator."""
+    if attempt.state == AttemptState.RECONCILED_APPLIED:
+        state = "done"
+        text = attempt.verdict
+    else:
+        state = "unknown" if attempt.state == AttemptState.CONFLICT else "waiting"
+        text = f"{attempt.message} {attempt.verdict}"
     step.indicators = {
         **step.indicators,
         "accepted": {"state": state, "at": database_now().isoformat(), "text": text},

@@ -25,9 +25,11 @@ def find_release_cause(environment: Environment, deployment: Deployment) -> Rele
     """Return the run that recently made this deployment live or replaced it, and the related incident."""
     recent_runs = list(_filter_recent_runs(environment))
     for run in recent_runs:
-        has_settled = run.finished_at is not None and timezone.now() - run.finished_at > SETTLE_WINDOW
+        if run.finished_at and timezone.now() - run.finished_at > SETTLE_WINDOW:
+            continue
         is_target = _switches_to(run, run.acted_at, environment, deployment)
-        if not has_settled and (is_target or run.previous_id == deployment.pk):
+        is_replaced_release = run.previous_id == deployment.pk
+        if is_target or is_replaced_release:
             return _describe_run(run, is_target=is_target)
     if run := _find_run_with_pending_rollout(environment, deployment):
         return _describe_run(run, is_target=True)
@@ -61,7 +63,7 @@ def _filter_recent_runs(environment: Environment) -> QuerySet[Any]:
 
 def _switches_to(run: Rollback, acted_at: datetime, environment: Environment, deployment: Deployment) -> bool:
     """Return True if the deployment is the run's target, or a copy that the provider has made of it."""
-    target, previous = run.target, run.previous
+    target = run.target
     if target is None:
         return False
     has_reached_target = target.went_live_at is not None and target.went_live_at >= acted_at
@@ -69,21 +71,24 @@ def _switches_to(run: Rollback, acted_at: datetime, environment: Environment, de
         return False  # another release has gone live since
     if deployment == target:
         return True
-    is_new = deployment.created_at >= acted_at
-    is_configuration_only = previous is not None and has_same_artefact(previous, target)
-    return is_new and not is_configuration_only and has_same_artefact(deployment, target)
+    if run.previous and has_same_artefact(run.previous, target):
+        return False  # only the configuration differs, so the artefact cannot identify a copy
+    return deployment.created_at >= acted_at and has_same_artefact(deployment, target)
 
 
 def _find_run_with_pending_rollout(environment: Environment, deployment: Deployment) -> Rollback | None:
     """Return the latest run if it has ended, but the provider is still rolling out the target that it requested."""
     if environment.desired_id != deployment.pk:
         return None
+    # A stuck rollout can be arbitrarily old.
     runs = _filter_started_runs(environment) if environment.stuck_reason else _filter_recent_runs(environment)
     run = runs.first()
     if run is None or run.target_id != deployment.pk:
         return None
-    has_live_changed = environment.live_since is not None and environment.live_since > run.acted_at
-    return run if not has_live_changed and _may_have_sent(run, "apply", _list_switch_positions(run)) else None
+    if environment.live_since and environment.live_since > run.acted_at:
+        return None  # the live release has changed since the run
+    has_requested_switch = _may_have_sent(run, "apply", _list_switch_positions(run))
+    return run if has_requested_switch else None
 
 
 def _describe_run(run: Rollback, *, is_target: bool) -> ReleaseCause:

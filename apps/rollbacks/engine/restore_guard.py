@@ -63,7 +63,8 @@ class ConnectionGuard:
             return
         try:
             # An empty context keeps the freeze out of an event batch that the caller may have open.
-            if Context().run(self._verify_identity):
+            is_verified = Context().run(self._verify_identity)
+            if is_verified:
                 self._verified_connections.add(connection.connection)
         except BaseException:
             connection.close()  # otherwise the caller's next query would use it unchecked
@@ -77,7 +78,8 @@ class ConnectionGuard:
         with self._lock:  # other threads wait here until the freeze is committed
             if identity != self._verified_identity:
                 self._verified_identity = None
-                if not halt_if_restored():
+                is_check_complete = halt_if_restored()
+                if not is_check_complete:
                     return False
                 self._verified_identity = identity
         return True
@@ -93,9 +95,11 @@ def halt_if_restored() -> bool:
     """
     cluster = _get_cluster_identity()
     stored, _ = DatabaseIdentity.objects.get_or_create(pk=1, defaults={"fingerprint": cluster})
+    # The gap is a digest of the audit log anchors on disk that the database lacks. It is empty if it lacks none.
     previous_cluster, _, known_gap = stored.fingerprint.partition(ANCHOR_GAP_SEPARATOR)
     try:
-        anchor_gap, anchors_checked = _hash_missing_anchors(), True
+        anchor_gap = _hash_missing_anchors()
+        anchors_checked = True
     except OSError:  # reported by the anchor task's log and by doctor
         anchor_gap = known_gap if cluster == previous_cluster else ""
         anchors_checked = False

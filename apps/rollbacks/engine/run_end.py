@@ -55,9 +55,11 @@ def record_blocked_by_freeze(leased_run: LeasedRun) -> None:
             organisation_id=run.organisation_id, subject_kind="rollback", subject_id=str(run.pk)
         ).order_by("-id")
         freeze_kinds = {events.BLOCKED_BY_FREEZE.name, events.BLOCKED_BY_SHARED_FREEZE.name}
-        if (last_event := run_events.first()) is not None and last_event.kind in freeze_kinds:
+        last_event = run_events.first()
+        if last_event and last_event.kind in freeze_kinds:
             return
         freeze_switch = FreezeSwitch.objects.get(environment_id=run.environment_id)
+        # If the environment itself is not frozen, the freeze is on a provider account that some steps use.
         frozen_steps = [] if freeze_switch.frozen else list_frozen_steps(run, leased_run.steps.values(), freeze_switch)
         if frozen_steps:
             reason = " ".join(frozen_step.reason for frozen_step in frozen_steps)
@@ -91,6 +93,7 @@ def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
         if state == RollbackState.PAUSED:
             reason = paused_runs.PAUSE_REASONS[paused_runs.get_validity(run)]
         reason = f"{reason} {effect_summary}".strip()
+
         if state in FINAL_STATES:
             _close_running_steps(leased_run)
         transition_run(run, state, reason=reason)
@@ -134,7 +137,7 @@ def apply_follow_up(run: Rollback) -> None:
     if makes_target_live(run):
         if not _has_missed_switch(run):
             served_release.record_target_live(run)
-    elif run.kind != "rollback":
+    elif run.kind != "rollback":  # rolling forward ends the pin that the rollback left
         lift_pin(run.environment, by=SYSTEM, rollback=run)
     checklists.open_checklists(run, "after")
     checklists.open_documentation_checklist(run)
@@ -163,7 +166,9 @@ def _may_change_release(step: StepSpec) -> bool:
 def _has_missed_switch(run: Rollback) -> bool:
     """Return True if every step that could have switched the release was skipped or has failed."""
     steps = load_plan(run)["steps"]
-    switches = [step for step in steps if step.get("serves_traffic")] or list(filter(_may_change_release, steps))
+    switches = [step for step in steps if step.get("serves_traffic")]
+    if not switches:
+        switches = [step for step in steps if _may_change_release(step)]
     positions = [step["position"] for step in switches]
     return bool(positions) and not run.steps.filter(position__in=positions, state=StepState.SUCCEEDED).exists()
 

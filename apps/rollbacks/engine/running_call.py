@@ -10,6 +10,7 @@ import time
 from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 
 from django.conf import settings
 from django.db.models import Q
@@ -39,7 +40,10 @@ class SupervisedCall(CallProgress):
     """
 
     def __init__(self, lease: Lease, heartbeat: Heartbeat, position: int, *, is_cleanup: bool) -> None:
-        self.lease, self.heartbeat, self.position, self.is_cleanup = lease, heartbeat, position, is_cleanup
+        self.lease = lease
+        self.heartbeat = heartbeat
+        self.position = position
+        self.is_cleanup = is_cleanup
         self._latest_lines: deque[str] = deque(maxlen=MAX_PROGRESS_LINES)
         self._dirty = self._cancelled = self._closed = False
         self._write_lock = threading.Lock()
@@ -54,7 +58,8 @@ class SupervisedCall(CallProgress):
         """Return why the call must abort (cancelled, or lease expiring), or "". A takeover relies on it ending."""
         if self._cancelled:
             return CANCELLED_MESSAGE
-        return "" if self.heartbeat.covers(settings.ENGINE_LEASE_SECONDS / 6) else LEASE_LOST_MESSAGE
+        safety_margin_seconds = settings.ENGINE_LEASE_SECONDS / 6
+        return "" if self.heartbeat.covers(safety_margin_seconds) else LEASE_LOST_MESSAGE
 
     def on_heartbeat(self) -> None:
         """Check for a cancellation and save the latest progress lines."""
@@ -94,6 +99,7 @@ def supervise_call(leased_run: LeasedRun, position: int, call_seconds: float) ->
         progress.close()
 
 
+@dataclass(eq=False, repr=False)
 class SendPermit:
     """A callable that is checked right before each mutating request, and returns whether it may still be sent.
 
@@ -101,21 +107,16 @@ class SendPermit:
     takeover. `connection_id` identifies the connection that makes the change, because a freeze can apply to it alone.
     """
 
-    def __init__(
-        self,
-        lease: Lease,
-        rollback: Rollback,
-        heartbeat: Heartbeat,
-        confirmed_at: float,
-        *,
-        is_cleanup: bool,
-        through: str,
-    ) -> None:
-        self.lease, self.rollback, self.heartbeat = lease, rollback, heartbeat
-        self.confirmed_at, self.is_cleanup, self.connection_id = confirmed_at, is_cleanup, through
+    lease: Lease
+    rollback: Rollback
+    heartbeat: Heartbeat
+    confirmed_at: float
+    is_cleanup: bool
+    connection_id: str
 
     def __call__(self) -> bool:
-        if not self.heartbeat.covers(settings.ENGINE_LEASE_SECONDS / 6):
+        safety_margin_seconds = settings.ENGINE_LEASE_SECONDS / 6
+        if not self.heartbeat.covers(safety_margin_seconds):
             return False
         now = time.monotonic()
         if now - self.confirmed_at <= settings.ENGINE_SEND_WITHIN_SECONDS:
@@ -129,10 +130,10 @@ class SendPermit:
         """Return True if this worker still holds the run, the run may send requests and no freeze applies."""
         states = ["running", "cancelling"] if self.is_cleanup else ["running"]
         leased_runs = Rollback.objects.filter(pk=self.rollback.pk, fence=self.lease.fence, state__in=states)
-        is_blocked = Q(frozen=True)
+        in_environment = Q(environment_id=self.rollback.environment_id)
+        is_blocked = in_environment & Q(frozen=True)
         if self.connection_id:
-            is_blocked |= Q(frozen_connections__contains=[self.connection_id])
-        is_blocked &= Q(environment_id=self.rollback.environment_id)
-        if self.rollback.group_id:
+            is_blocked |= in_environment & Q(frozen_connections__contains=[self.connection_id])
+        if self.rollback.group_id:  # a freeze on any member stops the whole group
             is_blocked |= Q(frozen=True, environment__rollbacks__group_id=self.rollback.group_id)
         return leased_runs.exists() and not FreezeSwitch.objects.filter(is_blocked).exists()
