@@ -34,12 +34,11 @@ def is_only_monitoring(run: Rollback) -> bool:
     if run.state != RollbackState.RUNNING or stopped:
         return False
     remaining_steps = list_remaining_steps(run)
-    return (
-        bool(remaining_steps)
-        and remaining_steps[0].state == StepState.RUNNING
-        and bool(remaining_steps[0].hold_progress)
-        and all(map(_is_passive_step, remaining_steps))
-    )
+    if not remaining_steps:
+        return False
+    current_step = remaining_steps[0]
+    is_holding = current_step.state == StepState.RUNNING and bool(current_step.hold_progress)
+    return is_holding and all(map(_is_passive_step, remaining_steps))
 
 
 def list_remaining_steps(run: Rollback) -> list[Step]:

@@ -97,8 +97,11 @@ def _decide_cancellation(run: RunSnapshot, now: datetime) -> Decision:
 def _is_undo_pending(step: StepSnapshot, now: datetime) -> bool:
     """Return True if the step's undo was accepted and may still take effect."""
     applied_parts = [part for part in step.parts if _has_effect(step.attempts.get(part, ()))]
-    accepted = bool(applied_parts) and all(_has_effect(step.undo_attempts.get(part, ())) for part in applied_parts)
-    return accepted and not step.compensated and (step.undo_until is None or now < step.undo_until)
+    if not applied_parts or step.compensated:
+        return False
+    if step.undo_until and now >= step.undo_until:
+        return False
+    return all(_has_effect(step.undo_attempts.get(part, ())) for part in applied_parts)
 
 
 def _awaits_verification(step: StepSnapshot, now: datetime) -> bool:
@@ -120,7 +123,8 @@ def _decide_next_step(run: RunSnapshot, now: datetime) -> Decision:
                 continue
             if step.on_failure == "ask":
                 return AskOperator(step.position, step.message, step.cause)
-            if (step.on_failure == "compensate" or run.is_unattended_drill) and any(map(_needs_undo, run.steps)):
+            should_undo = step.on_failure == "compensate" or run.is_unattended_drill
+            if should_undo and any(map(_needs_undo, run.steps)):
                 return StartCompensation()
             return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, step.message))
         return _count_rows_first(run, step, _decide_for_step(step, now))
@@ -131,7 +135,8 @@ def _decide_next_step(run: RunSnapshot, now: datetime) -> Decision:
 
 def _count_rows_first(run: RunSnapshot, step: StepSnapshot, decision: Decision) -> Decision:
     """Take all baseline row counts before starting any step that may change something."""
-    if isinstance(decision, BeginStep) and (step.kind != "check" or step.to_count):
+    must_count_first = step.kind != "check" or step.to_count  # a check changes nothing, but may compare counts
+    if isinstance(decision, BeginStep) and must_count_first:
         for candidate in run.steps:
             if candidate.to_count and candidate.state == StepState.PENDING:
                 return CountBaselineRows(candidate.position)
@@ -154,7 +159,7 @@ def _decide_for_step(step: StepSnapshot, now: datetime) -> Decision:
         return _decide_step_start(step)
     if step.state == StepState.UNKNOWN:
         return AskOperator(step.position, step.message, step.cause)
-    if step.uncounted:
+    if step.uncounted:  # its baseline row counts could not be taken
         return _request_manual_comparison(step)
     if step.state == StepState.VERIFYING or step.kind == "check":
         return Verify(step.position)
@@ -183,10 +188,13 @@ def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
     """Return the action for the step's first unapplied part, or verify the step if all parts are applied."""
     for part in step.parts:
         attempts = step.attempts.get(part, ())
-        if part in step.already or _has_effect(attempts):
+        was_already_satisfied = part in step.already
+        if was_already_satisfied or _has_effect(attempts):
             continue
-        is_retry = bool(attempts) and attempts[-1].number > step.count_reviewed("apply", part)
-        if is_retry and step.tried_until and now >= step.tried_until:
+        # An operator's retry resets the count, so only later attempts make this an automatic retry.
+        is_automatic_retry = bool(attempts) and attempts[-1].number > step.count_reviewed("apply", part)
+        is_past_deadline = step.tried_until is not None and now >= step.tried_until
+        if is_automatic_retry and is_past_deadline:
             return Fail(step.position, _describe_last_attempt(attempts), attempts[-1].cause)
         decision = _decide_attempt(step, attempts, now, Send(step.position, part))
         return fail_if_optional(step, decision)
@@ -201,14 +209,16 @@ def _decide_attempt(
     Attempts that precede an operator's retry do not count.
     """
     last_attempt = attempts[-1] if attempts else None
-    reviewed_count = step.count_reviewed("compensate" if isinstance(send, Undo) else "apply", send.part)
+    attempt_kind = "compensate" if isinstance(send, Undo) else "apply"
+    reviewed_count = step.count_reviewed(attempt_kind, send.part)  # the attempts before the operator's retry
     if last_attempt is None or last_attempt.number <= reviewed_count:
         return send
     cause = last_attempt.cause
     if cause and causes.is_fixable(cause):
         return AskOperator(step.position, causes.describe_with_advice(cause), cause)
     is_final = not last_attempt.retryable
-    if last_attempt.needs_operator or (is_final and last_attempt.state == AttemptState.CONFLICT):
+    is_outcome_unknown = is_final and last_attempt.state == AttemptState.CONFLICT
+    if last_attempt.needs_operator or is_outcome_unknown:
         return AskOperator(step.position, _describe_last_attempt(attempts), cause)
     if is_final and last_attempt.state in {AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED}:
         return Fail(step.position, _describe_last_attempt(attempts), cause)
@@ -258,23 +268,29 @@ def _decide_compensation(run: RunSnapshot, now: datetime) -> Decision:
         if not _needs_undo(step):
             continue
         for part in step.parts:
-            attempts = step.undo_attempts.get(part, ())
-            if not _has_effect(step.attempts.get(part, ())) or _has_effect(attempts):
+            was_applied = _has_effect(step.attempts.get(part, ()))
+            undo_attempts = step.undo_attempts.get(part, ())
+            if not was_applied or _has_effect(undo_attempts):
                 continue
-            decision = _decide_attempt(step, attempts, now, Undo(step.position, part))
+            decision = _decide_attempt(step, undo_attempts, now, Undo(step.position, part))
             if isinstance(decision, Fail):
                 return AskOperator(step.position, decision.message, decision.cause)
             return decision
         return VerifyUndo(step.position)
     if run.is_unattended_drill:
         return _finish_after_cleanup(run, now, _decide_drill_result(run))
-    failed_step = next(
-        (step for step in run.steps if step.state == StepState.FAILED and step.on_failure == "compensate"),
-        None,
-    )
-    rejected_step = next((step for step in run.steps if step.approval_state == StepApprovalState.REFUSED), None)
-    stopped_step = failed_step or rejected_step
-    return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, stopped_step.message if stopped_step else ""))
+    return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, _get_compensation_reason(run)))
+
+
+def _get_compensation_reason(run: RunSnapshot) -> str:
+    """Return the message of the failed step, or else the rejected one, that made the run undo its changes."""
+    for step in run.steps:
+        if step.state == StepState.FAILED and step.on_failure == "compensate":
+            return step.message
+    for step in run.steps:
+        if step.approval_state == StepApprovalState.REFUSED:
+            return step.message
+    return ""
 
 
 def _decide_drill_result(run: RunSnapshot) -> Finish:
@@ -298,9 +314,9 @@ def list_active_toggles(steps: Sequence[StepSnapshot]) -> list[StepSnapshot]:
 
 def find_next_cleanup_step(steps: Sequence[StepSnapshot]) -> StepSnapshot | None:
     """Return the first step in the plan that turns off an active toggle, or None if none is active."""
-    cleanup_steps = [
-        step for toggle_step in list_active_toggles(steps) for step in list_cleanup_steps(toggle_step, steps)[:1]
-    ]
+    cleanup_steps = []
+    for toggle_step in list_active_toggles(steps):
+        cleanup_steps += list_cleanup_steps(toggle_step, steps)
     return min(cleanup_steps, key=lambda step: step.position, default=None)
 
 
@@ -311,19 +327,21 @@ def list_cleanup_steps(toggle_step: StepSnapshot, steps: Sequence[StepSnapshot])
 
 def is_cleanup_needed(cleanup_step: StepSnapshot, steps: Sequence[StepSnapshot]) -> bool:
     """Return True if the toggle that this step turns off is on, or may be turned on before the step runs."""
-    return any(
-        _is_cleanup_for(cleanup_step, toggle_step)
-        and not _is_turned_off(toggle_step, steps)
-        and (_may_be_on(toggle_step) or toggle_step.state not in DONE_STEP_STATES)
-        for toggle_step in steps
-    )
+    for toggle_step in steps:
+        if not _is_cleanup_for(cleanup_step, toggle_step) or _is_turned_off(toggle_step, steps):
+            continue
+        may_still_run = toggle_step.state not in DONE_STEP_STATES
+        if may_still_run or _may_be_on(toggle_step):
+            return True
+    return False
 
 
 def _may_be_on(step: StepSnapshot) -> bool:
     """Return True if the step turned its toggle on, or may have."""
     if not step.turns_on or step.compensated:
         return False
-    if step.state == StepState.SUCCEEDED or (step.kind == "human" and step.state in STARTED_MANUAL_STATES):
+    is_started_manual_step = step.kind == "human" and step.state in STARTED_MANUAL_STATES
+    if step.state == StepState.SUCCEEDED or is_started_manual_step:
         return True
     return any(attempt.state in POSSIBLY_APPLIED_STATES for attempts in step.attempts.values() for attempt in attempts)
 

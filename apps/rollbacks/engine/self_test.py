@@ -98,7 +98,10 @@ def _run_no_op() -> bool:
     _check_run_tables()
     worker_row = Worker.objects.filter(owner=lease.get_owner_id())
     worker_id = worker_row.values_list("pk", flat=True).first()
-    if worker_id is None or (worker_lease := lease.acquire(worker_id, lease.SELF_TEST_TABLE)) is None:
+    if worker_id is None:
+        return False
+    worker_lease = lease.acquire(worker_id, lease.SELF_TEST_TABLE)
+    if worker_lease is None:
         return False
     try:
         with lease.Heartbeat(worker_lease), lease.fenced(worker_lease):
@@ -112,7 +115,7 @@ def _run_no_op() -> bool:
 
 def _check_run_tables() -> None:
     """Raise DatabaseError if a missing privilege or a table lock would stop a run. Changes no row."""
-    lease.acquire(NO_RUN_ID)
+    lease.acquire(NO_RUN_ID)  # runs the lease's UPDATE, which matches no row
     with connection.cursor() as cursor:
         for model in (Attempt, Event):
             cursor.execute(f"EXPLAIN INSERT INTO {model._meta.db_table} DEFAULT VALUES")  # nosec B608 # constants only

@@ -22,6 +22,7 @@ def record_restored_release(run: Rollback, deployment: Deployment) -> None:
 
 
 def _is_recorded(run: Rollback) -> bool:
+    """Return whether the run has already recorded its target as live, by a pin or by an event."""
     if run.environment.pins.filter(rollback_id=run.pk).exists():  # possibly on the provider's copy of the target
         return True
     went_live_events = Event.objects.filter(

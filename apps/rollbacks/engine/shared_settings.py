@@ -33,10 +33,12 @@ def find_mismatches(workers: list[Worker]) -> dict[str, list[str]]:
     mismatches = {}
     for worker in workers:
         reported = worker.details.get("settings", {})
-        if names := [
+        differing_names = [
             name
-            for name, local_fingerprint in get_fingerprints().items()
-            if reported.get(name, local_fingerprint) != local_fingerprint
-        ]:
-            mismatches[worker.owner.partition("|")[0]] = names
+            for name, fingerprint in get_fingerprints().items()
+            if name in reported and reported[name] != fingerprint
+        ]
+        if differing_names:
+            machine, _, _ = worker.owner.partition("|")
+            mismatches[machine] = differing_names
     return mismatches

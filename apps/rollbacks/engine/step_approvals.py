@@ -78,7 +78,8 @@ def grant(approval_request: ApprovalRequest, by: Person | System) -> None:
         )
     if paused_runs.has_made_changes(rollback):  # until then, only the start's own approvers can authorise the run
         paused_runs.renew_approval(rollback)
-    step.agreement, step.message = StepApprovalState.GRANTED, ""
+    step.agreement = StepApprovalState.GRANTED
+    step.message = ""
     step.save(update_fields=["agreement", "message"])
     record_run_event(
         events.STEP_APPROVED, rollback, by=by, position=step.position, name=step.name, question=str(approval_request.pk)
@@ -180,7 +181,8 @@ def _mark_not_approved(approval_request: ApprovalRequest, by: Person | System, e
     if not is_current_request or step.state != StepState.PENDING or rollback.state in ENDING_RUN_STATES:
         return
     reason = f"Step {step.position} was not approved. {as_sentence(explanation)}"
-    step.agreement, step.message = StepApprovalState.REFUSED, reason
+    step.agreement = StepApprovalState.REFUSED
+    step.message = reason
     step.save(update_fields=["agreement", "message"])
     record_run_event(events.STEP_NOT_APPROVED, rollback, by=by, position=step.position, name=step.name, reason=reason)
     if rollback.state == RollbackState.RUNNING:

@@ -35,4 +35,5 @@ def list_failing_tasks(workers: Iterable[Worker]) -> list[FailingTask]:
     """Return each task that fails on any of the workers, as reported by the worker with the most failures."""
     reports = [FailingTask(**entry) for worker in workers for entry in worker.details.get("failing_tasks", [])]
     reports.sort(key=lambda task: (task.name, task.failure_count))
-    return list({task.name: task for task in reports}.values())
+    worst_by_name = {task.name: task for task in reports}  # the last report of each name wins
+    return list(worst_by_name.values())

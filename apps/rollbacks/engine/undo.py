@@ -29,31 +29,38 @@ def verify(leased_run: LeasedRun, position: int) -> float:
     An undo that is not verified in time is escalated to an operator. If the run is being cancelled, the step is named
     in its final summary instead.
     """
-    planned_step, journal = leased_run.planned_steps[position], Journal()
+    planned_step = leased_run.planned_steps[position]
+    journal = Journal()
     calls = _get_accepted_undo_calls(leased_run, planned_step)
     verification = _verify_calls(leased_run, planned_step, calls, journal)
     with leased_run.fenced_if_unchanged() as run:
-        step, now = leased_run.steps[position], database_now()
+        step = leased_run.steps[position]
+        now = database_now()
         leased_run.write_log_lines(journal, position)
         if verification.status is VerificationStatus.SATISFIED:
             _mark_compensated(run, step, verification)
-            restored_releases = (_find_restored_release(run, planned_step, call) for call in calls.values())
-            if restored_release := next(filter(None, restored_releases), None):
-                served_release.record_restored_release(run, restored_release)
+            for call in calls.values():
+                restored_release = _find_restored_release(run, planned_step, call)
+                if restored_release:
+                    served_release.record_restored_release(run, restored_release)
+                    break
             return 0.0
-        if step.undo_until is None:
+
+        if step.undo_until is None:  # the first poll sets the deadline
             timeout_seconds = max(planned_step.provider.action(call.action).timeout_seconds for call in calls.values())
             step.undo_until = now + timedelta(seconds=max(timeout_seconds, MIN_UNDO_TIMEOUT_SECONDS))
             record_run_event(events.UNDO_ACCEPTED, run, by=SYSTEM, position=position, name=step.name)
         seconds_left = (step.undo_until - now).total_seconds()
         cause = leased_run.build_cause(position, verification.cause, "verification")
-        if verification.status is VerificationStatus.VIOLATED or seconds_left <= 0 or causes.is_fixable(cause):
+        has_failed = verification.status is VerificationStatus.VIOLATED or causes.is_fixable(cause)
+        if has_failed or seconds_left <= 0:
             step.undo_until = now
             if not run.cancel_requested:
                 run_end.mark_needs_operator(run, step, _describe_unverified_undo(planned_step, verification), cause)
             seconds_left = 0.0
         step.save(update_fields=["undo_until"])
-        return min(seconds_left, max(POLL_SECONDS, planned_step.provider.get_rollout_poll_seconds()))
+        poll_seconds = max(POLL_SECONDS, planned_step.provider.get_rollout_poll_seconds())
+        return min(seconds_left, poll_seconds)
 
 
 def _get_accepted_undo_calls(leased_run: LeasedRun, planned_step: PlannedStep) -> dict[str, ActionCall]:
@@ -71,7 +78,8 @@ def _verify_calls(
     leased_run: LeasedRun, planned_step: PlannedStep, calls: Mapping[str, ActionCall], journal: Journal
 ) -> Verification:
     """Verify each part with the provider and, if traffic is switched back, at the public URL."""
-    access, verifications = leased_run.get_access(planned_step), []
+    access = leased_run.get_access(planned_step)
+    verifications = []
     for part, call in calls.items():
         attempts = leased_run.get_attempts(planned_step.position, "compensate", part)
         attempt_context = build_attempt_context(
@@ -90,10 +98,11 @@ def _find_restored_release(run: Rollback, planned_step: PlannedStep, call: Actio
     """Return the release that the undo makes live again, if the step switched traffic and the release is known."""
     if not planned_step.provider.action(call.action).serves_traffic:
         return None
-    deployments, previous = run.environment.deployments, run.previous
-    if previous and previous.image_digest and previous.image_digest == call.parameters.get("image_digest"):
-        return previous  # one revision can stand for several deployments, each with its own digest
-    return deployments.filter(reference=str(call.parameters.get("deployment", ""))).first()
+    digest = call.parameters.get("image_digest")
+    if digest and run.previous and run.previous.image_digest == digest:
+        return run.previous  # one revision can stand for several deployments, each with its own digest
+    reference = str(call.parameters.get("deployment", ""))
+    return run.environment.deployments.filter(reference=reference).first()
 
 
 def _mark_compensated(run: Rollback, step: Step, verification: Verification) -> None:

@@ -44,7 +44,8 @@ PROVIDER_CHECK_SECONDS = 120  # one metric may take several provider requests
 
 def verify(leased_run: LeasedRun, position: int) -> float:
     """Verify once: the step succeeds, fails, waits or is escalated. Return the seconds until the next poll."""
-    planned_step, step = leased_run.planned_steps[position], leased_run.steps[position]
+    planned_step = leased_run.planned_steps[position]
+    step = leased_run.steps[position]
     if step.kind == "action" and step.state == StepState.RUNNING:
         _mark_verifying(leased_run, position)
     journal = Journal()
@@ -53,6 +54,7 @@ def verify(leased_run: LeasedRun, position: int) -> float:
     else:
         verification = _verify_action(leased_run, planned_step, journal)
     if verification.status is VerificationStatus.SATISFIED and planned_step.spec.get("serves_traffic"):
+        # Recording the live release reads from the database, which a deferred write cannot do.
         with leased_run.fenced() as run:
             served_release.record_target_live(run)
             return _record_verification(leased_run, run, position, verification, journal)
@@ -72,7 +74,8 @@ def _record_verification(
     if cause and causes.is_fixable(cause) and verification.status is VerificationStatus.NOT_YET:
         _handle_denial(run, step, cause)
         return 0.0
-    if hold_seconds := leased_run.planned_steps[position].spec.get("holds_seconds"):
+    hold_seconds = leased_run.planned_steps[position].spec.get("holds_seconds")
+    if hold_seconds:  # the check must pass continuously for this long
         poll_seconds = _update_hold_progress(leased_run, run, step, verification, hold_seconds)
         if poll_seconds is not None:
             return poll_seconds
@@ -126,15 +129,18 @@ def _update_hold_progress(
             f"The check did not pass continuously for {format_duration(progress.required)}. {verification.message}",
         )
         return 0.0
-    if progress.passing_since and not (previous and previous.passing_since):
+
+    was_passing = previous is not None and previous.passing_since is not None
+    is_passing = progress.passing_since is not None
+    if is_passing and not was_passing:
         _record_step_event(
             events.HOLD_STARTED, run, step, needed=format_duration(progress.required), message=verification.message
         )
-    if previous and previous.passing_since and not progress.passing_since:
+    if previous and was_passing and not is_passing:
         _record_step_event(
             events.HOLD_INTERRUPTED, run, step, held=format_duration(previous.passed_for), message=verification.message
         )
-    return progress.next_poll_seconds if progress.passing_since else _get_poll_interval(leased_run, step.position)
+    return progress.next_poll_seconds if is_passing else _get_poll_interval(leased_run, step.position)
 
 
 def fail_step(leased_run: LeasedRun, position: int, message: str, cause: Cause | None = None) -> None:
@@ -192,6 +198,7 @@ def merge_verifications(verifications: Sequence[Verification]) -> Verification:
     messages = dict.fromkeys(
         verification.message for verification in verifications if verification.status is worst.status
     )
+    # Prefer a cause that an operator can fix.
     error_causes = [verification.cause for verification in verifications if verification.cause]
     cause = max(error_causes, key=lambda error_cause: error_cause.is_fixable, default=None)
     return Verification(worst.status, " ".join(messages), tuple(readings), cause=cause)

@@ -42,9 +42,9 @@ HAS_ACTIVE_RUNS = DueQuery([[Rollback.objects.active]])
 
 def list_due_run_ids() -> list[UUID]:
     """Return the IDs of up to 100 runs that are due, the longest waiting first."""
-    is_unleased = Q(lease_expires_at=None) | Q(lease_expires_at__lt=Now())
-    lease_expired = Q(lease_expires_at__lt=Now())
-    due_runs = Rollback.objects.active().filter(is_unleased).filter(Q(wake_at__lte=Now()) | lease_expired)
+    is_awake = Q(lease_expires_at=None, wake_at__lte=Now())
+    was_abandoned = Q(lease_expires_at__lt=Now())
+    due_runs = Rollback.objects.active().filter(is_awake | was_abandoned)
     return list(due_runs.order_by("wake_at").values_list("pk", flat=True)[:100])
 
 
@@ -114,7 +114,7 @@ class Poller:
 
     def _poll_loop(self) -> None:
         while not self.stopping.is_set():
-            started_at = self.polled_at = time.monotonic()
+            self.polled_at = time.monotonic()
             try:
                 if not self.database_verified:
                     known_keys.register_keys()
@@ -135,7 +135,8 @@ class Poller:
                 logger.exception("Unexpected error while polling for due rollbacks; retrying.")
             finally:
                 connections.close_all()
-            self.stopping.wait(max(0.05, settings.ENGINE_POLL_SECONDS - (time.monotonic() - started_at)))
+            elapsed_seconds = time.monotonic() - self.polled_at
+            self.stopping.wait(max(0.05, settings.ENGINE_POLL_SECONDS - elapsed_seconds))
 
     def _verify_database(self) -> None:
         """Check for a database restore before advancing anything, and again after each Postgres outage.

@@ -82,10 +82,14 @@ def lock_group(group_id: UUID) -> GroupStatus:
     Voting also locks a request before its subject, so the two cannot deadlock.
     """
     groups = RollbackGroup.objects.filter(pk=group_id)
-    joint_id = None
-    while joint_id != (current_joint_id := groups.values_list("joint_approval_id", flat=True).get()):
-        joint_id = current_joint_id  # differs again only if the group was replanned while we waited
+    joint_approval_ids = groups.values_list("joint_approval_id", flat=True)
+    while True:
+        joint_id = joint_approval_ids.get()
         lock_requests(joint_id)
+        if joint_approval_ids.get() == joint_id:
+            break  # otherwise the group was replanned while we waited for the lock
+
+    # These queries are evaluated only for their row locks.
     step_ids = Step.objects.filter(rollback__group_id=group_id).values_list("pk", flat=True)
     list(step_requests.get_open_requests(step_ids).select_for_update(no_key=True))
     groups.select_for_update(no_key=True).get()
@@ -119,7 +123,8 @@ def _choose_action(status: GroupStatus) -> Callable[[], None] | None:
         action = _choose_stage_action(status)
     if action:
         return action
-    if status.is_held != (group.waiting_since is not None):
+    is_marked_waiting = group.waiting_since is not None
+    if status.is_held != is_marked_waiting:
         return partial(_update_waiting_since, status)
     if status.derive_state() != (group.state, group.reason):
         return partial(_update_state, status)
@@ -129,9 +134,10 @@ def _choose_action(status: GroupStatus) -> Callable[[], None] | None:
 def _choose_approval_action(status: GroupStatus) -> Callable[[], None] | None:
     """Keep the members' requests in step: once one has expired or was withdrawn, none can be granted."""
     pending = [member for member in status.members if member.state == RollbackState.AWAITING_APPROVAL]
-    if not pending:
+    if not pending:  # all members were either approved or ended
         return partial(_record_approval, status.group) if status.unfinished else None
-    if len(pending) < len(status.members) or database_now() >= status.expires_at:
+    has_ended_member = len(pending) < len(status.members)
+    if has_ended_member or database_now() >= status.expires_at:
         return partial(_expire, pending)
     open_requests = [
         member.approval_request for member in pending if member.approval_request.state == ApprovalState.OPEN
@@ -143,13 +149,14 @@ def _choose_approval_action(status: GroupStatus) -> Callable[[], None] | None:
 
 
 def _choose_stage_action(status: GroupStatus) -> Callable[[], None] | None:
+    """Return the action that starts or cancels the members that wait for their stage, or None to keep waiting."""
     if not status.waiting:
         return None
     if reason := _get_reason_to_give_up(status):
         return partial(cancel_unstarted, status.waiting, reason)
     if status.group.pause_requested or status.unverified:
         return None
-    if status.group.current_stage:
+    if status.group.current_stage > 0:  # the first stage has already reserved the environments
         return partial(_start_next_stage, status)
     if any(map(environment_queue.find_blocking_run, status.members)):
         return None
@@ -158,12 +165,14 @@ def _choose_stage_action(status: GroupStatus) -> Callable[[], None] | None:
 
 def _get_reason_to_give_up(status: GroupStatus) -> str:
     """Return why the stages that have not started never will, or ""."""
-    group, now = status.group, database_now()
+    group = status.group
+    now = database_now()
+    has_started = group.current_stage > 0
     if group.incident.resolved_at:
         return f"{group.incident.reference} was resolved before this stage started."
-    if not group.current_stage and len(status.unfinished) < len(status.members):
+    if not has_started and len(status.unfinished) < len(status.members):
         return "Another run of this rollback ended before the first stage started. Create a new proposal."
-    if not group.current_stage and now >= status.expires_at:
+    if not has_started and now >= status.expires_at:
         return "The approval expired before every environment was available. Create a new proposal."
     if now >= status.expires_at and not any(map(paused_runs.has_made_changes, status.members)):
         return "The approval expired before any request was sent. Create a new proposal."
@@ -190,7 +199,8 @@ def _reserve_and_start(status: GroupStatus) -> None:
         with transaction.atomic():
             _supersede_runs_ahead(status)
             status.group.members.update(reserved=True)
-            if stale_member := next(filter(lifecycle.is_stale, status.members), None):
+            stale_member = next(filter(lifecycle.is_stale, status.members), None)
+            if stale_member:
                 transaction.set_rollback(True)  # the superseded runs continue to monitor
     except IntegrityError as error:
         raise ReservationConflictError from error
@@ -207,18 +217,27 @@ def _supersede_runs_ahead(status: GroupStatus) -> None:
 
     Workers lock a run and then its incident, so all runs are locked before any incident, each in order of their IDs.
     """
-    runs_ahead = {run: member for member in status.members for run in environment_queue.list_runs_ahead(member)}
-    incident_ids = {status.group.incident_id, *(run.incident_id for run in runs_ahead)}
-    for model, ids in ((Rollback, {run.pk for run in runs_ahead}), (Incident, incident_ids)):
-        list(model.objects.filter(pk__in=ids).select_for_update(no_key=True).order_by("pk").values_list("pk"))
-    if not all(admission.supersede(run, member) for run, member in runs_ahead.items()):
-        raise ReservationConflictError
+    member_by_run_ahead = {}
+    for member in status.members:
+        for run in environment_queue.list_runs_ahead(member):
+            member_by_run_ahead[run] = member
+
+    run_ids = {run.pk for run in member_by_run_ahead}
+    incident_ids = {status.group.incident_id} | {run.incident_id for run in member_by_run_ahead}
+    for rows in (Rollback.objects.filter(pk__in=run_ids), Incident.objects.filter(pk__in=incident_ids)):
+        list(rows.select_for_update(no_key=True).order_by("pk").values_list("pk"))
+
+    for run, member in member_by_run_ahead.items():
+        was_superseded = admission.supersede(run, member)
+        if not was_superseded:
+            raise ReservationConflictError
 
 
 def _start_next_stage(status: GroupStatus) -> None:
     """Wake the next stage's members. One whose environment or target changed since planning is cancelled instead."""
     group = status.group
-    group.current_stage, group.waiting_since = group.current_stage + 1, None
+    group.current_stage += 1
+    group.waiting_since = None
     group.save(update_fields=["current_stage", "waiting_since"])
     record_group_event(
         group_events.STAGE_STARTED, group, by=SYSTEM, stage=group.current_stage, stages=status.stage_count

@@ -37,6 +37,7 @@ def vote_on_group(group: RollbackGroup, ballot: Ballot, *, by: Person) -> None:
         try:
             if ballot.is_approval and status.group.state == RollbackState.AWAITING_APPROVAL:
                 _require_fresh_plans(status, by)
+            # The members' requests are joined, so a vote on the first one applies to all.
             approvals.cast_vote(status.members[0].approval_request, ballot, by=by)
         except ApplicationError as error:  # report the group's state and hash, not a member's
             error.extra = {**error.extra, "state": status.group.state}
@@ -151,7 +152,8 @@ def _lock_for(
     """Lock the group. Raises `ForbiddenError` without the permission, or `ApplicationError` in the wrong state."""
     status = coordinator.lock_group(group.pk)
     may_act(person, status).raise_if_denied()
-    if not (state_check := can_act(status)):
+    state_check = can_act(status)
+    if not state_check:
         raise ApplicationError(state_check.reason, state=status.group.state)
     return status
 
