@@ -27,6 +27,7 @@ def is_connection_error(error: BaseException) -> bool:
 def log_database_error(logger: logging.Logger, error: BaseException, operation: str) -> None:
     """Log an outage as a one-line warning, since it repeats on every retry, and anything else with its traceback."""
     if is_connection_error(error):
-        logger.warning("%s failed: no connection to Postgres (%s).", operation, str(error).partition("\n")[0])
+        first_line, _, _ = str(error).partition("\n")
+        logger.warning("%s failed: no connection to Postgres (%s).", operation, first_line)
     else:
         logger.error("%s failed.", operation, exc_info=error)

@@ -26,12 +26,14 @@ def add_form_error(form: BaseForm, error: ApplicationError) -> None:
     A form whose field names differ from those in errors maps them in `fields_by_error_field`.
     """
     api_field = str(error.extra.get("field", ""))
-    field_name = getattr(form, "fields_by_error_field", {}).get(api_field, api_field.replace(".", "_"))
+    field_mapping = getattr(form, "fields_by_error_field", {})
+    field_name = field_mapping.get(api_field, api_field.replace(".", "_"))
     if field_name not in form.fields:
         form.add_error(None, error.message)
         return
-    message = error.message.removeprefix(f"{api_field}: ").replace(f"“{api_field}”", f"“{form[field_name].label}”")
-    form.add_error(field_name, f"{message[:1].upper()}{message[1:]}")
+    message = error.message.removeprefix(f"{api_field}: ")
+    message = message.replace(f"“{api_field}”", f"“{form[field_name].label}”")
+    form.add_error(field_name, message[:1].upper() + message[1:])
 
 
 def clean_or_raise(form: BaseForm) -> dict[str, Any]:

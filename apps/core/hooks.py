@@ -18,7 +18,7 @@ class RequiredHook(Generic[T]):
 
     def set(self, implementation: T) -> None:
         """Store the implementation. Raises ImproperlyConfigured if that would replace a different one."""
-        if self.implementation not in (None, implementation):
+        if self.implementation is not None and self.implementation != implementation:
             raise ImproperlyConfigured(f"Another {self.name} is already registered.")
         self.implementation = implementation
 

@@ -66,12 +66,10 @@ class ListPage:
     @property
     def range_label(self) -> str:
         """The range of rows on this page, such as “21–40 of 312”."""
+        if self.match_count is None:
+            return f"{len(self.rows)} shown"
         end_index = self.start_index + len(self.rows) - 1
-        return (
-            f"{len(self.rows)} shown"
-            if self.match_count is None
-            else f"{self.start_index}–{end_index} of {self.match_count}"
-        )
+        return f"{self.start_index}–{end_index} of {self.match_count}"
 
 
 def search_queryset(
@@ -87,7 +85,8 @@ def search_queryset(
 
     If a page has several lists, give each a different `page_param` that ends in “page”.
     """
-    query, matches = get_search_query(request), queryset
+    query = get_search_query(request)
+    matches = queryset
     for word in split_query(query):
         word_filter = Q()
         for field in search_fields:
@@ -95,9 +94,8 @@ def search_queryset(
         matches = matches.filter(word_filter)
     page = Paginator(matches, PAGE_SIZE).get_page(request.GET.get(page_param))
     total = queryset.order_by().count() if query else page.paginator.count
-    return _build_list_page(
-        request, page, ListPage(rows=(), singular=singular, plural=plural, query=query, total=total), page_param
-    )
+    base_page = ListPage(rows=(), singular=singular, plural=plural, query=query, total=total)
+    return _build_list_page(request, page, base_page, page_param)
 
 
 def search_list(
@@ -115,8 +113,10 @@ def search_list(
     With a `key` function, `?at=KEY` opens the page that contains that row.
     """
     query = get_search_query(request)
-    terms = [term.casefold() for term in split_query(query)]
-    matches = [row for row in rows if all(term in get_text(row).casefold() for term in terms)] if terms else rows
+    matches = rows
+    for term in split_query(query):
+        matches = [row for row in matches if term.casefold() in get_text(row).casefold()]
+
     page_number: str | int | None = request.GET.get(page_param)
     anchor_key = request.GET.get(ANCHOR_PARAM)
     if key and anchor_key:
@@ -124,9 +124,8 @@ def search_list(
         if anchor_key in keys:
             page_number = keys.index(anchor_key) // PAGE_SIZE + 1
     page = Paginator(matches, PAGE_SIZE).get_page(page_number)
-    return _build_list_page(
-        request, page, ListPage(rows=(), singular=singular, plural=plural, query=query, total=len(rows)), page_param
-    )
+    base_page = ListPage(rows=(), singular=singular, plural=plural, query=query, total=len(rows))
+    return _build_list_page(request, page, base_page, page_param)
 
 
 def update_query_string(request: HttpRequest, **changes: object) -> str:
@@ -141,7 +140,8 @@ def update_query_string(request: HttpRequest, **changes: object) -> str:
 
 def get_search_query(request: HttpRequest) -> str:
     """Return the search query, truncated and with whitespace collapsed."""
-    return " ".join(request.GET.get(SEARCH_PARAM, "").replace("\x00", " ")[:MAX_QUERY_LENGTH].split())
+    query = request.GET.get(SEARCH_PARAM, "").replace("\x00", " ")
+    return " ".join(query[:MAX_QUERY_LENGTH].split())
 
 
 def split_query(query: str) -> list[str]:
@@ -150,18 +150,19 @@ def split_query(query: str) -> list[str]:
 
 
 def _build_list_page(request: HttpRequest, page: Page[RowT], base_page: ListPage, page_param: str) -> ListPage:
-    last_number, current_number = page.paginator.num_pages, page.number
+    """Return `base_page` with the rows, counts and navigation links of the paginator's page."""
+    # A new search keeps other filters, but resets the anchor and the page number of every list.
     preserved_params = [
         (name, str(value))
         for name, value in request.GET.items()
         if name not in (SEARCH_PARAM, ANCHOR_PARAM) and not name.endswith("page")
     ]
     previous_url = next_url = ""
-    if current_number > 1:
-        previous_number = current_number - 1 if current_number > 2 else ""  # the first page has no page parameter
+    if page.has_previous():
+        previous_number = page.number - 1 if page.number > 2 else ""  # the first page has no page parameter
         previous_url = update_query_string(request, **{page_param: previous_number, ANCHOR_PARAM: ""})
-    if current_number < last_number:
-        next_url = update_query_string(request, **{page_param: current_number + 1, ANCHOR_PARAM: ""})
+    if page.has_next():
+        next_url = update_query_string(request, **{page_param: page.number + 1, ANCHOR_PARAM: ""})
     return replace(
         base_page,
         preserved_params=preserved_params,

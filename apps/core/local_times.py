@@ -39,7 +39,8 @@ def resolve_local_time(
     first_occurrence = naive_time.replace(tzinfo=zone, fold=0).astimezone(UTC)
     second_occurrence = naive_time.replace(tzinfo=zone, fold=1).astimezone(UTC)
     local_time = first_occurrence.astimezone(zone)
-    if local_time.replace(tzinfo=None, fold=0) != naive_time:
+    is_nonexistent = local_time.replace(tzinfo=None, fold=0) != naive_time
+    if is_nonexistent:
         return ResolvedTime(
             first_occurrence,
             f"{naive_time:%H:%M} does not exist on that date because of daylight saving time. Using "
@@ -67,7 +68,8 @@ class LocalDateTimeField(forms.DateTimeField):
     widget = forms.DateTimeInput({"type": "datetime-local"}, format=INPUT_FORMAT)
 
     def __init__(self, *, ahead: bool = False, **kwargs: Any) -> None:
-        self.ahead, self.dst_note = ahead, ""
+        self.ahead = ahead
+        self.dst_note = ""
         super().__init__(**kwargs)
         self.error_messages.setdefault("out_of_range", FUTURE_RANGE_MESSAGE if ahead else PAST_RANGE_MESSAGE)
 
@@ -76,15 +78,16 @@ class LocalDateTimeField(forms.DateTimeField):
         self.dst_note = ""
         # Parse under a marker zone, so that input without a zone can be recognised and resolved below.
         with zones.override(NAIVE_MARKER_ZONE):
-            parsed = super().to_python(value) if not isinstance(value, str) else self._parse_text(value)
-        if parsed and parsed.tzinfo is NAIVE_MARKER_ZONE:
-            naive_time, zone = parsed.replace(tzinfo=None), zones.get_current_timezone()
+            parsed = self._parse_text(value) if isinstance(value, str) else super().to_python(value)
+        if parsed is None:
+            return None
+        if parsed.tzinfo is NAIVE_MARKER_ZONE:
+            naive_time = parsed.replace(tzinfo=None)
+            zone = zones.get_current_timezone()
             try:
                 parsed, self.dst_note = resolve_local_time(naive_time, zone, zones.now(), prefer_future=self.ahead)
             except OverflowError:
                 raise forms.ValidationError(self.error_messages["invalid"], code="invalid") from None
-        if parsed is None:
-            return None
         timestamp = timestamps.parse_timestamp(parsed)
         if timestamp is None:
             raise forms.ValidationError(self.error_messages["out_of_range"], code="out_of_range")

@@ -113,7 +113,8 @@ def remove_device(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def send_test(request: Request) -> HttpResponse:
     """Send the user a test notification on all their channels."""
-    if channel_names := send_test_notification(request.person):
+    channel_names = send_test_notification(request.person)
+    if channel_names:
         messages.info(request, f"Test notification queued for {channel_names}. See the delivery status below.")
     else:
         messages.error(
@@ -126,19 +127,17 @@ def send_test(request: Request) -> HttpResponse:
 
 @require_GET
 def open_notice(request: Request, pk: UUID) -> HttpResponse:
-    """Mark a notice as opened and redirect to its subject."""
-    return redirect(
-        personal_notices.mark_opened(
-            get_or_404(Notification.objects.exclude(link_url=""), request, pk=pk), by=request.person
-        )
-    )
+    """Mark a notification as opened and redirect to its subject."""
+    notification = get_or_404(Notification.objects.exclude(link_url=""), request, pk=pk)
+    subject_url = personal_notices.mark_opened(notification, by=request.person)
+    return redirect(subject_url)
 
 
 @csrf_exempt  # service workers have no CSRF token; the signed URL authenticates them
 @login_not_required
 @require_POST
 def record_receipt(request: HttpRequest, word: str) -> HttpResponse:
-    """Record that a device has displayed a notification."""
+    """Record that a device has displayed a notification. `word` is the signed token from the URL."""
     personal_notices.mark_shown(word)
     return HttpResponse(status=204)
 

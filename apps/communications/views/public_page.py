@@ -132,6 +132,7 @@ def edit_page(request: Request) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     page, component_names = public.get_configuration(request.organisation)
     environments = public.list_eligible_environments(request.person)
+    # Environments that are already on the status page come first.
     listed_first = sorted(environments, key=lambda environment: environment.pk not in component_names)
     search_results = search_list(
         request,
@@ -152,9 +153,8 @@ def edit_page(request: Request) -> HttpResponse:
     )
     if form.is_valid():
         saved_page = _save_settings(request, form, form.get_component_names(environments))
-        messages.success(
-            request, f"Settings saved. The status page is {'public' if saved_page.open else 'not public'}."
-        )
+        visibility = "public" if saved_page.open else "not public"
+        messages.success(request, f"Settings saved. The status page is {visibility}.")
         return redirect("communications:edit_status_page")
     slug = request.organisation.slug
     context = {
@@ -192,7 +192,8 @@ def _build_data_url(stored_logo: StatusPageLogo) -> str:
 
 
 def _render_feed(slug: str, feed_class: type[SyndicationFeed], filename: str, content_type: str) -> HttpResponse:
-    page, page_url = public.build_page(public.get_open_page(slug)), _get_page_url(slug)
+    page = public.build_page(public.get_open_page(slug))
+    page_url = _get_page_url(slug)
     feed = feed_class(
         title=f"{page.organisation.name} status",
         link=page_url,

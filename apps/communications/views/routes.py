@@ -53,6 +53,7 @@ def route_list(request: Request) -> HttpResponse:
             "here_severities": mention_policy.here_severities,
         }
     )
+    groups_by_chat = [(chat, role_mentions.get_groups(chat)) for chat in _list_chats_with_groups(request)]
     context = {
         "form": form,
         "mention_form": mention_form,
@@ -64,7 +65,7 @@ def route_list(request: Request) -> HttpResponse:
             plural="channels",
             page_param="channels_page",
         ),
-        "chats": [(chat, role_mentions.get_groups(chat)) for chat in _list_chats_with_groups(request)],
+        "chats": groups_by_chat,
         "routes": search_queryset(
             request,
             active_routes.select_related("connection", "service", "client"),
@@ -112,9 +113,10 @@ def retire_route(request: Request, pk: UUID) -> HttpResponse:
 
 @require_GET
 def delivery_log(request: Request, pk: UUID) -> HttpResponse:
-    """Show an incident's notices with their delivery status, and the routes that lack the latest update."""
+    """Show an incident's notifications with their delivery status, and the routes that lack the latest update."""
     incident = get_internal_incident(request, pk)
-    listed = incident.notifications.exclude(reason__startswith=mailing.REASON_PREFIX)  # subscriber emails are counted
+    # Subscriber emails are shown as totals rather than listed individually.
+    listed = incident.notifications.exclude(reason__startswith=mailing.REASON_PREFIX)
     notifications = listed.select_related("connection", "route", "update", "person", "device").order_by("-created_at")
     notice_rows = [
         {

@@ -30,7 +30,7 @@ HTML_STREAM_MODE = "page"  # ?as=page streams HTML fragments; the default is JSO
 @login_not_required
 @require_GET
 def shared_status(request: HttpRequest, word: str) -> HttpResponse:
-    """Render the status page for a link's audience. Needs no account or cookie, and is not indexed."""
+    """Render the status page for the share link whose token is `word`. Needs no account and is not indexed."""
     link = shared_links.resolve_token(word)
     incident = Incident.objects.with_related().get(pk=link.incident_id)
     timezone.activate(get_organisation_time_zone(link.organisation))
@@ -48,17 +48,19 @@ def shared_status(request: HttpRequest, word: str) -> HttpResponse:
 @login_not_required
 @require_GET
 def shared_status_stream(request: HttpRequest, word: str) -> StreamingHttpResponse:
-    """Stream the timeline as JSON items, as in the API, or as HTML fragments with `?as=page`."""
+    """Stream the timeline as JSON items, or as HTML fragments with `?as=page`. `word` is the share link's token."""
     link = shared_links.resolve_token_cached(word)
     if request.GET.get("as") == HTML_STREAM_MODE:
         topic = stream.Topic(link.organisation_id, live.get_topic_name(request), str(link.incident_id), link.audience)
         response = stream.build_fragment_stream(topic, allowed=_always_allow)
     else:
+        # The link of a merged duplicate follows the surviving incident, but only from the merge onwards.
         incident_id = link.incident.merged_into_id or link.incident_id
         cursor = max(stream.get_resume_seq(request), _get_last_seq_before_merge(link.incident))
         response = anonymous_item_stream(
             link.organisation_id, incident_id, link.audience, cursor, allowed=_always_allow
         )
+    # Closes the stream once the link expires or is revoked, so no other access check is needed.
     stream.bind_credential(response, live.LINK_ADMISSION, str(link.pk))
     return response
 
@@ -66,7 +68,7 @@ def shared_status_stream(request: HttpRequest, word: str) -> StreamingHttpRespon
 @login_not_required
 @require_GET
 def shared_status_fragment(request: HttpRequest, word: str) -> HttpResponse:
-    """Return the page's current fragment without streaming."""
+    """Return the page's current fragment without streaming. `word` is the share link's token."""
     link = shared_links.resolve_token(word)
     response = stream.build_fragment_response(live.get_topic_name(request), link.incident_id, link.audience)
     return add_privacy_headers(response)

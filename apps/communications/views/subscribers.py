@@ -36,13 +36,13 @@ def subscriber_list(request: Request) -> HttpResponse:
         singular="subscriber",
         plural="subscribers",
     )
+    rows = [(subscription, subscriptions.describe_topic(subscription)) for subscription in matches]
+    is_active = Q(confirmed_at__isnull=False, paused_at=None)
     context = {
-        "rows": matches.with_rows(
-            [(subscription, subscriptions.describe_topic(subscription)) for subscription in matches]
-        ),
+        "rows": matches.with_rows(rows),
         "email_connection": subscriptions.get_email_connection(request.organisation),
         "counts": all_subscriptions.aggregate(
-            heard=Count("pk", filter=Q(confirmed_at__isnull=False, paused_at=None)),
+            heard=Count("pk", filter=is_active),
             waiting=Count("pk", filter=Q(confirmed_at=None)),
             paused=Count("pk", filter=Q(confirmed_at__isnull=False, paused_at__isnull=False)),
         ),
@@ -59,12 +59,12 @@ def erase_subscriber(request: Request, pk: UUID) -> HttpResponse:
 
 
 def build_csv_row(subscription: Subscription) -> dict[str, str]:
-    requested_at, confirmed_at = subscription.requested_at, subscription.confirmed_at
+    confirmed_at = subscription.confirmed_at
     return {
         "address": subscription.email,
         "about": subscriptions.describe_topic(subscription),
         "state": subscription.state,
-        "asked_at": requested_at.isoformat(timespec="seconds"),
+        "asked_at": subscription.requested_at.isoformat(timespec="seconds"),
         "confirmed_at": confirmed_at.isoformat(timespec="seconds") if confirmed_at else "",
         "paused_because": subscription.pause_reason,
     }

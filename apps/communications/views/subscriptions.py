@@ -27,16 +27,18 @@ def subscribe(request: HttpRequest, slug: str) -> HttpResponse:
     """Subscribe to the status page, or to one of its ongoing incidents with `?incident=`."""
     page = public_page.get_open_page(slug)
     incident_id = request.GET.get("incident")
-    announced = [entry for entry in public_page.build_page(page).ongoing if entry.updates] if incident_id else []
-    incidents_by_id = {
-        str(incident.pk): entry.titled_incident
-        for entry in announced
-        for incident in (entry.incident, *entry.duplicates)
-    }
-    if incident_id and incident_id not in incidents_by_id:
-        message = "This incident has been resolved or is not on this status page."
-        raise NotFoundError(message, says=message)
-    return _handle_subscribe_form(request, page.organisation, incident=incidents_by_id.get(incident_id or ""))
+    incident = _get_announced_incident(public_page.build_page(page), incident_id) if incident_id else None
+    return _handle_subscribe_form(request, page.organisation, incident=incident)
+
+
+def _get_announced_incident(page: public_page.PublicPage, incident_id: str) -> Incident:
+    """Find an ongoing incident with public updates by its own ID or a duplicate's. Raises NotFoundError."""
+    for entry in page.ongoing:
+        entry_ids = [str(incident.pk) for incident in (entry.incident, *entry.duplicates)]
+        if entry.updates and incident_id in entry_ids:
+            return entry.titled_incident
+    message = "This incident has been resolved or is not on this status page."
+    raise NotFoundError(message, says=message)
 
 
 @login_not_required
@@ -51,7 +53,7 @@ def subscribe_by_link(request: HttpRequest, word: str) -> HttpResponse:
 @login_not_required
 @require_http_methods(["GET", "POST"])
 def subscription_detail(request: HttpRequest, word: str) -> HttpResponse:
-    """Show a subscription; POST unsubscribes. GET has no side effects, because email clients prefetch links."""
+    """Show the subscription whose token is `word`. Only POST unsubscribes, because email clients prefetch links."""
     if request.method == "POST":
         subscriptions.unsubscribe(word)
     subscription = find_subscription(word)
@@ -65,15 +67,16 @@ def subscription_detail(request: HttpRequest, word: str) -> HttpResponse:
 @login_not_required
 @require_POST
 def confirm_subscription(request: HttpRequest, word: str) -> HttpResponse:
-    """Confirm a subscription and save its component selection."""
-    subscription, detail_url = find_subscription(word), reverse("communications:subscription", args=[word])
+    """Confirm the subscription whose token is `word`, and save its component selection."""
+    subscription = find_subscription(word)
+    detail_url = reverse("communications:subscription", args=[word])
     if subscription is None:
         return redirect(detail_url)
     form = ComponentSelectionForm(request.POST, components=_list_selectable_components(subscription))
     if not form.is_valid():
         return _render_subscription(request, subscription, word, form)
     subscriptions.confirm(subscription, form.get_selected_ids())
-    return redirect(f"{detail_url}?kept")
+    return redirect(f"{detail_url}?kept")  # the parameter makes the page confirm the save
 
 
 def _render_subscription(
@@ -117,7 +120,8 @@ def _handle_subscribe_form(
                 link=link,
             )
         except ApplicationError as error:
-            form.add_error("address" if error.extra.get("field") else None, error.message)
+            field_name = "address" if error.extra.get("field") else None
+            form.add_error(field_name, error.message)
             status = error.status
         else:
             context["sent_to"] = form.cleaned_data["address"].strip()

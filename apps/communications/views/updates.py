@@ -82,7 +82,8 @@ def create_update(request: Request, pk: UUID) -> HttpResponse:
     form = UpdateForm(request.POST or None, initial=initial)
     if form.is_valid():
         with capture_form_errors(form):
-            return redirect(submit_update(request, incident, form))
+            next_url = submit_update(request, incident, form)
+            return redirect(next_url)
     context = {
         "form": form,
         "message_templates": templates,

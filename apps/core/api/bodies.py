@@ -60,7 +60,7 @@ def _parse_timestamp(value: object, handler: ValidatorFunctionWrapHandler) -> ob
         return handler(value)
     except ValueError:
         if not isinstance(value, str) or value.strip().isdecimal():
-            raise
+            raise  # the fallback is only for text that is not a plain number
     try:
         return datetimes.parse_timestamp(value)
     except ParseError as error:
@@ -97,7 +97,8 @@ class OneOf:
         self, choices: Iterable[str], *, any_case: bool = False, filter: bool = False, custom_names: bool = False
     ) -> None:
         self.choices = tuple(str(choice) for choice in choices)
-        self._any_case, self._allow_unknown = any_case, filter or custom_names
+        self._any_case = any_case
+        self._allow_unknown = filter or custom_names
 
     def __get_pydantic_core_schema__(self, source: type[str], handler: GetCoreSchemaHandler) -> CoreSchema:
         """Validate after the string has been trimmed."""
@@ -105,14 +106,15 @@ class OneOf:
 
     def __get_pydantic_json_schema__(self, schema: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
         """List the choices as an enum, or as examples if other values are accepted too."""
-        return {**handler(schema), "examples" if self._allow_unknown else "enum": list(self.choices)}
+        keyword = "examples" if self._allow_unknown else "enum"
+        return {**handler(schema), keyword: list(self.choices)}
 
     def _validate(self, text: str) -> str:
         choice = text
         if self._any_case:
             choice = next((candidate for candidate in self.choices if candidate.lower() == text.lower()), text)
         if choice not in self.choices and not self._allow_unknown:
-            valid_choices = f"{', '.join(self.choices[:-1])} or {self.choices[-1]}"
+            valid_choices = ", ".join(self.choices[:-1]) + " or " + self.choices[-1]
             raise PydanticCustomError("unknown_word", "Must be {known}.", {"known": valid_choices})
         return choice
 
@@ -168,26 +170,31 @@ class JsonNode(NamedTuple):
 
 
 def _walk_json(payload: object) -> Iterator[JsonNode]:
+    """Yield every value and every object key in the payload, without recursion."""
     stack = [JsonNode("", 0, payload)]
     while stack:
         node = stack.pop()
         yield node
         children: Iterable[tuple[object, object]] = ()
         if isinstance(node.value, dict):
-            stack.extend(JsonNode(name, node.depth + 1, name) for name in node.value)
+            stack.extend(JsonNode(path=key, depth=node.depth + 1, value=key) for key in node.value)
             children = node.value.items()
         elif isinstance(node.value, list):
             children = enumerate(node.value)
-        stack.extend(JsonNode(f"{node.path}.{key}".lstrip("."), node.depth + 1, child) for key, child in children)
+        for key, child in children:
+            child_path = f"{node.path}.{key}".lstrip(".")
+            stack.append(JsonNode(path=child_path, depth=node.depth + 1, value=child))
 
 
 def _reject_unstorable(path: str, value: object) -> None:
     if isinstance(value, float) and not math.isfinite(value):
         raise InvalidInputError(f"{path}: the number is too large.", field=path)
     if isinstance(value, str) and not _is_storable(value):
+        # The path can contain the same invalid characters, so replace them before echoing it.
         safe_path = path.replace("\x00", "␀").encode("utf-8", "replace").decode()
         raise InvalidInputError(f"{safe_path}: contains null characters or invalid Unicode.", field=safe_path)
 
 
 def _is_storable(text: str) -> bool:
+    """Return False if the text contains a null character or a surrogate, which Postgres cannot store."""
     return "\x00" not in text and not any("\ud800" <= character <= "\udfff" for character in text)

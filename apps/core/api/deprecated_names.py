@@ -32,12 +32,12 @@ class Formerly:
 @functools.cache
 def get_deprecated_names(schema: type[BaseModel]) -> Mapping[str, str]:
     """Return the deprecated name of each renamed field, by its standard name."""
-    return {
-        name: annotation.name
-        for name, field_info in schema.model_fields.items()
-        for annotation in field_info.metadata
-        if isinstance(annotation, Formerly)
-    }
+    deprecated_names = {}
+    for name, field_info in schema.model_fields.items():
+        for annotation in field_info.metadata:
+            if isinstance(annotation, Formerly):
+                deprecated_names[name] = annotation.name
+    return deprecated_names
 
 
 def add_deprecated_names(schema: type[BaseModel], fields: dict[str, object]) -> dict[str, object]:
@@ -68,9 +68,9 @@ class FieldNameTranslator:
 
     def as_written(self, path: str) -> str:
         """Return a dotted field path with the name that the caller used, or the standard name for an omitted field."""
-        name, dot, rest = path.partition(".")
+        name, dot, subpath = path.partition(".")
         for standard, deprecated in self.deprecated_names.items():
             if name in (standard, deprecated):
                 written_name = deprecated if deprecated in self._used_deprecated_names else standard
-                return f"{written_name}{dot}{rest}"
+                return f"{written_name}{dot}{subpath}"
         return path

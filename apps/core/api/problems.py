@@ -58,7 +58,8 @@ def error_to_problem(error: ApplicationError) -> HttpResponse:
     if error.status == 401:
         response["WWW-Authenticate"] = "Bearer"
     if isinstance(error, MovedError):
-        response["Location"], response["Cache-Control"] = error.extra["location"], "no-store"  # depends on the viewer
+        response["Location"] = error.extra["location"]
+        response["Cache-Control"] = "no-store"  # the redirect depends on the viewer
     if "retry_after" in error.extra:
         response["Retry-After"] = str(error.extra["retry_after"])
     return response
