@@ -59,6 +59,7 @@ def post_update(
     if fields["audience"] == Visibility.INTERNAL and channel.strip():
         fields["channel"] = validation.clean_name(channel, "channel", limit=MAX_CHANNEL_LENGTH)
     fact_check.validate_text(incident, fields["audience"], fields["text"])
+
     duplicate = incident.updates.filter(author_id=by.pk, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
     if duplicate:
         return duplicate
