@@ -88,11 +88,14 @@ def _run_counts(binding: EnvironmentConnection, list_checks: Callable[[UUID], li
     """Run the due counts that playbooks make through a production connection. Return how many were attempted."""
     if not binding.environment.is_production:
         return 0
-    names = _get_count_check_names(registry.get_provider(binding.connection.provider))
-    calls = _build_unique_calls(
-        check for check in list_checks(binding.organisation_id) if check.role == binding.role and check.name in names
-    )
-    claims = [claim for call in calls if (claim := _claim_count(binding, call))]
+    count_check_names = _get_count_check_names(registry.get_provider(binding.connection.provider))
+    checks = list_checks(binding.organisation_id)
+    count_checks = [check for check in checks if check.role == binding.role and check.name in count_check_names]
+    claims = []
+    for call in _build_unique_calls(count_checks):
+        claim = _claim_count(binding, call)
+        if claim:
+            claims.append(claim)
     process_each(claims, _count_and_store, key=attrgetter("row.environment_id", "row.query_key"), lease=COUNT_INTERVAL)
     return len(claims)
 
@@ -108,12 +111,13 @@ def _list_provider_checks(organisation_id: UUID) -> list[Check]:
 
 def _build_unique_calls(checks: Iterable[Check]) -> list[ActionCall]:
     """Return each distinct call once. Checks with placeholders are skipped, as they need a run's values."""
-    calls = [
-        ActionCall(check.name, dict(check.parameters))
-        for check in checks
-        if not list(iter_nested_names(check.parameters))
-    ]
-    return list({_build_query_key("", call): call for call in calls}.values())
+    calls_by_key = {}
+    for check in checks:
+        placeholders = list(iter_nested_names(check.parameters))
+        if not placeholders:
+            call = ActionCall(check.name, dict(check.parameters))
+            calls_by_key[_build_query_key(connection_id="", call=call)] = call
+    return list(calls_by_key.values())
 
 
 def _build_query_key(connection_id: str, call: ActionCall) -> str:
@@ -124,7 +128,8 @@ def _build_query_key(connection_id: str, call: ActionCall) -> str:
 
 def _claim_count(binding: EnvironmentConnection, call: ActionCall) -> CountClaim | None:
     """Claim the next count unless one is recent. An advisory lock ensures that only one process counts."""
-    query_key, now = _build_query_key(str(binding.connection_id), call), database_now()
+    query_key = _build_query_key(str(binding.connection_id), call)
+    now = database_now()
     with transaction.atomic():
         with connection.cursor() as cursor:
             cursor.execute("SELECT pg_advisory_xact_lock(hashtext('row-count'), hashtext(%s))", [query_key])
@@ -142,10 +147,13 @@ def _claim_count(binding: EnvironmentConnection, call: ActionCall) -> CountClaim
 
 
 def _count_and_store(claim: CountClaim) -> None:
-    row, db_connection, call = claim
-    check_result, now = _run_count(db_connection, call), database_now()
+    """Run the count and schedule the next one, which is later if this one was slow."""
+    row = claim.row
+    check_result = _run_count(claim.db_connection, claim.call)
+    now = database_now()
+    elapsed = now - row.counted_at  # set when the count was claimed
     row.counts = dict(check_result.counts) or None
-    row.next_at = now + max(COUNT_INTERVAL, COOLDOWN_FACTOR * (now - row.counted_at))
+    row.next_at = now + max(COUNT_INTERVAL, COOLDOWN_FACTOR * elapsed)
     row.counted_at = now
     row.save(update_fields=["counts", "counted_at", "next_at"])
 

@@ -46,7 +46,8 @@ def take_baseline(leased_run: LeasedRun, position: int) -> None:
         check_result = unknown_result("The connection used to count rows no longer exists.")
     except (DecryptionError, EncryptionKeysError) as error:
         check_result = unknown_result(str(error))
-    message, counts = check_result.message, dict(check_result.counts)
+    message = check_result.message
+    counts = dict(check_result.counts)
     journal.add_line(f"baseline: {message}")
 
     def write_baseline(run: Rollback) -> None:
@@ -97,7 +98,8 @@ class CountComparison:
     @property
     def is_within_limits(self) -> bool:
         """Whether the numbers of missing and new rows are within their limits."""
-        gained, lost = max(0, self.difference or 0), max(self.lost, self.lost_since_release or 0)
+        gained = max(0, self.difference or 0)
+        lost = max(self.lost, self.lost_since_release or 0)
         return lost <= self.max_lost and (self.max_gained is None or gained <= self.max_gained)
 
     @property
@@ -106,7 +108,8 @@ class CountComparison:
         if self.is_within_limits:
             return ""
         lost_since_release = self.lost_since_release or 0
-        if lost_since_release > max(self.lost, self.max_lost):
+        # Report the larger of the two losses.
+        if lost_since_release > self.max_lost and lost_since_release > self.lost:
             change_text = f"{self.before_release:,} before, {self.after:,} now"
             return f"{self.name}: {_format_rows_are(lost_since_release)} missing since the release ({change_text})."
         change_text = f"{self.before:,} before the run, {self.after:,} now"
@@ -138,7 +141,8 @@ def compare(check_result: CheckResult, baseline: StepBaseline, parameters: Mappi
     if not counts:
         return unknown_result("No baseline row counts were recorded before the run.")
     violations = [count.violation for count in counts if not count.is_within_limits]
-    text = f"{' '.join(violations) if violations else _format_success(counts)} {describe_baseline(baseline)}"
+    summary = " ".join(violations) or _format_success(counts)
+    text = f"{summary} {describe_baseline(baseline)}"
     lines = tuple(("done" if count.is_within_limits else "failed", _format_count(count)) for count in counts)
     return replace(check_result, passed=not violations, message=text, readings=lines)
 

@@ -47,8 +47,8 @@ def create_approval(request: Request, pk: UUID) -> HttpResponse:
     try:
         commands.submit_ballot(rollback, ballot, by=request.person)
     except StaleRequestError as error:
-        if describe_new_verdict(rollback):  # the plan itself is unchanged, so there is no diff to show
-            return _render_with_error(request, rollback, error.message, "", status=409)
+        if describe_new_verdict(rollback):  # the target was found to be bad; the plan itself has no diff to show
+            return _render_with_error(request, rollback, error.message, field="", status=409)
         return _render_changes(request, rollback, ballot.content_hash)
     except InvalidInputError as error:
         return _render_with_error(
@@ -95,8 +95,10 @@ def _render_changes(request: Request, rollback: Rollback, viewed_hash: str, *, s
 
 
 def _describe_production_change(rollback: Rollback) -> dict[str, object]:
-    live, planned_live = rollback.environment.live, rollback.previous
-    fact = f"The live release is now {live.version if live else 'unknown'}."
+    live = rollback.environment.live
+    planned_live = rollback.previous
+    live_version = live.version if live else "unknown"
+    fact = f"The live release is now {live_version}."
     if desired := rollback.environment.desired:
         fact += f" The rollout of {desired.version} is incomplete."
     text = (

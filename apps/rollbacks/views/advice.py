@@ -35,15 +35,9 @@ from apps.rollbacks.views.forms import StrategyForm
 def advice_page(request: Request, incident: UUID) -> HttpResponse:
     """The triage form and the resulting advice, as a standalone page."""
     visible_incident = get_internal_incident(request, incident)
-    return render(
-        request,
-        "rollbacks/advice.html",
-        {
-            **_build_context(request, visible_incident),
-            "strip": build_header_context(visible_incident),
-            "is_standalone": True,
-        },
-    )
+    context = _build_context(request, visible_incident)
+    context.update(strip=build_header_context(visible_incident), is_standalone=True)
+    return render(request, "rollbacks/advice.html", context)
 
 
 @require_GET
@@ -66,7 +60,8 @@ def create_choice(request: Request, incident: UUID) -> HttpResponse:
     focused = _select_environment(request, visible_incident).focused_incident
     assessment = assess_incident(focused, _build_form(focused, request.POST).answers)
     data = clean_or_raise(StrategyForm(request.POST))
-    strategy, playbook = data["strategy"], data["playbook"]
+    strategy = data["strategy"]
+    playbook = data["playbook"]
     decision_record.record_choice(
         assessment, by=request.person, strategy=strategy, playbook=playbook, reason=data["reason"]
     )
@@ -109,7 +104,8 @@ def _get_next_url(assessment: IncidentAdvice, strategy: str, playbook: str, inci
     else:
         return assessment.incident.get_absolute_url()
     query_params = {"incident": assessment.incident.pk, "kind": kind, "playbook": playbook}
-    if assessment.incident.environment_id != incident.environment_id:
+    is_additional_environment = assessment.incident.environment_id != incident.environment_id
+    if is_additional_environment:
         query_params["environment"] = assessment.incident.environment_id
     return f"{reverse('rollbacks:new')}?{urlencode(query_params)}"
 

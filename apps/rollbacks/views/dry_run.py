@@ -37,13 +37,14 @@ class DryRunForm(forms.Form):
     def __init__(self, query: QueryDict, definition: Definition, person: Person, *, has_incident: bool) -> None:
         """Bind the form to `query`, with defaults for the fields that it omits."""
         self.input_specs = definition.inputs
-        defaults = {f"input-{spec.name}": format_default(spec) for spec in self.input_specs}
         data = query.copy()
-        for name, default in {"severity": dry_run.DEFAULT_SEVERITY, **defaults}.items():
-            data.setdefault(name, default)
-        if not (has_incident or query.get("environment")):
-            for environment in dry_run.list_likely_environments(definition, person)[:1]:
-                data["environment"] = str(environment.pk)
+        data.setdefault("severity", dry_run.DEFAULT_SEVERITY)
+        for spec in self.input_specs:
+            data.setdefault(f"input-{spec.name}", format_default(spec))
+        if not has_incident and not query.get("environment"):
+            likely_environments = dry_run.list_likely_environments(definition, person)[:1]
+            if likely_environments:
+                data["environment"] = str(likely_environments[0].pk)
         super().__init__(data, use_required_attribute=False)
         self.fields["target"].widget.attrs["placeholder"] = (
             "Default target" if definition.kind == "rollback" else "Version or commit"
@@ -56,7 +57,8 @@ class DryRunForm(forms.Form):
 
     def clean(self) -> dict[str, Any]:
         """Accept missing inputs, which the dry run reports among its issues."""
-        for name in (f"input-{spec.name}" for spec in self.input_specs):
+        for spec in self.input_specs:
+            name = f"input-{spec.name}"
             if self.has_error(name, "required"):
                 del self.errors[name]
                 self.cleaned_data[name] = ""
@@ -96,7 +98,8 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
                 **form.get_options(),
             )
     elif form.is_valid():
-        environment, severity = form.cleaned_data["environment"], form.cleaned_data["severity"]
+        environment = form.cleaned_data["environment"]
+        severity = form.cleaned_data["severity"]
         simulation = dry_run.simulate_in(
             revision, environment, by=person, severity=severity, runs_custom_reads=is_post, **form.get_options()
         )

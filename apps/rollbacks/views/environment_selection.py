@@ -35,8 +35,8 @@ def select_environment(request: Request, incident: Incident, path: str, /, **par
     selected = environments[0]
     if environment_id:
         selected = get_or_404(Environment.objects.select_related("service", "live"), request, pk=environment_id)
-    links = [
-        (environment, f"{path}?{urlencode({**params, 'environment': environment.pk})}")
-        for environment in dict.fromkeys([*environments, selected])
-    ]
-    return EnvironmentSelection(incident, selected, selected in environments, links)
+    links = []
+    for environment in dict.fromkeys([*environments, selected]):
+        query = urlencode({**params, "environment": environment.pk})
+        links.append((environment, f"{path}?{query}"))
+    return EnvironmentSelection(incident, selected, is_affected=selected in environments, links=links)

@@ -32,7 +32,7 @@ class FreezeForm(forms.Form):
 
     def create(self) -> Freeze | None:
         """Create the freeze, or add the errors to the form and return None."""
-        target = self.cleaned_data["scope"]
+        target = self.cleaned_data["scope"]  # a service, an environment, or the name of a wider scope
         return call_with_form_errors(
             self,
             lambda: lifecycle.freeze(

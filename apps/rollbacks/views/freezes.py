@@ -57,15 +57,11 @@ def freeze_list(request: Request) -> HttpResponse:
         "service", "environment__service", "created_by", "lifted_by", "approval_request__requester"
     )
     active = attach_shared_connections(list(visible_freezes.active().order_by("-created_at")))
-    held_runs = (
-        [
-            held_run
-            for held_run in list_freezable_runs(request.organisation.pk)
-            if any(can_see(request.person, environment) for environment in held_run.environments)
-        ]
-        if active
-        else []
-    )
+    held_runs = []
+    if active:
+        for held_run in list_freezable_runs(request.organisation.pk):
+            if any(can_see(request.person, environment) for environment in held_run.environments):
+                held_runs.append(held_run)
     context = {
         "form": form,
         "freeze_rows": [_build_row(request, freeze, held_runs, active) for freeze in active],

@@ -61,7 +61,8 @@ def rollback_list(request: Request) -> HttpResponse:
 
 def _describe_group_environments(person: Person, runs: Iterable[Rollback]) -> dict[UUID | None, str]:
     """Name the environments that `person` can see in each of the runs' groups. At most one query."""
-    members = Rollback.objects.visible_to(person).filter(group__in=[run.group_id for run in runs if run.group_id])
+    group_ids = [run.group_id for run in runs if run.group_id]
+    members = Rollback.objects.visible_to(person).filter(group__in=group_ids)
     members = filter_by_visibility(members, get_internal_visibility(person))
     environments_by_group = defaultdict(list)
     for member in members.select_related("environment__service").order_by("number"):
@@ -119,23 +120,21 @@ def worker_status_fragment(request: Request, pk: UUID) -> HttpResponse:
     """Worker availability and its effect on the viewer's ballot. Responds with 204 if it has not changed."""
     get_minimal_rollback_or_404(request, pk)
     # `were` is "1" if any worker was running when the page was last rendered.
-    if request.GET.get("were") == str(int(count_live_workers() > 0)):
+    has_workers = "1" if count_live_workers() else "0"
+    if request.GET.get("were") == has_workers:
         return HttpResponse(status=204)
-    return render(
-        request, "rollbacks/_workers_partials.html", build_viewer_context(request, get_rollback_or_404(request, pk))
-    )
+    context = build_viewer_context(request, get_rollback_or_404(request, pk))
+    return render(request, "rollbacks/_workers_partials.html", context)
 
 
 @require_GET
 def actions_fragment(request: Request, pk: UUID) -> HttpResponse:
     """The actions available to the viewer, reloaded after each change."""
     run = get_minimal_rollback_or_404(request, pk)
-    awaiting_approval = run.state == RollbackState.AWAITING_APPROVAL  # the mobile bar then shows the ballot
-    context = (
-        build_viewer_context(request, get_rollback_or_404(request, pk))
-        if awaiting_approval
-        else build_actions_context(request.person, run)
-    )
+    if run.state == RollbackState.AWAITING_APPROVAL:  # the mobile bar shows the ballot, which needs the full context
+        context = build_viewer_context(request, get_rollback_or_404(request, pk))
+    else:
+        context = build_actions_context(request.person, run)
     return render(request, "rollbacks/_actions_partials.html", context)
 
 
@@ -164,10 +163,8 @@ def plan_json(request: Request, pk: UUID) -> HttpResponse:
 def rollback_log(request: Request) -> HttpResponse:
     """The rollback log, as a page or as a CSV or JSON export."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
-    runs = get_log_queryset(
-        filter_by_visibility(Rollback.objects.visible_to(request.person), get_internal_visibility(request.person)),
-        get_visibility(request.person),
-    )
+    runs = filter_by_visibility(Rollback.objects.visible_to(request.person), get_internal_visibility(request.person))
+    runs = get_log_queryset(runs, get_visibility(request.person))
     if request.GET.get("format") == "csv":
         return build_log_csv_response(runs, exported_by=request.person)
     if request.GET.get("format") == "json":
@@ -175,6 +172,5 @@ def rollback_log(request: Request) -> HttpResponse:
         payload = json.dumps(list(iter_log_rows(runs)), ensure_ascii=False, indent=1)
         return HttpResponse(payload, content_type="application/json")
     page = paginate_history(request, runs, order="-proposed_at", default_limit=50)
-    return render(
-        request, "rollbacks/log.html", {"rows": page.with_rows([(run, serialize_log_row(run)) for run in page])}
-    )
+    rows = [(run, serialize_log_row(run)) for run in page]
+    return render(request, "rollbacks/log.html", {"rows": page.with_rows(rows)})

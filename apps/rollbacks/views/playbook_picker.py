@@ -25,12 +25,9 @@ class PlaybookForm(forms.Form):
     def __init__(self, incident: Incident, kind: str, playbooks: PlaybookOptions, requested_slug: str) -> None:
         default_slug = playbooks[0].playbook.slug if playbooks else ""
         super().__init__({"playbook": requested_slug or default_slug}, auto_id="choose_%s")
-        bind_pickers(
-            self,
-            playbook=with_search_url(
-                "fitting-playbooks", f"{incident.pk}/{kind}/{incident.environment_id}", _build_choices(playbooks)
-            ),
-        )
+        picker_key = f"{incident.pk}/{kind}/{incident.environment_id}"
+        picker = with_search_url("fitting-playbooks", picker_key, _build_choices(playbooks))
+        bind_pickers(self, playbook=picker)
 
     def get_selected(self, playbooks: PlaybookOptions) -> PlaybookOption | None:
         """Return the selected playbook. If the selection is invalid, return the default; the field shows the error."""
@@ -50,7 +47,8 @@ def get_picker_choices(person: Person, picker_key: str) -> StaticPicker:
         environment_ids = [UUID(environment_id)] if environment_id else []
     except ValueError:
         raise NotFoundError("Not found.") from None
-    if (incident := incidents.select_related("environment").first()) is None:
+    incident = incidents.select_related("environment").first()
+    if incident is None:
         raise NotFoundError("Not found.")
     environments = Environment.objects.visible_to(person).filter(pk__in=environment_ids)
     environment = environments.select_related("service").first() or incident.environment

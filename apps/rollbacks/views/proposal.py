@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from dataclasses import replace
+from urllib.parse import urlencode
 from uuid import UUID
 
 from django.contrib import messages
@@ -87,8 +88,10 @@ def new_rollback(request: Request) -> HttpResponse:
     selected = playbook_form.get_selected(playbooks)
     if selected:
         _drop_inherited_defaults(form, playbooks, selected.playbook)
+
     is_submitted = request.method == "POST" and not form.is_refresh
-    if is_submitted and not (data["playbook"] and playbook_form.is_valid()):
+    has_valid_playbook = bool(data["playbook"]) and playbook_form.is_valid()
+    if is_submitted and not has_valid_playbook:
         messages.error(
             request, "This playbook is no longer available, so no proposal was created. Select another playbook."
         )
@@ -119,12 +122,8 @@ def roll_forward(request: Request, environment: UUID) -> HttpResponse:
     )
     if last_rollback is None:
         raise NotFoundError("Not found.")
-    return redirect(
-        reverse(
-            "rollbacks:new",
-            query={"incident": last_rollback.incident_id, "kind": "forward", "environment": environment},
-        )
-    )
+    query = urlencode({"incident": last_rollback.incident_id, "kind": "forward", "environment": environment})
+    return redirect(f"{reverse('rollbacks:new')}?{query}")
 
 
 def get_incident_or_404(request: Request) -> Incident:
@@ -282,12 +281,14 @@ def _assess_schema_compatibility(
 
 
 def _get_default_target_id(targets: list[candidates.Target], incident: Incident, kind: str) -> str:
-    """Return the default target or, for a roll-forward, the latest without a verdict."""
+    """Return the ID of the first eligible target or, for a roll-forward, the first newer one not known to be bad."""
     live = incident.environment.live
     for target in targets:
-        is_newer = live is None or target.deployment.deployed_at > live.deployed_at
-        is_allowed = target.verdict is None and not target.is_stuck
-        is_default = target.is_eligible if kind == "rollback" else is_newer and is_allowed
+        if kind == "rollback":
+            is_default = target.is_eligible
+        else:
+            is_newer = live is None or target.deployment.deployed_at > live.deployed_at
+            is_default = is_newer and target.verdict is None and not target.is_stuck
         if is_default:
             return str(target.deployment.pk)
     return ""
@@ -302,9 +303,9 @@ def _preview_approval(
     reverted: RevertedChanges,
 ) -> dict[str, object]:
     """Return who will have to approve at this severity, under which rule, and within how many minutes."""
-    policy_decision = predict_start_policy(
-        incident, definition, playbook.published.number if playbook.published else 0, inputs, reverted
-    )
+    revision_number = playbook.published.number if playbook.published else 0
+    policy_decision = predict_start_policy(incident, definition, revision_number, inputs, reverted)
+    # Never saved. The page uses it to show who could not be reached.
     approval_request = ApprovalRequest(
         organisation_id=incident.organisation_id,
         requester=requester,
@@ -328,11 +329,11 @@ def _list_conflicting_reservations(definition: Definition, incident: Incident, r
     """Return other people's reservations of the incident's environment, or of one named in a step."""
     step_name_words = {word for step in definition.steps for word in step.name.casefold().split()}
     environments = Environment.objects.visible_to(request.person).active().filter(service_id=incident.service_id)
-    required_environments = [
-        environment
-        for environment in environments
-        if environment.pk == incident.environment_id or {*environment.known_names, environment.kind} & step_name_words
-    ]
+    required_environments = []
+    for environment in environments:
+        is_named_in_step = any(name in step_name_words for name in (*environment.known_names, environment.kind))
+        if is_named_in_step or environment.pk == incident.environment_id:
+            required_environments.append(environment)
     return [
         reservation
         for reservation in reservations.get_active_reservations(required_environments).values()
