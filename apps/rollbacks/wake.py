@@ -46,7 +46,8 @@ class HintSender:
         while True:
             rollback_id = self.pending.get()
             try:
-                if not send_hint(rollback_id):
+                was_sent = send_hint(rollback_id)
+                if not was_sent:
                     self._drop_pending()
             finally:
                 self.pending.task_done()
@@ -66,7 +67,8 @@ _priority_hints: ContextVar[list[UUID] | None] = ContextVar("priority_hints", de
 
 def wake_on_commit(rollback: Rollback) -> None:
     """Send a hint for this rollback when the transaction commits."""
-    if (hints := _priority_hints.get()) is not None:
+    hints = _priority_hints.get()
+    if hints is not None:  # inside `prioritise_hints()`, which sends them
         hints.append(rollback.pk)
     else:
         transaction.on_commit(lambda: hint_sender.enqueue(rollback.pk))

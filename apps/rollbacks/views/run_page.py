@@ -102,6 +102,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
     recovery_at = estimate_recovery_at(rollback, steps, now, blocker=blockers.reason)
     is_awaiting_votes = rollback.approval_request.state == ApprovalState.OPEN
     step_rows = build_step_rows(rollback, steps, plan, approval_card["names"], load_step_jobs(plan, steps))
+    reproposal = find_reproposal(rollback, plan)
     return {
         "rollback": rollback,
         "incident": rollback.incident,
@@ -123,7 +124,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "change_count": _format_change_counts(get_changes(steps, plan)),
         "failure": build_summary(rollback, plan, steps),
         "stages": list_stage_rows(rollback),
-        "propose_again_url": reproposal.url if (reproposal := find_reproposal(rollback, plan)) else "",
+        "propose_again_url": reproposal.url if reproposal else "",
         "fallback": find_fallback(rollback, plan, steps),
         "title": build_run_title(rollback, plan).full,
         "status_summary": _format_status_summary(rollback, steps, traffic_steps, health, blockers.reason),
@@ -155,12 +156,14 @@ class Blockers(NamedTuple):
 
 
 def _find_blockers(rollback: Rollback, steps: list[Step]) -> Blockers:
-    freezes, worker_count = _list_freezes(rollback), count_live_workers()
+    freezes = _list_freezes(rollback)
+    worker_count = count_live_workers()
     frozen_steps = []
     if rollback.state not in FINAL_STATES:
         frozen_steps = list_frozen_steps(rollback, steps, rollback.environment.freeze_switch)
-    membership = find_membership(rollback)
-    is_frozen = bool(freezes or frozen_steps or (membership and membership.is_sibling_frozen))
+    membership = find_membership(rollback)  # in a coordinated rollback
+    is_sibling_frozen = membership is not None and membership.is_sibling_frozen
+    is_frozen = bool(freezes or frozen_steps or is_sibling_frozen)
     blocker = describe_blocker(steps, frozen=is_frozen, worker_count=worker_count)
     if membership and not blocker:
         blocker = membership.wait_reason
@@ -170,13 +173,15 @@ def _find_blockers(rollback: Rollback, steps: list[Step]) -> Blockers:
 
 def _get_checklists(rollback: Rollback) -> QuerySet[Checklist]:
     """Return the checklists of the runs in this environment and, if it is the primary one, the incident's own."""
-    runs = Rollback.objects.filter(incident=rollback.incident_id, environment=rollback.environment_id)
-    condition = Q(rollback_id__in=runs.values("pk"))
-    if rollback.environment_id == rollback.incident.environment_id:
-        condition |= Q(rollback_id=None)
-    checklists = rollback.incident.checklists.filter(condition)
-    if survivor := rollback.incident.merged_into:  # the merge moved the run's checklists
+    survivor = rollback.incident.merged_into
+    if survivor:  # the merge moved the run's checklists
         checklists = survivor.checklists.filter(rollback_id=rollback.pk)
+    else:
+        runs = Rollback.objects.filter(incident=rollback.incident_id, environment=rollback.environment_id)
+        condition = Q(rollback_id__in=runs.values("pk"))
+        if rollback.environment_id == rollback.incident.environment_id:
+            condition |= Q(rollback_id=None)
+        checklists = rollback.incident.checklists.filter(condition)
     return checklists.prefetch_related("items__completions__person")
 
 
@@ -213,24 +218,23 @@ def _build_source_context(
     rollback: Rollback, plan: PlanDocument, health: ChartData, *, changes_release: bool
 ) -> dict[str, object]:
     """Return the context for the release that was live when the rollback was planned."""
-    keeps_release = not changes_release and not any(can_change_release(spec) for spec in plan["steps"])
+    may_change_release = changes_release or any(can_change_release(spec) for spec in plan["steps"])
+    keeps_release = not may_change_release
     label = _get_source_label(rollback, changes_release=changes_release, keeps_release=keeps_release)
-    return {
-        "keeps_release": keeps_release,
-        "source_box": {
-            **formatting.build_version_box(rollback.previous, label),
-            **(_build_error_note(health) if rollback.approved_at is None else {}),
-        },
-    }
+    version_box = formatting.build_version_box(rollback.previous, label)
+    error_note = _build_error_note(health) if rollback.approved_at is None else {}
+    return {"keeps_release": keeps_release, "source_box": {**version_box, **error_note}}
 
 
 def _get_source_label(rollback: Rollback, *, changes_release: bool, keeps_release: bool) -> str:
+    """Label the release that was live at planning. If neither flag is set, the run may or may not replace it."""
     if not changes_release:
         return "Stays live" if keeps_release else "Live at planning time"
     if rollback.approved_at is not None:
         return "From"
     environment = rollback.environment
-    if environment.desired_id and environment.desired_id == rollback.previous_id:
+    is_rolling_out = environment.desired_id and environment.desired_id == rollback.previous_id
+    if is_rolling_out:
         return "From (rollout stuck)" if environment.stuck_reason else "From (rolling out)"
     return "From (live now)"
 
@@ -361,7 +365,8 @@ def _format_status_summary(
     if waiting_step_row := find_step_awaiting_approval(steps):
         return f"Step {waiting_step_row.position} is waiting for approval: {waiting_step_row.name}."
     current_step = next((step for step in steps if step.state in STEP_IN_PROGRESS_STATES), None)
-    if blocker and not (current_step and _is_progressing(current_step)):
+    is_progressing = current_step is not None and _is_progressing(current_step)
+    if blocker and not is_progressing:
         return blocker
     activity = f"{current_step.name}." if current_step else "Starting the next step."
     progress = _describe_rollout(rollback, current_step, traffic_steps) or activity
@@ -395,12 +400,11 @@ def _describe_error_trend(health: ChartData) -> str:
     """Report falling errors once the rate is at most half its peak. Smaller changes may be noise."""
     current_percent = health.readings.error_percent
     peak_percent = max((percent or 0.0 for _, percent in health.points), default=0.0)
-    if (
-        current_percent is None
-        or health.readings.stale
-        or peak_percent <= health.limit
-        or current_percent > peak_percent / 2
-    ):
+    if current_percent is None or health.readings.stale:
+        return ""
+    was_failing = peak_percent > health.limit
+    has_halved = current_percent <= peak_percent / 2
+    if not (was_failing and has_halved):
         return ""
     if current_percent <= health.limit:
         return "The error rate is back below the threshold."
@@ -409,11 +413,11 @@ def _describe_error_trend(health: ChartData) -> str:
 
 def _get_rollout_progress(traffic_steps: list[Step]) -> dict[str, int] | None:
     """Return how many locations serve the target, once a step that switches traffic has readings."""
-    started_step = next((step for step in traffic_steps if count_verified(step).total), None)
-    if started_step is None:
-        return None
-    verified, total = count_verified(started_step)
-    return {"done": verified, "places": total}
+    for step in traffic_steps:
+        verified, total = count_verified(step)
+        if total:
+            return {"done": verified, "places": total}
+    return None
 
 
 def _list_traffic_steps(steps: list[Step], plan: PlanDocument) -> list[Step]:

@@ -20,7 +20,8 @@ from apps.rollbacks.views.viewer_context import get_minimal_rollback_or_404
 def job_fragment(request: Request, pk: UUID, position: int) -> HttpResponse:
     """The status and the last output of the step's latest job. Polled, because output emits no events."""
     rollback = get_minimal_rollback_or_404(request, pk)
-    plan, steps = load_plan(rollback), list(rollback.steps.prefetch_related("attempts"))
+    plan = load_plan(rollback)
+    steps = list(rollback.steps.prefetch_related("attempts"))
     context = {
         "jobs": _load_jobs(plan, steps, position),
         "unavailable_runners": list_awaited_runners(rollback, plan, steps),

@@ -38,7 +38,7 @@ class ExemptionForm(forms.Form):
         self.target = report.target
         self.statements = _list_statements(environment, report)
         choices = list(self.statements.items())
-        if len(choices) > 1:  # the first one may exempt a whole table
+        if len(choices) > 1:  # preselect nothing, because the first choice may exempt a whole table
             choices.insert(0, ("", "Select an exemption"))
         self.fields["statement"] = forms.ChoiceField(label="Exemption", choices=choices)
         if not report.changes:
@@ -46,7 +46,8 @@ class ExemptionForm(forms.Form):
 
     def build_request(self) -> exemptions.ExemptionRequest:
         """Return the exemption that the valid form describes."""
-        statement, reason = self.cleaned_data["statement"], self.cleaned_data["reason"]
+        statement = self.cleaned_data["statement"]  # an exemption kind, or else the key of an unused schema object
+        reason = self.cleaned_data["reason"]
         if statement == ExemptionKind.NO_DATABASE:
             return exemptions.ExemptionRequest(ExemptionKind.NO_DATABASE, reason)
         deployment = None if self.cleaned_data["all_releases"] else self.target
@@ -114,6 +115,7 @@ def _build_report(request: Request, environment: Environment) -> SchemaReport:
 
 
 def _list_statements(environment: Environment, report: SchemaReport) -> dict[str, str]:
+    """Return the labels of the exemptions that would change the report, by form value."""
     if not exemptions.has_database_connection(environment):
         is_recorded = exemptions.is_recorded_without_database(environment)
         return {} if is_recorded else {ExemptionKind.NO_DATABASE.value: "This environment has no database"}
@@ -121,7 +123,7 @@ def _list_statements(environment: Environment, report: SchemaReport) -> dict[str
     for assessed in report.changes:
         if not (assessed.may_break or assessed.is_unknown):
             continue
-        if assessed.is_about_history:
+        if assessed.is_about_history:  # a change to the table of applied migrations
             statements[ExemptionKind.NO_STARTUP_MIGRATIONS.value] = f"{report.target} runs no migrations at start-up"
             continue
         for key in assessed.change.affected_keys:

@@ -60,16 +60,16 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
     """Apply the selected option. Invalid input renders the form again with the error and the submitted values."""
     rollback = get_rollback_or_404(request, pk)
     data = clean_or_raise(StepDecisionForm(request.POST))
-    selected, evidence, reason = data["choice"], data["evidence"], data["reason"]
+    selected = data["choice"]
+    evidence = data["evidence"]
+    reason = data["reason"]
     if selected not in OPTION_NAMES:
         return redirect("rollbacks:decision", rollback.pk, position)
-    if selected == "retry" and find_replacement(rollback, position):  # accepting them is an approval
+    if selected == "retry" and find_replacement(rollback, position):  # retrying approves the replaced credentials
         require_recent_sign_in(request, next_url=reverse("rollbacks:decision", args=[rollback.pk, position]))
-    observations = (
-        diagnosis.capture_evidence(rollback, _get_step(rollback, position))
-        if selected == "adoption" and evidence and reason
-        else []
-    )
+    observations = []
+    if selected == "adoption" and evidence and reason:  # marking the step as done records the provider's state
+        observations = diagnosis.capture_evidence(rollback, _get_step(rollback, position))
     actions: dict[str, Callable[[], object]] = {
         "retry": lambda: requests.retry(rollback, position, by=request.person, reason=reason),
         "skip": lambda: requests.request_skip(rollback, position, by=request.person, reason=reason),
@@ -91,23 +91,17 @@ def _render_page(
 ) -> HttpResponse:
     choices = list_options(rollback, step, request.person)
     submitted = clean_or_raise(StepDecisionForm(request.POST))
-    available = [choice.name for choice in choices if not choice.why_not]
-    suggested = next((choice.name for choice in choices if choice.is_suggested and not choice.why_not), "")
+    available_choices = [choice for choice in choices if not choice.why_not]
+    available = [choice.name for choice in available_choices]
+    suggested = next((choice.name for choice in available_choices if choice.is_suggested), "")
     requested = submitted["choice"] or request.GET.get("choice", "")
     steps = list(rollback.steps.prefetch_related("attempts"))
     plan = load_plan(rollback)
-    rows = annotate_cleanup(
-        (
-            {
-                "position": run_step.position,
-                "state": run_step.state,
-                "title": run_step.name,
-                **get_display_state(rollback, run_step, spec),
-            }
-            for run_step, spec in zip(steps, plan["steps"], strict=True)
-        ),
-        list_active_toggles(rollback, plan, steps),
-    )
+    rows = []
+    for run_step, spec in zip(steps, plan["steps"], strict=True):
+        display_state = get_display_state(rollback, run_step, spec)
+        rows.append({"position": run_step.position, "state": run_step.state, "title": run_step.name, **display_state})
+    rows = annotate_cleanup(rows, list_active_toggles(rollback, plan, steps))
     summary = summarise_effects(steps)
     failure = build_summary(rollback, plan, steps)
     context = {

@@ -97,11 +97,10 @@ def _find_incident(environment: Environment, origin: RollbackOrigin | None, pers
     if origin and origin.environment_id:
         runs = Rollback.objects.filter(kind="rollback", target=origin.target_id, first_call_at__isnull=False)
         run = runs.select_related("incident").order_by("-proposed_at").first()
-        candidates = (
-            active.filter(pk=run.incident.merged_into_id or run.incident_id)
-            if run
-            else active.affecting(origin.environment_id)
-        )
+        if run:
+            candidates = active.filter(pk=run.incident.merged_into_id or run.incident_id)
+        else:
+            candidates = active.affecting(origin.environment_id)
         original = candidates.first()
         if original and (original in own_incidents or may_lead(person, original)):
             return original

@@ -48,10 +48,13 @@ def build_ballot(
     rollback: Rollback, request: Request, card: Mapping[str, Any], plan: PlanDocument
 ) -> dict[str, object]:
     """Return whether and in which role the viewer may vote, or why not. `card` is the shared approval card."""
-    person, approval_request = request.person, rollback.approval_request
+    person = request.person
+    approval_request = rollback.approval_request
     now = timezone.now()
     permission, approver_slot = approvals.resolve_voter_slot(person, approval_request, now=now)
-    if needs_no_approver := self_approval.needs_no_approvers(approval_request):
+    role_slug = approver_slot[1] if approver_slot else ""
+    needs_no_approver = self_approval.needs_no_approvers(approval_request)
+    if needs_no_approver:
         permission = self_approval.may_start(person, approval_request, now=now)
     required_count = len(approval_request.slots.all())
     votes = approval_request.votes.all()
@@ -68,7 +71,7 @@ def build_ballot(
         "status_text": _describe_pending_approvers(card) if has_voted else permission.reason,
         "is_requester": is_requester and is_pending,
         "needs_no_approver": needs_no_approver,
-        "role": card["names"].get(approver_slot[1], approver_slot[1]) if approver_slot else "",
+        "role": card["names"].get(role_slug, role_slug),
         "vote_number": approval_count + 1,
         "required_count": required_count,
         "is_last_vote": approval_count + 1 == required_count,
@@ -105,20 +108,26 @@ def get_available_actions(
     awaits_approval = rollback.pause_requested and paused_runs.get_open_resume_requests(rollback).exists()
     if approval_expired:
         resume_notice = APPROVAL_EXPIRED_MESSAGE
+    elif awaits_approval:
+        resume_notice = RESUME_APPROVAL_MESSAGE
     else:
-        resume_notice = RESUME_APPROVAL_MESSAGE if awaits_approval else ""
+        resume_notice = ""
+
+    denial_reason = ""
     cancel_summary = ""
-    if cancel_permission and rollback.state in ACTIVE_STATES:
-        cancel_summary = (
-            f"If you cancel now, {describe_cancellation(steps, summary)}{_format_uninterruptible_steps(steps)}"
-        )
+    if rollback.state in ACTIVE_STATES:
+        if cancel_permission:
+            consequences = describe_cancellation(steps, summary) + _format_uninterruptible_steps(steps)
+            cancel_summary = f"If you cancel now, {consequences}"
+        else:
+            denial_reason = cancel_permission.reason
     return {
         "pause": bool(permissions.can_pause(rollback)),
         "resume": bool(permissions.can_resume(rollback)) and not approval_expired and not awaits_approval,
         "replan": approval_expired and bool(permissions.may_propose(person, rollback)),
         "resume_notice": resume_notice,
         "cancel": bool(cancel_permission),
-        "denial_reason": "" if cancel_permission or rollback.state not in ACTIVE_STATES else cancel_permission.reason,
+        "denial_reason": denial_reason,
         "cancel_summary": cancel_summary,
     }
 
@@ -141,31 +150,28 @@ def build_cancel_dialog(
     """Return the cancel dialog's context, with what would happen to each step."""
     if rollback.group_id:
         return membership.build_cancel_dialog(coordinator.load_status(rollback.group_id))
-    awaiting_approval = rollback.state == "awaiting_approval"
+    url = reverse("rollbacks:cancel", args=[rollback.pk])
+    if rollback.state == RollbackState.AWAITING_APPROVAL:
+        title = "Withdraw this request?"
+        return {"url": url, "title": title, "lead": NOTHING_SENT_MESSAGE, "points": [], "keep": "Keep request"}
     points = [
         {"state": step["state"], "text": f"{_get_cancel_outcome_label(step, summary)}: {step['title']}"}
         for step in steps
     ]
-    return {
-        "url": reverse("rollbacks:cancel", args=[rollback.pk]),
-        "title": "Withdraw this request?" if awaiting_approval else "Cancel this rollback?",
-        "lead": NOTHING_SENT_MESSAGE
-        if awaiting_approval
-        else f"No new requests will be sent.{_format_uninterruptible_steps(steps)} Result after cancelling:",
-        "points": [] if awaiting_approval else points,
-        "keep": "Keep request" if awaiting_approval else "Keep running",
-    }
+    lead = f"No new requests will be sent.{_format_uninterruptible_steps(steps)} Result after cancelling:"
+    return {"url": url, "title": "Cancel this rollback?", "lead": lead, "points": points, "keep": "Keep running"}
 
 
 def _get_cancel_outcome_label(step: Mapping[str, Any], summary: EffectSummary) -> str:
     """Return a label for what would happen to the step if the run were cancelled now."""
     position = step["position"]
-    if step.get("turns_off"):
+    if step.get("turns_off"):  # a cleanup step, such as ending maintenance mode
         return "Will still run"
-    if step.get("ends"):
+    if step.get("ends"):  # a running call that can be interrupted
         return "Will be aborted"
     is_in_flight = any(request.position == position for request in summary.in_flight)
-    if is_in_flight or (step["state"] in STEP_IN_PROGRESS_STATES and not step.get("by_hand")):
+    is_running_automatically = step["state"] in STEP_IN_PROGRESS_STATES and not step.get("by_hand")
+    if is_in_flight or is_running_automatically:
         return "Will finish first"
     positions_by_label = {
         "Remains applied": summary.applied,
@@ -206,13 +212,14 @@ def _list_step_options(rollback: Rollback, step: Step | None, person: Person) ->
 
 def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
     """Return the context for an approved run's buttons. Kept minimal: every viewer reloads it after every event."""
-    plan, steps = load_plan(rollback), list(rollback.steps.prefetch_related("attempts"))
-    active_toggles, summary = list_active_toggles(rollback, plan, steps), summarise_effects(steps)
+    plan = load_plan(rollback)
+    steps = list(rollback.steps.prefetch_related("attempts"))
+    active_toggles = list_active_toggles(rollback, plan, steps)
+    summary = summarise_effects(steps)
     rows = annotate_cleanup(build_step_outlines(rollback, steps, plan), active_toggles)
     current_step = find_current_step(rollback, steps, active_toggles)
-    may_await_approval = rollback.state == RollbackState.NEEDS_OPERATOR or any(
-        step.agreement == StepApprovalState.ASKED for step in steps
-    )
+    has_requested_approval = any(step.agreement == StepApprovalState.ASKED for step in steps)
+    may_await_approval = has_requested_approval or rollback.state == RollbackState.NEEDS_OPERATOR
     step_requests = get_open_requests([step.pk for step in steps]) if may_await_approval else ()
     return {
         "rollback": rollback,

@@ -69,12 +69,13 @@ def parse_anchor(line: bytes, line_number: int = 0) -> Anchor:
 
 def read_anchors(path: Path, keys: list[SigningKey]) -> AnchorFile:
     """Read all anchors in a file, validating each line against its predecessor and the keys."""
+    keys_by_name = {key.name: key for key in keys}
     try:
         with path.open("rb") as file:
             _wait_for_writer(file)
             anchor_file = AnchorFile(path, exists=True)
             for line_number, line in enumerate(file, 1):
-                _add_line(anchor_file, line, line_number, {key.name: key for key in keys})
+                _add_line(anchor_file, line, line_number, keys_by_name)
             return anchor_file
     except FileNotFoundError:
         return AnchorFile(path, exists=False)
@@ -102,7 +103,8 @@ def _add_line(anchor_file: AnchorFile, line: bytes, line_number: int, keys: dict
         anchor_file.errors.append(f"Line {line_number} of the anchor file {anchor_file.path} is not a valid anchor.")
         return
     earlier_anchors = anchor_file.by_organisation[anchor.organisation]
-    if error := _find_error(anchor, earlier_anchors[-1] if earlier_anchors else None, keys):
+    previous_anchor = earlier_anchors[-1] if earlier_anchors else None
+    if error := _find_error(anchor, previous_anchor, keys):
         anchor_file.errors.append(f"Line {line_number} of the anchor file {anchor_file.path} {error}")
     earlier_anchors.append(anchor)
 

@@ -76,7 +76,8 @@ def _parse_key(encoded_key: str) -> SigningKey:
             f"restore {settings.ANCHOR_KEY_FILE} from a backup."
         ) from None
     public_bytes = private.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
-    return SigningKey(private, base64.b64encode(public_bytes).decode(), hashlib.sha256(public_bytes).hexdigest()[:16])
+    key_id = hashlib.sha256(public_bytes).hexdigest()[:16]
+    return SigningKey(private, public=base64.b64encode(public_bytes).decode(), name=key_id)
 
 
 def _create_key_file(path: Path) -> None:

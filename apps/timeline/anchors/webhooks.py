@@ -10,7 +10,7 @@ import hashlib
 import json
 import logging
 from collections.abc import Callable
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import BinaryIO
@@ -61,7 +61,8 @@ def load_state(url: str) -> DeliveryState:
     """Return a webhook's delivery state, or the initial state if its file is missing or invalid."""
     initial = DeliveryState(urlsplit(url).hostname or "?")
     try:
-        return DeliveryState(**{**asdict(initial), **json.loads(_get_state_path(url).read_text())})
+        stored_fields = json.loads(_get_state_path(url).read_text())
+        return replace(initial, **stored_fields)
     except (FileNotFoundError, ValueError, TypeError):
         return initial
 
@@ -90,18 +91,23 @@ def _deliver(url: str, state: DeliveryState, post: PostFunction) -> int:
         except DeliveryError as error:
             _record_failure(url, state, str(error))
             return delivered
-        state.offset += len(line) + 1
+        state.offset += len(line + b"\n")
         state.digest = hashlib.sha256(line).hexdigest()
-        state.taken_at, state.trouble, state.since = format_timestamp(timezone.now()), "", ""
+        state.taken_at = format_timestamp(timezone.now())
+        # Clear the last error and its start time.
+        state.trouble = ""
+        state.since = ""
         _save_state(url, state)
         delivered += 1
     return delivered
 
 
 def _record_failure(url: str, state: DeliveryState, message: str) -> None:
+    """Store the error and when the failures began. An error that repeats is logged only once."""
     if state.trouble != message:
         logger.warning("Anchor webhook delivery failed and will be retried. %s", message)
-    state.trouble, state.since = message, state.since or format_timestamp(timezone.now())
+    state.trouble = message
+    state.since = state.since or format_timestamp(timezone.now())
     _save_state(url, state)
 
 
@@ -117,10 +123,11 @@ def _read_pending_lines(state: DeliveryState) -> list[bytes]:
 
 def _matches_saved_offset(file: BinaryIO, state: DeliveryState) -> bool:
     """Return True if the line that ends at the saved offset is still the last one delivered."""
-    start = max(0, state.offset - 65536)
+    max_line_bytes = 65536
+    start = max(0, state.offset - max_line_bytes)
     file.seek(start)
     preceding = file.read(state.offset - start)
-    last_line = preceding.removesuffix(b"\n").rpartition(b"\n")[2]
+    _, _, last_line = preceding.removesuffix(b"\n").rpartition(b"\n")
     return preceding.endswith(b"\n") and hashlib.sha256(last_line).hexdigest() == state.digest
 
 

@@ -56,9 +56,10 @@ def write_due_anchors(urgent_kinds: Collection[str] = ()) -> int:
 def _write_anchors(path: Path, urgent_kinds: Collection[str]) -> int:
     key = get_active_key()
     with _open_locked(path) as fd:
-        if fd is None:
+        if fd is None:  # another worker holds the lock
             return 0
-        index, now = _refresh_index(path, fd), database_now()
+        index = _refresh_index(path, fd)
+        now = database_now()
         build_anchor = partial(_build_anchor_if_due, index=index, now=now, key=key, urgent_kinds=urgent_kinds)
         heads = ChainHead.objects.filter(seq__gt=0).select_related("organisation").order_by("organisation_id")
         new_lines = process_each(list(heads.only("seq", "hash", "organisation__slug")), build_anchor)
@@ -78,7 +79,7 @@ def _build_anchor_if_due(
         if is_unchanged or not _is_due(last_anchor, now, urgent_kinds):
             return None
         _log_if_rewritten(head, last_anchor)
-        if head.seq <= last_anchor.seq:
+        if head.seq <= last_anchor.seq:  # anchors must increase, also after the chain was shortened
             return None
     payload = {
         "organisation": str(head.organisation_id),
@@ -92,7 +93,8 @@ def _build_anchor_if_due(
 
 
 def _is_due(last_anchor: Anchor, now: datetime, urgent_kinds: Collection[str]) -> bool:
-    if abs((now - datetime.fromisoformat(last_anchor.at)).total_seconds()) >= ANCHOR_INTERVAL_SECONDS:
+    age = now - datetime.fromisoformat(last_anchor.at)
+    if abs(age.total_seconds()) >= ANCHOR_INTERVAL_SECONDS:  # negative if the clock was set back
         return True
     new_events = Event.objects.filter(organisation_id=last_anchor.organisation, seq__gt=last_anchor.seq)
     return new_events.filter(kind__in=urgent_kinds).exists()
@@ -128,14 +130,15 @@ def read_latest_anchors() -> dict[str, Anchor]:
 def find_oldest_unanchored_at() -> datetime | None:
     """Return when the oldest unanchored event was recorded, or None if all are anchored. Raises OSError."""
     latest_anchors = read_latest_anchors()
-    oldest = None
-    for organisation_id, seq in ChainHead.objects.values_list("organisation_id", "seq"):
+    unanchored_times = []
+    for organisation_id, head_seq in ChainHead.objects.values_list("organisation_id", "seq"):
         last_anchor = latest_anchors.get(str(organisation_id))
         anchored_seq = last_anchor.seq if last_anchor else 0
-        if anchored_seq < seq:
-            event = Event.objects.filter(organisation_id=organisation_id).after(anchored_seq)[:1].get()
-            oldest = min(filter(None, (oldest, event.recorded_at)))
-    return oldest
+        if anchored_seq < head_seq:
+            first_unanchored = Event.objects.filter(organisation_id=organisation_id).after(anchored_seq)[:1].get()
+            if first_unanchored.recorded_at:
+                unanchored_times.append(first_unanchored.recorded_at)
+    return min(unanchored_times, default=None)
 
 
 def matches_chain(anchor: Anchor) -> bool:
@@ -162,7 +165,8 @@ def _refresh_index(path: Path, fd: int) -> AnchorIndex:
     file_id = (stat.st_dev, stat.st_ino)
     index = _index_cache.get(path)
     if index is None or index.file_id != file_id or stat.st_size < index.offset:
-        index = _index_cache[path] = AnchorIndex(file_id)
+        index = AnchorIndex(file_id)  # the file is new, replaced or truncated, so read it from the start
+        _index_cache[path] = index
     while chunk := _read_complete_lines(fd, index.offset):
         for line in chunk.splitlines(keepends=True):
             index.offset += len(line)
@@ -177,7 +181,7 @@ def _refresh_index(path: Path, fd: int) -> AnchorIndex:
 def _read_complete_lines(fd: int, offset: int, size: int = 1 << 20) -> bytes:
     """Return about `size` bytes of complete lines starting at `offset`; empty if there are none."""
     chunk = os.pread(fd, size, offset)
-    if b"\n" not in chunk and len(chunk) == size:
+    if b"\n" not in chunk and len(chunk) == size:  # the first line is longer than the chunk
         return _read_complete_lines(fd, offset, size * 8)
     return chunk[: chunk.rfind(b"\n") + 1]
 

@@ -25,12 +25,14 @@ class Batch:
 
     def iter_statements(self) -> Iterator[Statement]:
         """Yield the SQL statements, merging consecutive inserts into the same table."""
-        for operation, group in groupby([*self.rows, *self.final_rows], key=lambda row: row[0]):
-            values = [values for _, values in group]
+        # Each write is an operation (an insert template, or the SQL of an update) and its values.
+        for operation, writes in groupby([*self.rows, *self.final_rows], key=lambda write: write[0]):
+            rows = [values for _, values in writes]
             if isinstance(operation, InsertTemplate):
-                yield operation.get_sql(len(values)), [value for row in values for value in row]
+                yield operation.get_sql(len(rows)), [value for row in rows for value in row]
             else:
-                yield from ((operation, row_values) for row_values in values)
+                for values in rows:
+                    yield operation, values
 
 
 _current_batch: ContextVar[Batch | None] = ContextVar("current_batch", default=None)
@@ -83,8 +85,10 @@ def insert(row: models.Model, *, last: bool = False) -> None:
     row._state.adding = False
     if (batch := _current_batch.get()) is None:
         _execute(insertion.get_sql(1), values)
+    elif last:
+        batch.final_rows.append((insertion, values))
     else:
-        (batch.final_rows if last else batch.rows).append((insertion, values))
+        batch.rows.append((insertion, values))
 
 
 def update(row: models.Model, field_names: tuple[str, ...]) -> None:
