@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import binascii
 import json
+import re
 from collections.abc import Callable, Iterable
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -41,7 +42,7 @@ def read_keyset_page(
         queryset = queryset.filter(_build_after_filter(queryset.model, field, descending, after))
     tie_breaker = "-id" if descending else "id"
     ordering = [order] if order == tie_breaker else [order, tie_breaker]
-    rows = list(queryset.order_by(*ordering)[: limit + 1])
+    rows = list(queryset.order_by(*ordering)[: limit + 1])  # the extra row reveals whether there is a next page
     next_cursor = _encode_cursor(rows[limit - 1], field) if len(rows) > limit else None
     return KeysetPage(rows[:limit], next_cursor)
 
@@ -49,7 +50,8 @@ def read_keyset_page(
 def _parse_limit(text: str | None, default_limit: int) -> int:
     if text is None:
         return default_limit
-    if not (text.isascii() and text.isdigit() and len(text) < 5 and 1 <= int(text) <= MAX_LIMIT):
+    is_short_number = re.fullmatch(r"[0-9]{1,4}", text) is not None
+    if not is_short_number or not 1 <= int(text) <= MAX_LIMIT:
         raise InvalidInputError(f"limit: must be an integer from 1 to {MAX_LIMIT}.", field="limit")
     return int(text)
 
@@ -66,7 +68,8 @@ def _encode_cursor(row: Model, field: str) -> str:
 def _build_after_filter(model: type[Model], field: str, descending: bool, cursor: str) -> Q:
     """Return the filter for the rows after the cursor. Raises InvalidInputError."""
     try:
-        decoded = base64.urlsafe_b64decode(cursor.encode("ascii") + b"=" * (-len(cursor) % 4))
+        padding = b"=" * (-len(cursor) % 4)
+        decoded = base64.urlsafe_b64decode(cursor.encode("ascii") + padding)
         raw_value, raw_id = json.loads(decoded)
         if "\x00" in raw_value or raw_id is None:
             raise ValueError("invalid cursor position")
@@ -75,9 +78,12 @@ def _build_after_filter(model: type[Model], field: str, descending: bool, cursor
     except (ValueError, TypeError, binascii.Error, ValidationError, RecursionError) as error:
         raise InvalidInputError("after: invalid pagination cursor.", field="after") from error
     comparison = "lt" if descending else "gt"
+    has_later_id = Q(**{f"id__{comparison}": last_id})
     if field in {"id", "pk"}:
-        return Q(**{f"id__{comparison}": last_id})
-    return Q(**{f"{field}__{comparison}": last_value}) | Q(**{field: last_value, f"id__{comparison}": last_id})
+        return has_later_id
+    has_later_value = Q(**{f"{field}__{comparison}": last_value})
+    has_same_value = Q(**{field: last_value})
+    return has_later_value | (has_same_value & has_later_id)
 
 
 def paginate_list(
@@ -90,6 +96,8 @@ def paginate_list(
     index_by_key = {str(getattr(row, key)): index for index, row in enumerate(rows)}
     if after is not None and after not in index_by_key:
         raise InvalidInputError("after: invalid pagination cursor.", field="after")
-    remaining_rows = rows[index_by_key[after] + 1 :] if after is not None else rows
-    cursor = str(getattr(remaining_rows[limit - 1], key)) if len(remaining_rows) > limit else None
-    return Page(items=[render(row) for row in remaining_rows[:limit]], next=cursor)
+    start = 0 if after is None else index_by_key[after] + 1
+    page_rows = rows[start : start + limit]
+    has_more = len(rows) > start + limit
+    cursor = str(getattr(page_rows[-1], key)) if has_more else None
+    return Page(items=[render(row) for row in page_rows], next=cursor)

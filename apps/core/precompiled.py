@@ -22,7 +22,8 @@ class Precompiled(Func):
 
     def __init__(self, model: type[Model], build: ExpressionBuilder, output_field: Field[Any, Any]) -> None:
         super().__init__(F("pk"), output_field=output_field)
-        self.model, self.build = model, build
+        self.model = model
+        self.build = build
 
     def as_sql(
         self, compiler: SQLCompiler, connection: object, *args: object, **kwargs: object

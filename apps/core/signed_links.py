@@ -16,6 +16,7 @@ def sign_id(object_id: UUID, salt: str) -> str:
 def unsign_id(token: str, salt: str) -> UUID | None:
     """Return the ID in a signed token, or None if the token is forged, altered or signed with another salt."""
     try:
-        return UUID(bytes=urlsafe_b64decode(Signer(salt=salt, sep=".").unsign(token) + "=="))
+        unpadded_id = Signer(salt=salt, sep=".").unsign(token)
+        return UUID(bytes=urlsafe_b64decode(unpadded_id + "=="))
     except (BadSignature, ValueError):
         return None

@@ -125,10 +125,12 @@ def process_each(
     tracker = _get_tracker()
     rows = load_rows(items, lease=lease) if isinstance(items, QuerySet) else items
     named_items = [(_name_item(handler, key(item)), item) for item in rows]
-    tracker.pending_items.update(name for name, _ in named_items if name in tracker.failures)
-    named_items.sort(key=lambda named_item: named_item[0] in tracker.failures)  # a failure can be slow, so they go last
+    healthy_items = [(name, item) for name, item in named_items if name not in tracker.failures]
+    failing_items = [(name, item) for name, item in named_items if name in tracker.failures]
+    tracker.pending_items.update(name for name, _ in failing_items)
+
     results: list[Result] = []
-    for name, item in named_items:
+    for name, item in healthy_items + failing_items:  # a failure can be slow, so those items go last
         if len(results) == limit:
             break
         results += _attempt(name, handler, item, lease)
@@ -145,7 +147,7 @@ def process_queue(
     results: list[Result] = []
     attempted_ids: set[UUID] = set()
     skipped_ids: set[UUID] = set()
-    while len(results) != limit:
+    while limit is None or len(results) < limit:
         row_id = due.exclude(pk__in=skipped_ids).values_list("pk", flat=True).first()
         if row_id is None:
             break
@@ -175,9 +177,13 @@ def process_batch(
         logger.info("%s failed for a batch with %s; retrying item by item.", _get_name(handler), type(error).__name__)
         results = []
         for item in items:
-            for item_results in _attempt(_name_item(handler, key(item)), handler, [item], lease):
+            name = _name_item(handler, key(item))
+            successes = _attempt(name, handler, [item], lease)  # holds the handler's result, unless it failed
+            for item_results in successes:
                 results += item_results or ()
         return results
+
+    # The whole batch succeeded, so clear any earlier failures of its items.
     if failures := _get_tracker().failures:
         for item in items:
             failures.pop(_name_item(handler, key(item)), None)
@@ -186,7 +192,10 @@ def process_batch(
 
 def run_phases(*phases: Callable[[], Result]) -> list[Result]:
     """Run independent parts of a task in order, and return the results of those that succeeded."""
-    return [result for phase in phases for result in _attempt(_get_name(phase), _call, phase, NO_LEASE)]
+    results: list[Result] = []
+    for phase in phases:
+        results += _attempt(_get_name(phase), _call, phase, NO_LEASE)
+    return results
 
 
 def start_thread(function: Callable[[], Result], *, name: str) -> Future[Result]:
@@ -223,10 +232,14 @@ def load_rows(queryset: QuerySet[Model, Item], *, lease: timedelta = NO_LEASE) -
             raise
         logger.info("Loading %s rows raised %s; retrying row by row.", queryset.model._meta.label, type(error).__name__)
         rows = []
-        for row_id in dict.fromkeys(queryset.values_list("pk", flat=True)):
-            for matches in _attempt(f"{name_prefix}{row_id}", load_row, row_id, lease):
-                rows += matches
+        distinct_ids = dict.fromkeys(queryset.values_list("pk", flat=True))
+        for row_id in distinct_ids:
+            successes = _attempt(f"{name_prefix}{row_id}", load_row, row_id, lease)  # empty if loading failed
+            for loaded_rows in successes:
+                rows += loaded_rows
         return rows
+
+    # Every row loaded, so clear any earlier failures to load them.
     if failures := _get_tracker().failures:
         for row in rows:
             failures.pop(f"{name_prefix}{get_item_id(row)}", None)
@@ -253,7 +266,7 @@ def _attempt(name: str, handler: Callable[[Item], Result], item: Item, lease: ti
 
 
 def _get_tracker() -> FailureTracker:
-    """Outside a worker's periodic task, errors are isolated and logged but not remembered."""
+    """Return the periodic task's tracker. Outside such a task, return a temporary one, so failures are not kept."""
     return _current_tracker.get(None) or FailureTracker()
 
 
@@ -262,7 +275,7 @@ def _ends_pass(error: Exception) -> bool:
 
 
 def _is_outage(error: Exception) -> bool:
-    """A bare psycopg error comes from an organisation's own database, so it does not count."""
+    """Return True if the portal's database is down. A bare psycopg error is from an organisation's own database."""
     return isinstance(error, db.Error) and is_connection_error(error)
 
 

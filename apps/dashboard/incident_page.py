@@ -32,6 +32,7 @@ def build_context(incident: Incident, person: Person | None = None, *, oldest_fi
     checklists = list(visible_checklists.prefetch_related("items__completions__person"))
     follow_ups = [follow_up for follow_up in list_open_follow_ups(incident) if not follow_up.is_checklist_item]
     open_item_count = sum(item.state == "open" for checklist in checklists for item in checklist.items.all())
+    # Group the runs of each coordinated rollback, oldest first. A standalone run forms its own group.
     runs_by_rollback: dict[RollbackGroup | Rollback, list[Rollback]] = defaultdict(list)
     for run in runs:
         runs_by_rollback[run.group_or_self].insert(0, run)

@@ -30,9 +30,8 @@ def render_overview(key: str, audience: str, *, include_production: bool = True)
 
 def render_overview_changes(key: str, audience: str, events: Sequence[Event]) -> str:
     """Render the overview fragments that these events can affect. Most events do not affect production."""
-    return render_overview(
-        key, audience, include_production=any(event.subject_kind in PRODUCTION_SUBJECT_KINDS for event in events)
-    )
+    affects_production = any(event.subject_kind in PRODUCTION_SUBJECT_KINDS for event in events)
+    return render_overview(key, audience, include_production=affects_production)
 
 
 def affects_incident(event: Event, key: str) -> bool:

@@ -30,23 +30,7 @@ def _get_default_step(incident: Incident, person: Person | None, rollback_target
     if step := _get_remaining_environment_step(incident, person, current_health):
         return step
     if incident.state == IncidentState.MONITORING and not current_health.breaches:
-        health_text = (
-            f"{current_health.summary}."
-            if current_health.summary
-            else "No health data is available. Verify the service manually."
-        )
-        return _restrict_to_permitted(
-            person,
-            DECLARE,
-            incident,
-            NextStep(
-                "Monitor the recovery",
-                f"Rollback complete. {health_text} Resolve the incident once the service has stayed healthy.",
-                "monitoring",
-                url=f"{incident.get_absolute_url()}#resolve",
-                action="Resolve incident",
-            ),
-        )
+        return _restrict_to_permitted(person, DECLARE, incident, _build_monitoring_step(incident, current_health))
     if rollback_target is None:
         targets = list_targets(incident.environment, incident.started_at, query_host=False)
         return NextStep(
@@ -56,22 +40,34 @@ def _get_default_step(incident: Incident, person: Person | None, rollback_target
             url=reverse("deployments:service", args=[incident.service.slug]),
             action="Select a known-good release",
         )
+    proposal_step = _build_proposal_step(incident, rollback_target, current_health)
+    return _restrict_to_permitted(person, PROPOSE, incident, proposal_step)
+
+
+def _build_monitoring_step(incident: Incident, health: Health) -> NextStep:
+    health_text = health.summary or "No health data is available. Verify the service manually"
+    return NextStep(
+        "Monitor the recovery",
+        f"Rollback complete. {health_text}. Resolve the incident once the service has stayed healthy.",
+        "monitoring",
+        url=f"{incident.get_absolute_url()}#resolve",
+        action="Resolve incident",
+    )
+
+
+def _build_proposal_step(incident: Incident, rollback_target: Target, health: Health) -> NextStep:
+    """Suggest a rollback. An incident that is being monitored gets this step only if it is still failing."""
     version = rollback_target.deployment.version
     status = "known good" if rollback_target.known_good else "unverified"
     still_failing = incident.state == IncidentState.MONITORING
-    breach_text = f"{current_health.summary}. " if current_health.breaches else ""
-    return _restrict_to_permitted(
-        person,
-        PROPOSE,
-        incident,
-        NextStep(
-            "Still failing after the last change" if still_failing else "No rollback in progress",
-            f"{breach_text}{version} is {status}. You can review the plan and approvers before submitting.",
-            "open",
-            url=f"{reverse('rollbacks:new')}?incident={incident.pk}",
-            action=f"Propose rollback to {version}",
-            icon="undo-2",
-        ),
+    breach_text = f"{health.summary}. " if health.breaches else ""
+    return NextStep(
+        "Still failing after the last change" if still_failing else "No rollback in progress",
+        f"{breach_text}{version} is {status}. You can review the plan and approvers before submitting.",
+        "open",
+        url=f"{reverse('rollbacks:new')}?incident={incident.pk}",
+        action=f"Propose rollback to {version}",
+        icon="undo-2",
     )
 
 
@@ -85,26 +81,31 @@ def _get_remaining_environment_step(incident: Incident, person: Person | None, h
         return _restrict_to_permitted(person, DECLARE, incident, step)
     remaining = [status.environment for status in statuses if not status.is_mitigated]
     permitted = [environment for environment in remaining if person is None or may(person, PROPOSE, environment)]
+    is_partly_mitigated = 0 < len(remaining) < len(statuses)
+    if is_partly_mitigated:
+        title = f"{len(remaining)} of {len(statuses)} environments still affected"
+    else:
+        title = f"{len(remaining)} environments affected"
+
     if len(permitted) > 1:
         return NextStep(
-            f"{len(remaining)} of {len(statuses)} environments still affected"
-            if len(remaining) < len(statuses)
-            else f"{len(remaining)} environments affected",
+            title,
             "Roll them back under one approval, in parallel or in stages. You choose the order and targets next.",
             url=f"{reverse('rollbacks:new_group')}?incident={incident.pk}",
             action=f"Propose rollback of {len(permitted)} environments",
             icon="undo-2",
         )
-    if len(remaining) in (0, len(statuses)):
+    if not is_partly_mitigated:
         return None
+    next_environment = remaining[0]
     step = NextStep(
-        f"{len(remaining)} of {len(statuses)} environments still affected",
-        f"{remaining[0]} has not been rolled back. Propose a rollback, or mark it as recovered.",
-        url=f"{reverse('rollbacks:new')}?incident={incident.pk}&environment={remaining[0].pk}",
-        action=f"Propose rollback of {remaining[0]}",
+        title,
+        f"{next_environment} has not been rolled back. Propose a rollback, or mark it as recovered.",
+        url=f"{reverse('rollbacks:new')}?incident={incident.pk}&environment={next_environment.pk}",
+        action=f"Propose rollback of {next_environment}",
         icon="undo-2",
     )
-    return _restrict_to_permitted(person, PROPOSE, remaining[0], step)
+    return _restrict_to_permitted(person, PROPOSE, next_environment, step)
 
 
 def _get_resolved_step(incident: Incident, person: Person | None, current_health: Health) -> NextStep:
@@ -127,7 +128,9 @@ def _restrict_to_permitted(
     person: Person | None, permission_code: str, target: Incident | Environment, step: NextStep
 ) -> NextStep:
     """Replace the step's button with the denial reason if the person lacks the permission."""
-    permission = may(person, permission_code, target) if person else None
-    if permission is None or permission:
+    if person is None:
+        return step
+    permission = may(person, permission_code, target)
+    if permission:
         return step
     return NextStep(step.title, step.text, step.state, step.of, waiting_reason=permission.reason, until=step.until)

@@ -23,8 +23,10 @@ def parse_date_range(line: str, date_order: str = "") -> LabelledDates:
     """Return the dates of the single day or range that starts the line, and the label after it. Raises ParseError."""
     first_day, remainder = parse_leading_date(line, date_order)
     last_day = first_day
-    if (separator := RANGE_SEPARATOR_RE.match(remainder)) and remainder[separator.end() :][:1].isdecimal():
-        last_day, remainder = parse_leading_date(remainder[separator.end() :], date_order)
+    if separator := RANGE_SEPARATOR_RE.match(remainder):
+        after_separator = remainder[separator.end() :]
+        if after_separator[:1].isdecimal():  # otherwise the separator introduces the label, not an end date
+            last_day, remainder = parse_leading_date(after_separator, date_order)
     label = normalise_whitespace(remainder).strip(" ,;:-–—")
     return LabelledDates(expand_date_range(first_day, last_day, line), label)
 

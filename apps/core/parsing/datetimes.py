@@ -95,12 +95,18 @@ def parse_leading_date(text: str, date_order: str = "") -> LeadingDate:
 
 def infer_date_order(texts: Iterable[str]) -> str:
     """Infer the day/month order from unambiguous dates such as 24/12/2026. Return "" if unknown or inconsistent."""
-    matches = [NUMERIC_DATE_RE.match(normalise_whitespace(text)) for text in texts]
-    # Dotted dates are always day-first, so they reveal nothing about the other dates.
-    number_pairs = [(int(match[1]), int(match[3])) for match in matches if match and match[2] != "."]
-    orders = {DAY_FIRST for first_number, _ in number_pairs if first_number > 12} | {
-        MONTH_FIRST for _, second_number in number_pairs if second_number > 12
-    }
+    orders = set()
+    for text in texts:
+        match = NUMERIC_DATE_RE.match(normalise_whitespace(text))
+        if match is None:
+            continue
+        first_digits, separator, second_digits, _ = match.groups()
+        if separator == ".":  # dotted dates are always day-first, so they reveal nothing about the other dates
+            continue
+        if int(first_digits) > 12:
+            orders.add(DAY_FIRST)
+        if int(second_digits) > 12:
+            orders.add(MONTH_FIRST)
     return orders.pop() if len(orders) == 1 else ""
 
 
@@ -119,8 +125,11 @@ def starts_with_date(text: str) -> bool:
 
 def is_time_of_day(text: str) -> bool:
     """Return whether the text starts with a time such as 17:45 or 5 pm, and not with a date."""
-    match = TIME_RE.match(f" {normalise_whitespace(text)}")
-    return bool(match and (match[2] or match[5])) and not starts_with_date(text)
+    match = TIME_RE.match(f" {normalise_whitespace(text)}")  # the pattern expects a leading separator
+    if match is None:
+        return False
+    _, minute_digits, _, _, am_pm = match.groups()
+    return bool(minute_digits or am_pm) and not starts_with_date(text)
 
 
 def parse_timestamp(text: str, date_order: str = "") -> datetime:
@@ -132,28 +141,36 @@ def parse_timestamp(text: str, date_order: str = "") -> datetime:
         day, remainder = parse_leading_date(text, date_order)
     except MissingDateError:
         raise _invalid_timestamp_error(text) from None
-    time_match = TIME_RE.match(remainder)
     if not remainder:
         return datetime.combine(day, time())
+    time_match = TIME_RE.match(remainder)
     if time_match is None:
         raise _invalid_timestamp_error(text)
-    hour_digits, minute_digits, second_digits, fraction_digits, am_pm = time_match.groups()
-    if not (minute_digits or am_pm):  # a bare number is not a time
-        raise _invalid_timestamp_error(text)
-    hour = int(hour_digits)
-    if am_pm:
-        if not 1 <= hour <= 12:
-            raise _invalid_timestamp_error(text)
-        hour = hour % 12 + (12 if am_pm.lower().startswith("p") else 0)
+    zone_text = remainder[time_match.end() :].strip()
     try:
-        microsecond = int((fraction_digits or "")[:6].ljust(6, "0"))
-        time_of_day = time(hour, int(minute_digits or 0), int(second_digits or 0), microsecond)
-        zone_text = remainder[time_match.end() :].strip()
-        return datetime.combine(day, time_of_day, parse_zone(zone_text, day.year) if zone_text else None)
-    except ParseError:
+        time_of_day = _read_time(time_match)
+        zone = parse_zone(zone_text, day.year) if zone_text else None
+    except ParseError:  # keep the more specific message about the zone
         raise
     except (ValueError, OverflowError):
         raise _invalid_timestamp_error(text) from None
+    return datetime.combine(day, time_of_day, zone)
+
+
+def _read_time(match: re.Match[str]) -> time:
+    """Convert a match of TIME_RE to a time of day. Raises ValueError if it is invalid."""
+    hour_digits, minute_digits, second_digits, fraction_digits, am_pm = match.groups(default="")
+    if not (minute_digits or am_pm):
+        raise ValueError("a bare number is not a time")
+    hour = int(hour_digits)
+    if am_pm:
+        if not 1 <= hour <= 12:
+            raise ValueError("hour must be from 1 to 12")
+        hour %= 12
+        if am_pm.lower().startswith("p"):
+            hour += 12
+    microsecond = int(fraction_digits[:6].ljust(6, "0"))
+    return time(hour, int(minute_digits or 0), int(second_digits or 0), microsecond)
 
 
 def _match_date(line: str, date_order: str) -> DateMatch:
@@ -204,7 +221,8 @@ def _parse_month(prefix: str) -> int:
 
 
 def _ambiguous_date_error(text: str, first_number: int, second_number: int, year: int) -> AmbiguousDateError:
-    day_first, month_first = date(year, second_number, first_number), date(year, first_number, second_number)
+    day_first = date(year, month=second_number, day=first_number)
+    month_first = date(year, month=first_number, day=second_number)
     return AmbiguousDateError(
         f"“{text}” could mean {day_first:%-d %B} or {month_first:%-d %B}. Enter {day_first} or {month_first}."
     )

@@ -43,10 +43,8 @@ def parse_duration(unit: str, text: str) -> int:
     components = _parse_iso_8601(normalised) or _parse_components(normalised, unit)
     if not components:
         raise ParseError(f"“{excerpt(text)}” is not a valid duration. {format_hint(unit)}")
-    duration = (
-        sum((amount * SECONDS_PER_UNIT[component_unit] for amount, component_unit in components), Fraction(0))
-        / SECONDS_PER_UNIT[unit]
-    )
+    total_seconds = sum(component.amount * SECONDS_PER_UNIT[component.unit] for component in components)
+    duration = Fraction(total_seconds) / SECONDS_PER_UNIT[unit]
     if duration.denominator != 1:
         raise ParseError(f"“{excerpt(text)}” is not a whole number of {unit}. {format_hint(unit)}")
     return int(duration)
@@ -71,11 +69,13 @@ def _parse_components(text: str, default_unit: str) -> list[Component]:
         previous_unit = components[-1].unit if components else ""
         if unit_alias:
             unit = UNIT_BY_ALIAS.get(unit_alias, "")
-        elif components:
+        elif previous_unit:  # a bare number after a unit, such as the 30 of 1h30
             unit = NEXT_SMALLER_UNIT.get(previous_unit, "")
         else:
             unit = default_unit
-        if not unit or (previous_unit and SECONDS_PER_UNIT[unit] >= SECONDS_PER_UNIT[previous_unit]):
+        if not unit:
+            return []
+        if previous_unit and SECONDS_PER_UNIT[unit] >= SECONDS_PER_UNIT[previous_unit]:
             return []
         components.append(Component(Fraction(number.replace(",", ".")), unit))
     return components
@@ -83,4 +83,6 @@ def _parse_components(text: str, default_unit: str) -> list[Component]:
 
 def _parse_iso_8601(text: str) -> list[Component]:
     match = ISO_8601_RE.fullmatch(text)
-    return [Component(Fraction(number), unit) for unit, number in match.groupdict().items() if number] if match else []
+    if match is None:
+        return []
+    return [Component(Fraction(number), unit) for unit, number in match.groupdict().items() if number]

@@ -18,11 +18,9 @@ LEGAL_FORM_RE = re.compile(  # company name suffixes that follow a comma
 
 def split_lines(text: str) -> list[str]:
     """Return the non-empty lines without their bullets."""
-    return [
-        content
-        for line in text.splitlines()
-        if (content := normalise_whitespace(BULLET_RE.sub("", line.strip(), count=1)))
-    ]
+    without_bullets = [BULLET_RE.sub("", line.strip(), count=1) for line in text.splitlines()]
+    lines = [normalise_whitespace(line) for line in without_bullets]
+    return [line for line in lines if line]
 
 
 def parse_names(text: str, known_names: Collection[str] = ()) -> list[str]:
@@ -35,12 +33,10 @@ def parse_names(text: str, known_names: Collection[str] = ()) -> list[str]:
 
 def parse_identifiers(text: str) -> list[str]:
     """Parse entries that never contain a comma, such as flags, variables and slugs."""
-    return [
-        identifier
-        for line in split_lines(text.replace("\t", "\n"))
-        for part in re.split(r"[,;]", line)
-        if (identifier := part.strip(" \"'"))
-    ]
+    identifiers: list[str] = []
+    for line in split_lines(text.replace("\t", "\n")):
+        identifiers += [part.strip(" \"'") for part in re.split(r"[,;]", line)]
+    return [identifier for identifier in identifiers if identifier]
 
 
 def parse_emails(text: str) -> list[str]:
@@ -53,9 +49,12 @@ def parse_emails(text: str) -> list[str]:
         if "@" not in line:
             emails.append(line)
             continue
-        parts = re.split(r"[;\s]+", line) if "<" not in line and '"' not in line else [line.replace(";", ",")]
-        for part in filter(None, (part.strip(" ,") for part in parts)):
-            emails += [email for _, email in getaddresses([part]) if email] or [part]
+        has_display_names = "<" in line or '"' in line  # these can contain spaces, so getaddresses() must split them
+        parts = [line.replace(";", ",")] if has_display_names else re.split(r"[;\s]+", line)
+        for part in parts:
+            if entry := part.strip(" ,"):
+                addresses = [email for _, email in getaddresses([entry]) if email]
+                emails.extend(addresses or [entry])
     return emails
 
 
@@ -63,16 +62,26 @@ def _split_names(line: str, known_names: Collection[str]) -> list[str]:
     """Split a line at semicolons. A comma is allowed only in a known name, a quoted name or before a company suffix."""
     if line in known_names:
         return [line]
-    is_quoted = len(line) > 2 and line[0] + line[-1] in ('""', "“”", "„“")
-    if is_quoted and not {'"', "“"} & set(line[1:-1]):
+    if _is_quoted_name(line):
         return [line[1:-1].strip()]
     parts = [part.strip() for part in line.split(";") if part.strip()]
     if len(parts) > 1:
         return [name for part in parts for name in _split_names(part, known_names)]
     comma_parts = [part.strip() for part in line.split(",") if part.strip()]
-    if len(comma_parts) < 2 or all(LEGAL_FORM_RE.fullmatch(part.replace(".", "")) for part in comma_parts[1:]):
+    suffixes = [part.replace(".", "") for part in comma_parts[1:]]
+    if all(LEGAL_FORM_RE.fullmatch(suffix) for suffix in suffixes):  # also true if there is no comma
         return [line]
     raise ParseError(
         f"“{excerpt(line)}” could be one name or {len(comma_parts)} names. Enter one name per line, and quote "
         "any name that contains a comma."
     )
+
+
+def _is_quoted_name(line: str) -> bool:
+    """Return True if the whole line is enclosed in a single pair of quotation marks."""
+    inner_text = line[1:-1]
+    has_inner_quotes = '"' in inner_text or "“" in inner_text
+    if not inner_text or has_inner_quotes:
+        return False
+    outer_characters = line[0] + line[-1]
+    return outer_characters in ('""', "“”", "„“")

@@ -23,11 +23,9 @@ def parse_phone(text: str) -> str:
     if not line:
         return ""
     digit_count = sum(character.isdecimal() for character in line)
-    if (
-        digit_count < 3
-        or len(line) > MAX_PHONE_LENGTH
-        or not (PHONE_NUMBER_RE.fullmatch(line) or VANITY_NUMBER_RE.fullmatch(line))
-    ):
+    has_valid_length = digit_count >= 3 and len(line) <= MAX_PHONE_LENGTH
+    patterns = (PHONE_NUMBER_RE, VANITY_NUMBER_RE)
+    if not has_valid_length or not any(pattern.fullmatch(line) for pattern in patterns):
         raise ParseError(
             f"“{excerpt(text)}” is not a valid phone number. Use a format such as +61 3 5550 1234 ext. 12."
         )
@@ -37,7 +35,10 @@ def parse_phone(text: str) -> str:
 def to_tel_url(number: str) -> str:
     """Return the `tel:` URL for a stored number. An extension is dialled after a pause."""
     main_number = TRAILING_EXTENSION_RE.sub("", number)
-    extension = "".join(filter(str.isdecimal, number[len(main_number) :]))
-    digits = re.sub(r"[^0-9+*#]", "", main_number.replace("(0)", "").translate(LETTERS_TO_DIGITS))
+    extension_text = number[len(main_number) :]
+    extension = "".join(filter(str.isdecimal, extension_text))
+    # The trunk prefix in “+44 (0)20 …” is not dialled after a country code.
+    dialled_text = main_number.replace("(0)", "").translate(LETTERS_TO_DIGITS)
+    digits = re.sub(r"[^0-9+*#]", "", dialled_text)
     digits = digits.replace("#", "%23")
     return f"tel:{digits},{extension}" if extension else f"tel:{digits}"

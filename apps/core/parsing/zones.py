@@ -44,8 +44,11 @@ def parse_zone(text: str, year: int) -> tzinfo:
             return timezone(offset if sign == "+" else -offset)
     if name := _get_names_by_lowercase().get(text.lower()):
         return ZoneInfo(name)
-    abbreviation_match = ZONE_ABBREVIATION_RE.fullmatch(text.upper())
-    offsets = _get_offsets_by_abbreviation(year).get(abbreviation_match[1], ()) if abbreviation_match else ()
+
+    offsets: list[timedelta] = []
+    if abbreviation_match := ZONE_ABBREVIATION_RE.fullmatch(text.upper()):
+        abbreviation = abbreviation_match[1]
+        offsets = _get_offsets_by_abbreviation(year).get(abbreviation, [])
     if len(offsets) == 1:
         return timezone(offsets[0])
     if offsets:
@@ -58,14 +61,17 @@ def parse_zone(text: str, year: int) -> tzinfo:
 
 def split_zone(label: str) -> ZonedLabel:
     """Separate a label from the time zone in it. The zone may still be ambiguous."""
-    match = (
-        EXPLICIT_ZONE_RE.search(label)
-        or next((word for word in WORD_RE.finditer(label) if _is_abbreviation(word[0].upper())), None)
-        or INFORMAL_ZONE_RE.search(label)
-    )
+    abbreviations = (word for word in WORD_RE.finditer(label) if _is_abbreviation(word.group().upper()))
+    match = EXPLICIT_ZONE_RE.search(label)
+    if match is None:
+        match = next(abbreviations, None)
+    if match is None:
+        match = INFORMAL_ZONE_RE.search(label)
     if match is None:
         return ZonedLabel(label, "")
-    return ZonedLabel(label[: match.start()].removesuffix(" in ") + label[match.end() :], match[0])
+    prefix = label[: match.start()].removesuffix(" in ")
+    suffix = label[match.end() :]
+    return ZonedLabel(label=prefix + suffix, zone=match.group())
 
 
 def _is_abbreviation(word: str) -> bool:
@@ -86,16 +92,19 @@ def _get_offsets_by_abbreviation(year: int) -> dict[str, list[timedelta]]:
     """Map each zone abbreviation to all UTC offsets it denotes worldwide in `year`, in ascending order."""
     offsets_by_abbreviation: dict[str, set[timedelta]] = {}
     for name in _get_names_by_lowercase().values():
-        if "/" in name and not name.startswith(("Etc/", "posix", "right")):
+        is_geographic = "/" in name and not name.startswith(("Etc/", "posix", "right"))
+        if is_geographic:
             zone = ZoneInfo(name)
             for month in (1, 7):  # covers both standard and daylight saving time
                 sample_time = datetime(year, month, 15, tzinfo=zone)
-                offsets_by_abbreviation.setdefault(sample_time.tzname() or "", set()).add(
-                    sample_time.utcoffset() or timedelta(0)
-                )
+                abbreviation = sample_time.tzname() or ""
+                offset = sample_time.utcoffset() or timedelta(0)
+                offsets_by_abbreviation.setdefault(abbreviation, set()).add(offset)
     return {abbreviation: sorted(offsets) for abbreviation, offsets in offsets_by_abbreviation.items()}
 
 
 def _format_offset(offset: timedelta) -> str:
-    minutes = int(offset.total_seconds()) // 60
-    return f"{'-' if minutes < 0 else '+'}{abs(minutes) // 60:02}:{abs(minutes) % 60:02}"
+    total_minutes = int(offset.total_seconds()) // 60
+    sign = "-" if total_minutes < 0 else "+"
+    hours, minutes = divmod(abs(total_minutes), 60)
+    return f"{sign}{hours:02}:{minutes:02}"

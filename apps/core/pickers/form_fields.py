@@ -27,7 +27,8 @@ class PickerField(forms.Field):
 
     def __init__(self, *, empty: str | None = None, by_value: bool = False, **kwargs: Any) -> None:
         super().__init__(**kwargs)
-        self.widget.empty, self.by_value = empty, by_value
+        self.widget.empty = empty
+        self.by_value = by_value
 
     @property
     def picker(self) -> Picker:
@@ -48,7 +49,8 @@ class PickerField(forms.Field):
         if not submitted:
             self.validate(None)
             return "" if self.by_value else None
-        choice = self._resolve_choice(submitted[0], submitted[1:])
+        query, *checked_values = submitted
+        choice = self._resolve_choice(query, checked_values)
         return choice.value if self.by_value else choice.instance
 
     def _resolve_choice(self, query: str, checked_values: Iterable[str]) -> Choice:
@@ -97,7 +99,10 @@ class MultiplePickerField(forms.Field):
             match = self.picker.resolve(name)
             if isinstance(match, Choice):
                 selected[match.value] = match.value if self.by_value else match.instance
-            elif not {choice.value for choice in match} & set(names):  # else a checkbox resolves the ambiguity
+                continue
+            # An ambiguous name is ignored if the user has also checked one of its suggestions.
+            has_checked_suggestion = any(choice.value in names for choice in match)
+            if not has_checked_suggestion:
                 self.widget.ambiguous_matches = match[:MAX_SUGGESTIONS]
                 raise ValidationError(format_lookup_error(self.picker, name, match))
         self.validate(selected)

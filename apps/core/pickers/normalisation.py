@@ -60,5 +60,6 @@ class FoldedText(Func):
 
 def fold_text(text: str) -> str:
     """Fold text the way `FoldedText` folds a column."""
-    lowercase = re.sub(ACCENT_PATTERN, "", unicodedata.normalize("NFKD", sanitise_input(text))).lower()
+    decomposed = unicodedata.normalize("NFKD", sanitise_input(text))
+    lowercase = re.sub(ACCENT_PATTERN, "", decomposed).lower()
     return lowercase.translate(str.maketrans(STROKED_LETTERS, PLAIN_LETTERS)).replace("ß", "ss")

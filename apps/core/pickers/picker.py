@@ -60,7 +60,9 @@ class Picker(ABC):
         if choice := self.get_by_value(query):
             return choice
         exact_matches = self.find_by_name(query)
-        return exact_matches[0] if len(exact_matches) == 1 else exact_matches or self.search(query)
+        if len(exact_matches) == 1:
+            return exact_matches[0]
+        return exact_matches or self.search(query)
 
     def resolve_instance(self, query: str) -> Any:
         """Return the object that a value or name identifies unambiguously, or None."""
@@ -115,12 +117,8 @@ class QuerySetPicker(Picker):
     def search(self, query: str) -> list[Choice]:
         """Search the name fields and extra search fields. One query."""
         terms = split_words(query)
-        columns = dict.fromkeys(
-            [part for name_parts in self.name_fields for part in name_parts if isinstance(part, str)]
-        )
         search_aliases = {
-            f"search_{index}": NormalisedName(F(column))
-            for index, column in enumerate([*columns, *self.extra_search_fields])
+            f"search_{index}": NormalisedName(F(column)) for index, column in enumerate(self._list_search_columns())
         }
         rows = self.order_by_likelihood().alias(**search_aliases)
         for term in terms:
@@ -130,15 +128,19 @@ class QuerySetPicker(Picker):
             rows = rows.filter(word_filter)
         first_word = terms[0] if terms else ""
         normalised_query = "".join(terms)
-        rank_lookups = (  # best match first; `search_0` is the first name column
-            {"search_0__startswith": normalised_query},
-            {"search_0__startswith": first_word},
-            {"search_0__contains": first_word},
+        relevance = Case(  # best match first; `search_0` is the first name column
+            When(search_0__startswith=normalised_query, then=0),
+            When(search_0__startswith=first_word, then=1),
+            When(search_0__contains=first_word, then=2),
+            default=3,
         )
-        relevance = Case(
-            *(When(**lookup, then=rank) for rank, lookup in enumerate(rank_lookups)), default=len(rank_lookups)
-        )
-        return self._load_choices(rows.order_by(relevance, *rows.query.order_by)[: MAX_SUGGESTIONS + 1])
+        ranked_rows = rows.order_by(relevance, *rows.query.order_by)
+        return self._load_choices(ranked_rows[: MAX_SUGGESTIONS + 1])
+
+    def _list_search_columns(self) -> list[str]:
+        """Return the distinct columns of the name fields, followed by the extra search fields."""
+        name_columns = [part for part in chain.from_iterable(self.name_fields) if isinstance(part, str)]
+        return [*dict.fromkeys(name_columns), *self.extra_search_fields]
 
     def find_by_name(self, query: str) -> list[Choice]:
         """Match the whole normalised name. One query."""
@@ -151,7 +153,8 @@ class QuerySetPicker(Picker):
         name_filter = Q()
         for name in name_aliases:
             name_filter |= Q(**{name: normalised_query})
-        return self._load_choices(self.rows.alias(**name_aliases).filter(name_filter)[: MAX_SUGGESTIONS + 1])
+        matching_rows = self.rows.alias(**name_aliases).filter(name_filter)
+        return self._load_choices(matching_rows[: MAX_SUGGESTIONS + 1])
 
     def get_by_value(self, value: str) -> Choice | None:
         """Look up by `value_field`, falling back to the primary key. At most two queries per value."""
@@ -183,9 +186,11 @@ class QuerySetPicker(Picker):
         if not value.isprintable():  # Postgres would reject it, and no row has such a value
             return None
         try:
-            return next(iter(self._load_choices(self.get_resolvable_rows().filter(**{column: value})[:1])), None)
+            rows = self.get_resolvable_rows().filter(**{column: value})
+            choices = self._load_choices(rows[:1])
         except (ValueError, ValidationError):  # invalid for this column, such as a name for an ID
             return None
+        return choices[0] if choices else None
 
     def _load_choices(self, rows: Iterable[Model]) -> list[Choice]:
         choices = [
@@ -199,7 +204,8 @@ class StaticPicker(Picker):
     """A picker over a fixed list of choices, ordered by likelihood."""
 
     def __init__(self, noun: str, choices: Sequence[Choice]) -> None:
-        self.noun, self.choices = noun, choices
+        self.noun = noun
+        self.choices = choices
 
     @property
     def plain_choices(self) -> list[Choice] | None:
@@ -237,29 +243,28 @@ class CompositePicker(Picker):
     def __init__(
         self, pickers: dict[str, QuerySetPicker], first: Sequence[Choice] = (), last: Sequence[Choice] = ()
     ) -> None:
-        self.pickers, self.leading_choices, self.trailing_choices = pickers, first, last
+        self.pickers = pickers
+        self.leading_choices = first
+        self.trailing_choices = last
         self.static_picker = StaticPicker("", [*first, *last])
 
     @cached_property
     def plain_choices(self) -> list[Choice] | None:
         """All choices, or None if any one picker or the total has too many."""
-        choices_by_prefix = [(prefix, picker.plain_choices) for prefix, picker in self.pickers.items()]
-        row_choices = [
-            choice for prefix, choices in choices_by_prefix for choice in _prefix_values(prefix, choices or [])
-        ]
-        all_choices = [*self.leading_choices, *row_choices, *self.trailing_choices]
-        return (
-            all_choices
-            if len(all_choices) <= MAX_PLAIN_CHOICES and all(choices is not None for _, choices in choices_by_prefix)
-            else None
-        )
+        choices_by_prefix = {prefix: picker.plain_choices for prefix, picker in self.pickers.items()}
+        all_choices = list(self.leading_choices)
+        for prefix, choices in choices_by_prefix.items():
+            if choices is None:
+                return None
+            all_choices += _prefix_values(prefix, choices)
+        all_choices += self.trailing_choices
+        return all_choices if len(all_choices) <= MAX_PLAIN_CHOICES else None
 
     @cached_property
     def suggestions(self) -> list[Choice]:
         """The fixed choices, then the top suggestions of each picker."""
-        return self._interleave(
-            self.static_picker.suggestions, {prefix: picker.suggestions for prefix, picker in self.pickers.items()}
-        )[:MAX_SUGGESTIONS]
+        suggestions_by_prefix = {prefix: picker.suggestions for prefix, picker in self.pickers.items()}
+        return self._interleave(self.static_picker.suggestions, suggestions_by_prefix)[:MAX_SUGGESTIONS]
 
     def search(self, query: str) -> list[Choice]:
         """Search all pickers, with one query each."""
@@ -278,15 +283,19 @@ class CompositePicker(Picker):
     def get_by_value(self, value: str) -> Choice | None:
         """Look up a prefixed or fixed value. At most one query."""
         prefix, _, row_value = value.partition(":")
-        if prefix in self.pickers and (choice := self.pickers[prefix].get_by_value(row_value)):
-            return _prefix_values(prefix, [choice])[0]
+        picker = self.pickers.get(prefix)
+        choice = picker.get_by_value(row_value) if picker else None
+        if choice:
+            return replace(choice, value=f"{prefix}:{choice.value}")
         return self.static_picker.get_by_value(value)
 
     def _interleave(self, static_choices: Sequence[Choice], choices_by_prefix: dict[str, list[Choice]]) -> list[Choice]:
         """Return the fixed choices, followed by those of each picker in round-robin order."""
         choice_lists = [_prefix_values(prefix, choices) for prefix, choices in choices_by_prefix.items()]
-        rounds = zip_longest(*choice_lists)
-        return [*static_choices, *filter(None, chain.from_iterable(rounds))]
+        interleaved = list(static_choices)
+        for round_choices in zip_longest(*choice_lists):
+            interleaved += [choice for choice in round_choices if choice is not None]
+        return interleaved
 
 
 def _prefix_values(prefix: str, choices: Iterable[Choice]) -> list[Choice]:

@@ -29,12 +29,14 @@ class _PickerWidgetMixin:
     def get_plain_options(self) -> list[tuple[str, str]]:
         """Return the (value, label) pairs for a plain list."""
         empty_option = [] if self.empty is None else [("", self.empty)]
-        return [*empty_option, *((choice.value, choice.text) for choice in self.picker.plain_choices or ())]
+        options = [(choice.value, choice.text) for choice in self.picker.plain_choices or ()]
+        return empty_option + options
 
     def value_from_datadict(self, data: Mapping[str, object], files: object, name: str) -> list[str]:
         """Return all submitted values: the value or typed name, and any checked suggestions."""
         raw_values = data.getlist(name) if hasattr(data, "getlist") else [data.get(name)]
-        return [text for raw_value in raw_values if (text := sanitise_input(str(raw_value or "")))]
+        texts = [sanitise_input(str(raw_value)) for raw_value in raw_values if raw_value]
+        return [text for text in texts if text]
 
     def value_omitted_from_data(self, data: Mapping[str, object], files: object, name: str) -> bool:
         return name not in data
@@ -82,12 +84,14 @@ class PickerWidget(_PickerWidgetMixin, forms.Select):
     ) -> SafeString:
         """Render the select element or the search box."""
         selected, unmatched_text = self.resolve_value(value)
+        selected = selected[:1]  # this widget holds at most one choice
         if self.picker.plain_choices is None:
-            return self.render_search_box(name, attrs, selected[:1], "" if selected else unmatched_text, multiple=False)
+            search_text = "" if selected else unmatched_text
+            return self.render_search_box(name, attrs, selected, search_text, multiple=False)
         # The selection may no longer be offered. Without its option, saving the form would silently replace it.
-        options = dict(self.get_plain_options()) | {choice.value: choice.text for choice in selected[:1]}
+        options = dict(self.get_plain_options()) | {choice.value: choice.text for choice in selected}
         self.choices = list(options.items())
-        return super().render(name, [choice.value for choice in selected[:1]], attrs, renderer)
+        return super().render(name, [choice.value for choice in selected], attrs, renderer)
 
 
 class MultiplePickerWidget(_PickerWidgetMixin, forms.CheckboxSelectMultiple):
