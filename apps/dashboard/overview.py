@@ -29,6 +29,7 @@ from apps.readiness.results import ReadinessState
 T = TypeVar("T")
 
 MAX_INCIDENT_CARDS = 3  # further active incidents are only listed
+MAX_ACTIVE_INCIDENTS = 20
 MAX_LISTED_ENVIRONMENTS = 20  # beyond this, those that need attention are listed first
 WORST_FIRST = ("broken", "unmeasured", "in_order")
 MAX_RECENT_INCIDENTS = 5
@@ -93,27 +94,31 @@ def build_overview(
     incidents = filter_by_visibility(
         Incident.objects.filter(organisation_id=organisation_id).with_related(), visibility
     )
-    active = list(incidents.active().order_by("severity", "-declared_at")[:20])
+    active = list(incidents.active().order_by("severity", "-declared_at")[:MAX_ACTIVE_INCIDENTS])
+    resolved = incidents.filter(state="resolved", merged_into=None).order_by("-resolved_at")
+
     environments = _lazy(lambda: _list_environments(organisation_id, visibility))
     health = _lazy(lambda: get_health_by_environment(list(environments)))
-    production = _lazy(
-        lambda: _load_production_rows(organisation_id, select_listed_environments(list(environments), health))
-    )
+
+    def load_production() -> list[ProductionSummary]:
+        listed_ids = select_listed_environments(list(environments), health)
+        return _load_production_rows(organisation_id, listed_ids)
+
+    def load_warnings() -> list[StillRunningWarning]:
+        return list_warnings(get_production_environments(organisation_id, visibility), visibility)
+
+    production = _lazy(load_production)
     return Overview(
         situations=[build_situation(incident, person) for incident in active[:MAX_INCIDENT_CARDS]],
         other_incidents=active[MAX_INCIDENT_CARDS:],
         environments=environments,
         production=production,
-        still_running=_lazy(
-            lambda: list_warnings(get_production_environments(organisation_id, visibility), visibility)
-        ),
+        still_running=_lazy(load_warnings),
         health=health,
         rollback_blocker=_lazy(lambda: _get_rollback_blocker(organisation_id, production)),
         due_items=list_due_items(organisation_id, visibility),
         approvals_digest=_get_approvals_digest(organisation_id, visibility),
-        recent_incidents=[]
-        if active
-        else list(incidents.filter(state="resolved", merged_into=None).order_by("-resolved_at")[:MAX_RECENT_INCIDENTS]),
+        recent_incidents=[] if active else list(resolved[:MAX_RECENT_INCIDENTS]),
     )
 
 
@@ -139,14 +144,17 @@ def select_listed_environments(environments: Sequence[Environment], health: Mapp
     """
     if len(environments) <= MAX_LISTED_ENVIRONMENTS:
         return [environment.pk for environment in environments]
+    # Sorting is stable, so the least significant criterion is applied first.
     newest_first = sorted(
         environments,
         key=lambda environment: environment.live_since.timestamp() if environment.live_since else 0,
         reverse=True,
     )
     worst_first = sorted(newest_first, key=lambda environment: WORST_FIRST.index(health[environment.pk].state))
-    worst_first.sort(key=lambda environment: not _is_urgent(environment, health[environment.pk]))
-    return [environment.pk for environment in worst_first[:MAX_LISTED_ENVIRONMENTS]]
+    urgent_first = sorted(
+        worst_first, key=lambda environment: _is_urgent(environment, health[environment.pk]), reverse=True
+    )
+    return [environment.pk for environment in urgent_first[:MAX_LISTED_ENVIRONMENTS]]
 
 
 def _is_urgent(environment: Environment, health: Health) -> bool:
@@ -168,8 +176,8 @@ def _get_approvals_digest(organisation_id: UUID, visibility: Visibility) -> str:
         votes=Count("votes", filter=Q(votes__withdrawn_at=None)),
         newest=Max("requested_at"),
     )
-    latest_at = totals["newest"]
-    return f"{totals['count']}-{totals['votes']}-{latest_at.timestamp() if latest_at else 0:.0f}"
+    newest_timestamp = totals["newest"].timestamp() if totals["newest"] else 0
+    return f"{totals['count']}-{totals['votes']}-{newest_timestamp:.0f}"
 
 
 def build_context(

@@ -47,7 +47,10 @@ class DeclarationTriageForm(forms.Form):
     def build_query(self) -> str:
         """Return a query string with the answers, so that they are not asked again."""
         answers = {name: self[name].value() for name in ("wrong", "percent") if self[name].value()}
-        return f"?{urlencode({'wrong': '', **answers})}" if answers else ""
+        if not answers:
+            return ""
+        params = {"wrong": "", **answers}  # the "what is wrong" answer is sent even if it is blank
+        return f"?{urlencode(params)}"
 
 
 @require_GET
@@ -84,38 +87,48 @@ def pending_actions(request: Request) -> HttpResponse:
 def new_incident(request: Request) -> HttpResponse:
     """Declare an incident."""
     may_declare(request.person).raise_if_denied()
-    form_data = request.POST
-    triage_form = DeclarationTriageForm(form_data)
-    is_triage_request = triage_form["suggest_severity"].value()
-    environment_id = request.GET.get("environment") or form_data.get("environment")
-    form = DeclareForm(
-        None if is_triage_request else form_data or None, person=request.person, environment_id=environment_id
-    )
-    if is_triage_request:  # without JavaScript, a button runs the triage matrix; keep the input
-        form.initial = {
-            **form_data.dict(),
-            **{name: form_data.getlist(name) for name in ("parts", "additional_environments")},
-        }
-    elif request.method == "GET":
-        form.initial.update({name: request.GET[name] for name in ("title", "summary") if name in request.GET})
+    triage_form = DeclarationTriageForm(request.POST)
+    form = _build_declare_form(request, is_triage_request=triage_form["suggest_severity"].value())
     if form.is_valid():
-        fields = form.cleaned_data
-        environment = fields.pop("environment")
-        fields["components"] = fields.pop("parts")
-        impact, affected_environments = fields.pop("impact"), [environment, *fields.pop("additional_environments")]
-        if impact or len(affected_environments) > 1:
-            fields["environments"] = [ImpactChange(selected, impact) for selected in affected_environments]
         try:
-            incident = lifecycle.declare_once(
-                request.organisation, by=request.person, service=environment.service, environment=environment, **fields
-            )
+            incident = _declare_incident(request, form)
         except InvalidInputError as error:
             add_form_error(form, error)
         else:
             show_dst_notes(request, form)
             return redirect(f"{incident.get_absolute_url()}{triage_form.build_query()}")
-    context = {"form": form, "triage": get_declaration_context(request.person, form_data)}
+    context = {"form": form, "triage": get_declaration_context(request.person, request.POST)}
     return render(request, "incidents/new.html", context, status=422 if form.errors else 200)
+
+
+def _build_declare_form(request: Request, *, is_triage_request: bool) -> DeclareForm:
+    """Return the declaration form, which is bound only if the user submitted the declaration."""
+    environment_id = request.GET.get("environment") or request.POST.get("environment")
+    if is_triage_request:  # without JavaScript, a button runs the triage matrix; keep the input
+        form = DeclareForm(None, person=request.person, environment_id=environment_id)
+        list_values = {name: request.POST.getlist(name) for name in ("parts", "additional_environments")}
+        form.initial = {**request.POST.dict(), **list_values}
+        return form
+
+    form = DeclareForm(request.POST or None, person=request.person, environment_id=environment_id)
+    if request.method == "GET":
+        form.initial.update({name: request.GET[name] for name in ("title", "summary") if name in request.GET})
+    return form
+
+
+def _declare_incident(request: Request, form: DeclareForm) -> Incident:
+    """Declare the incident described by a valid form. Raises InvalidInputError."""
+    fields = form.cleaned_data
+    fields["components"] = fields.pop("parts")
+    environment = fields.pop("environment")
+    additional_environments = fields.pop("additional_environments")
+    impact = fields.pop("impact")
+    if impact or additional_environments:
+        affected_environments = [environment, *additional_environments]
+        fields["environments"] = [ImpactChange(selected, impact) for selected in affected_environments]
+    return lifecycle.declare_once(
+        request.organisation, by=request.person, service=environment.service, environment=environment, **fields
+    )
 
 
 @require_GET
@@ -155,11 +168,8 @@ def incident_poll(request: Request, pk: UUID) -> HttpResponse:
 @require_GET
 def next_step_fragment(request: Request, pk: UUID) -> HttpResponse:
     """Render the next step, personalised for the viewer."""
-    return render(
-        request,
-        "incidents/_next.html",
-        {"next_step": build_situation(get_internal_incident(request, pk), request.person).next},
-    )
+    situation = build_situation(get_internal_incident(request, pk), request.person)
+    return render(request, "incidents/_next.html", {"next_step": situation.next})
 
 
 @require_GET

@@ -73,7 +73,8 @@ def has_same_code(deployment: Deployment, other: Deployment) -> bool:
     if deployment == other or deployment.has_same_release(other):
         return True
     has_same_commit = bool(deployment.commit) and deployment.commit == other.commit
-    return has_same_commit or (bool(deployment.image_digest) and deployment.image_digest == other.image_digest)
+    has_same_image = bool(deployment.image_digest) and deployment.image_digest == other.image_digest
+    return has_same_commit or has_same_image
 
 
 def record_reading(period: LivePeriod, reading: SchemaReading) -> BaselineUpdate:
@@ -89,7 +90,9 @@ def record_reading(period: LivePeriod, reading: SchemaReading) -> BaselineUpdate
     if is_new:
         _confirm_predecessor(period, reading)
         _delete_expired(period.environment)
-    has_changed = is_new or _update(baseline, reading, state)
+        has_changed = True
+    else:
+        has_changed = _update(baseline, reading, state)
     return BaselineUpdate(has_changed, _get_next_read_delay(baseline, reading, state))
 
 
@@ -101,22 +104,25 @@ def list_compared_snapshot_ids(environments: QuerySet[Environment], database_key
 
 
 def list_snapshot_ids(baseline: SchemaBaseline) -> list[UUID]:
-    """Return the snapshots of which one is the release's own schema."""
+    """Return the IDs of the baseline's snapshot and of its candidate, if any. Either may be the release's schema."""
     return [baseline.snapshot_id, baseline.candidate_id] if baseline.candidate_id else [baseline.snapshot_id]
 
 
 def _get_live_state(period: LivePeriod, now: datetime) -> LiveState:
-    environment, live = period.environment, period.deployment
+    """Return how long the period's code has been live, and whether it is superseded or appears to be failing."""
+    environment = period.environment
+    live = period.deployment
     is_same_code = _match_same_code(live)
     first_times = environment.deployments.filter(is_same_code).aggregate(
         deployed=Min("deployed_at"), served=Min("served_at")
     )
-    newer = environment.deployments.filter(
-        Q(deployed_at__gt=first_times["deployed"]) | Q(pk=environment.desired_id), ~is_same_code
-    )
+    first_live_at = first_times["served"] or period.started_at
+    is_later_or_desired = Q(deployed_at__gt=first_times["deployed"]) | Q(pk=environment.desired_id)
+    newer = environment.deployments.filter(is_later_or_desired, ~is_same_code)
+    # `good` is None until the release is marked good or bad. A good mark overrides a failed verification.
     has_failed = live.verification_state == VerificationState.FAILED and not live.good
     return LiveState(
-        age=now - (first_times["served"] or period.started_at),
+        age=now - first_live_at,
         has_newer_release=newer.exclude(confirmed=False).exists(),
         has_incident=Incident.objects.active().affecting(environment).exists(),
         is_marked_bad=live.good is False or has_failed,
@@ -141,14 +147,15 @@ def _update(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) 
         has_changed = _retake(baseline, reading, state)
     else:
         is_confirmed = _confirm_late(baseline, reading, state)
-        has_changed = _update_candidate(baseline, reading, state) or is_confirmed
+        has_candidate_changed = _update_candidate(baseline, reading, state)
+        has_changed = is_confirmed or has_candidate_changed
     if has_changed:
         baseline.save()
     return has_changed
 
 
 def _retake(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> bool:
-    """Replace a doubtful snapshot once the reason for the doubt is gone."""
+    """Replace an unreliable snapshot once the release is the newest and healthy. Return whether it was replaced."""
     if not state.is_undisturbed:
         return False
     baseline.status = state.baseline_status
@@ -161,8 +168,10 @@ def _confirm_late(baseline: SchemaBaseline, reading: SchemaReading, state: LiveS
     """Confirm a late snapshot if the release kept working for a while, or if it preceded the next migration."""
     if baseline.status != BaselineStatus.LATE:
         return False
-    has_kept_working = state.is_undisturbed and reading.started_at - baseline.taken_at >= CONFIRMATION_PERIOD
-    if not has_kept_working and reading.snapshot_id == baseline.snapshot_id:
+    snapshot_age = reading.started_at - baseline.taken_at
+    has_kept_working = state.is_undisturbed and snapshot_age >= CONFIRMATION_PERIOD
+    has_migrated_since = reading.snapshot_id != baseline.snapshot_id
+    if not (has_kept_working or has_migrated_since):
         return False
     baseline.status = BaselineStatus.CONCLUSIVE
     return True
@@ -180,10 +189,14 @@ def _confirm_predecessor(period: LivePeriod, reading: SchemaReading) -> None:
 
 
 def _update_candidate(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> bool:
-    """Note a migration just after go-live. Adopt it as the release's own once no other release has followed it."""
+    """Record a schema change just after go-live as a candidate. Return whether the baseline changed.
+
+    The candidate becomes the baseline's snapshot if no other release follows within CONFIRMATION_PERIOD.
+    """
     if not state.is_undisturbed:
         return False
-    if state.age <= POST_DEPLOY_WINDOW and reading.snapshot_id != (baseline.candidate_id or baseline.snapshot_id):
+    last_seen_id = baseline.candidate_id or baseline.snapshot_id
+    if state.age <= POST_DEPLOY_WINDOW and reading.snapshot_id != last_seen_id:
         baseline.candidate_id = reading.snapshot_id
         baseline.candidate_taken_at = reading.started_at
         return True
@@ -198,6 +211,7 @@ def _update_candidate(baseline: SchemaBaseline, reading: SchemaReading, state: L
 
 
 def _get_next_read_delay(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> timedelta | None:
+    """Return the time until the next follow-up, confirmation or incident read, or None if none is pending."""
     delays = [follow_up - state.age for follow_up in FOLLOW_UP_DELAYS]
     if baseline.status == BaselineStatus.LATE:
         delays.append(baseline.taken_at + CONFIRMATION_PERIOD - reading.started_at)
@@ -205,15 +219,17 @@ def _get_next_read_delay(baseline: SchemaBaseline, reading: SchemaReading, state
         delays.append(baseline.candidate_taken_at + CONFIRMATION_PERIOD - reading.started_at)
     if state.has_incident:  # responders may reverse a migration manually
         delays.append(INCIDENT_READ_INTERVAL)
-    return min((delay for delay in delays if delay > timedelta()), default=None)
+    future_delays = [delay for delay in delays if delay > timedelta()]
+    return min(future_delays, default=None)
 
 
 def _delete_expired(environment: Environment) -> None:
-    """Keep the latest baselines, and those of every release that is still offered as a rollback target."""
+    """Delete old baselines, except those of releases that are still offered as rollback targets."""
     recent = environment.schema_baselines.order_by("-taken_at")[: MAX_RECENT_BASELINES + 1]
     if len(recent) <= MAX_RECENT_BASELINES:
         return
-    older = environment.schema_baselines.filter(taken_at__lte=recent[MAX_RECENT_BASELINES].taken_at)
+    cutoff = recent[MAX_RECENT_BASELINES].taken_at
+    older = environment.schema_baselines.filter(taken_at__lte=cutoff)
     targets = [target.deployment for target in list_targets(environment, query_host=False)]
     expired_ids = [
         baseline.pk

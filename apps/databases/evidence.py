@@ -151,7 +151,8 @@ def load_evidence(targets: Sequence[Deployment], replaced: Deployment) -> dict[U
         gaps = [result.gap for result in results if result.gap]
         if any(assessed.is_unknown for assessed in changes):
             gaps.append(Gap.UNREADABLE)
-        evidence[target.pk] = CatalogueEvidence(databases, changes, next(iter(gaps), None))
+        first_gap = gaps[0] if gaps else None
+        evidence[target.pk] = CatalogueEvidence(databases, changes, first_gap)
     return evidence
 
 
@@ -162,18 +163,26 @@ def _was_read_later(database: Database, other: Database) -> bool:
 def _compare_targets(
     database: Database, targets: Sequence[Deployment], replaced: Deployment
 ) -> dict[UUID, DatabaseChanges]:
+    """Return the database's schema changes since each target's baseline, by target ID."""
     if database.read_at is None:
         return {target.pk: DatabaseChanges(gap=Gap.NOT_READ) for target in targets}
     stored = SchemaBaseline.objects.filter(environment=replaced.environment_id, database_key=database.key)
     baselines = list(stored.select_related("live_period__deployment").order_by("taken_at"))
-    selected = {target.pk: _select_baseline(baselines, target) for target in targets}
-    earlier_ids = {pk for baseline in selected.values() if baseline for pk in list_snapshot_ids(baseline)}
+    baselines_by_target = {target.pk: _select_baseline(baselines, target) for target in targets}
+
+    earlier_ids: set[UUID] = set()
+    for baseline in baselines_by_target.values():
+        if baseline:
+            earlier_ids.update(list_snapshot_ids(baseline))
     comparisons = SchemaComparison.objects.filter(present=database.snapshot_id, earlier__in=earlier_ids)
-    changes_by_snapshot = {row.earlier_id: [parse_change(record) for record in row.changes] for row in comparisons}
+    changes_by_snapshot = {}
+    for comparison in comparisons:
+        changes_by_snapshot[comparison.earlier_id] = [parse_change(record) for record in comparison.changes]
+
     is_current = _is_current(database.read_at, baselines, replaced)
     return {
-        pk: _compare_baseline(baseline, database, changes_by_snapshot, is_current=is_current)
-        for pk, baseline in selected.items()
+        target_id: _compare_baseline(baseline, database, changes_by_snapshot, is_current=is_current)
+        for target_id, baseline in baselines_by_target.items()
     }
 
 
@@ -188,7 +197,9 @@ def _is_current(read_at: datetime, baselines: Iterable[SchemaBaseline], replaced
     live_baseline = next((baseline for baseline in baselines if baseline.live_period.ended_at is None), None)
     if live_baseline is None or read_at < live_baseline.taken_at:
         return False
-    return live_baseline.live_period.deployment_id == replaced.pk or read_at >= replaced.created_at
+    # The release being replaced differs from the live one if its rollout is stuck.
+    is_replaced_live = live_baseline.live_period.deployment_id == replaced.pk
+    return is_replaced_live or read_at >= replaced.created_at
 
 
 def _compare_baseline(
@@ -198,15 +209,19 @@ def _compare_baseline(
     *,
     is_current: bool,
 ) -> DatabaseChanges:
+    """Return the schema changes since the baseline, with the reason why they may be incomplete, if there is one."""
     if baseline is None:
         return DatabaseChanges(gap=Gap.NO_BASELINE)
     # If the database is back at the schema with which the release went live, the candidate no longer matters.
     is_reverted = baseline.snapshot_id == database.snapshot_id
     snapshot_ids = [baseline.snapshot_id] if is_reverted else list_snapshot_ids(baseline)
     changes = [change for snapshot_id in snapshot_ids for change in changes_by_snapshot.get(snapshot_id, ())]
-    if not is_current or not changes_by_snapshot.keys() >= set(snapshot_ids):
+    has_all_comparisons = all(snapshot_id in changes_by_snapshot for snapshot_id in snapshot_ids)
+    if not is_current or not has_all_comparisons:
         return DatabaseChanges(changes, Gap.OUTDATED)
-    return DatabaseChanges(changes, None if baseline.status == BaselineStatus.CONCLUSIVE else Gap.LATE_BASELINE)
+    if baseline.status != BaselineStatus.CONCLUSIVE:
+        return DatabaseChanges(changes, Gap.LATE_BASELINE)
+    return DatabaseChanges(changes)
 
 
 def _filter_applicable(exemptions: Iterable[SchemaExemption], target: Deployment) -> list[SchemaExemption]:
@@ -227,6 +242,7 @@ def _assess_changes(
 
 
 def _find_exemption(change: SchemaChange, exemptions: Iterable[SchemaExemption]) -> SchemaExemption | None:
+    """Return the exemption that covers a change. Migration history matters only if migrations run at start-up."""
     if change.key.startswith(HISTORY_KEY_PREFIX):
         matches = (exemption for exemption in exemptions if exemption.kind == ExemptionKind.NO_STARTUP_MIGRATIONS)
     else:

@@ -58,7 +58,10 @@ def is_recorded_without_database(environment: Environment) -> bool:
 
 
 def _get_valid_exemptions(environment: Environment) -> QuerySet[SchemaExemption]:
-    """A snapshot disproves an earlier `NO_DATABASE`, even after its connection is removed."""
+    """Return the exemptions, except a `NO_DATABASE` one that a later snapshot disproves.
+
+    It stays disproved even after the database connection is removed.
+    """
     later_baselines = environment.schema_baselines.filter(taken_at__gt=OuterRef("created_at"))
     return environment.schema_exemptions.exclude(Exists(later_baselines), kind=ExemptionKind.NO_DATABASE)
 
@@ -82,8 +85,10 @@ def record_exemption(
     _require_applicable(exemption)
     # Only the readiness check reads NO_DATABASE, so it changes no plan.
     changes_plans = exemption.kind != ExemptionKind.NO_DATABASE
-    if changes_plans and (pending_change := request_second_approval(_build_change(exemption), by=by)):
-        return pending_change
+    if changes_plans:
+        pending_change = request_second_approval(_build_change(exemption), by=by)
+        if pending_change:
+            return pending_change
     _save(exemption)
     return exemption
 
@@ -120,7 +125,9 @@ def _build_exemption(environment: Environment, request: ExemptionRequest, by: Ac
     reason = " ".join(request.reason.split())
     if not 0 < len(reason) <= MAX_REASON_LENGTH:
         raise InvalidInputError(f"Enter a reason of at most {MAX_REASON_LENGTH} characters.", field="reason")
-    if (request.kind == ExemptionKind.UNUSED_OBJECT) != bool(request.object_key):
+    needs_object = request.kind == ExemptionKind.UNUSED_OBJECT
+    has_object = bool(request.object_key)
+    if needs_object != has_object:
         raise InvalidInputError("Name an object if, and only if, the kind is unused_object.", field="object")
     if request.deployment and request.kind == ExemptionKind.NO_DATABASE:
         raise InvalidInputError("This kind applies to the whole environment. Omit the target.", field="target")
@@ -165,6 +172,7 @@ def _is_affected(environment: Environment, object_key: str) -> bool:
 
 
 def _build_change(exemption: SchemaExemption) -> SensitiveChange:
+    """Describe the exemption as a change for a second user to approve."""
     environment = exemption.environment
     scope = "that release" if exemption.deployment else "any release"
     return SensitiveChange(

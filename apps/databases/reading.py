@@ -56,15 +56,16 @@ class ReadPool:
         self.started_count = 0
 
     def start_next(self) -> bool:
-        """Start at most one read, and return whether one was started. A new release overtakes a backlog."""
+        """Start at most one read, and return whether one was started. The most recently due source goes first."""
         if len(self.running) >= MAX_CONCURRENT_READS:
             return False
         due = schedule.get_due_sources().exclude(connection__runner__in=schedule.get_busy_runner_ids())
-        retry_count = sum(read.source.failure_count > 0 for read in self.running)
-        if retry_count >= MAX_CONCURRENT_RETRIES:
+        running_retries = [read for read in self.running if read.source.failure_count > 0]
+        if len(running_retries) >= MAX_CONCURRENT_RETRIES:
             due = due.filter(failure_count=0)
-        due = due.order_by("failure_count", "-next_read_at")
-        return any(process_queue(due, self._try_start, lease=schedule.LEASE_DURATION, limit=1))
+        due = due.order_by("failure_count", "-next_read_at")  # so that a new release overtakes a backlog
+        start_results = process_queue(due, self._try_start, lease=schedule.LEASE_DURATION, limit=1)
+        return any(start_results)
 
     def wait_for_finished(self) -> list[StartedRead]:
         """Wait briefly for a read to end. Return those that have, and free their threads."""
@@ -78,7 +79,8 @@ class ReadPool:
         source = schedule.claim(source_id)
         if source is None:
             return False
-        self.running.append(StartedRead(source, start_thread(partial(_read, source), name="schema")))
+        future = start_thread(partial(_read, source), name="schema")
+        self.running.append(StartedRead(source, future))
         self.started_count += 1
         return True
 
@@ -88,7 +90,8 @@ def read_due() -> int:
     pool = ReadPool()
     while True:
         run_phases(schedule.queue_changed)
-        if pool.start_next():
+        has_started = pool.start_next()
+        if has_started:
             continue
         if not pool.running:
             return pool.started_count
@@ -101,7 +104,8 @@ def read_now(environment: Environment) -> None:
     schedule.request_read(environment)
     sources = SchemaSource.objects.filter(connection__uses__environment=environment)
     for source_id in set(sources.values_list("pk", flat=True)):
-        if source := schedule.claim(source_id):
+        source = schedule.claim(source_id)
+        if source:
             _read(source)
 
 
@@ -110,6 +114,7 @@ def _raise_if_failed(read: StartedRead) -> None:
 
 
 def _read(source: SchemaSource) -> None:
+    """Read a claimed source's schema and store the result or the error. Delete a source that no environment uses."""
     bindings = get_active_bindings().filter(connection=source.connection_id)
     environments = Environment.objects.filter(pk__in=bindings.values("environment"))
     if not environments.exists():
@@ -126,20 +131,28 @@ def _read(source: SchemaSource) -> None:
 
 
 def _read_and_store(source: SchemaSource, environments: QuerySet[Environment]) -> None:
+    """Read the schema, update the live releases' baselines, and store its comparisons with earlier snapshots."""
     open_periods = LivePeriod.objects.filter(environment__in=environments, ended_at=None)
     period_ids = list(open_periods.values_list("pk", flat=True))
     started_at = timezone.now()
     catalogue = _read_catalogue(source.connection)
     snapshot_id = snapshots.store_snapshot(source.organisation_id, catalogue)
     reading = SchemaReading(get_database_key(source.connection), snapshot_id, started_at)
+
     # A release that went live or was replaced during the read cannot claim its result.
     periods = open_periods.filter(pk__in=period_ids).select_related("environment", "deployment").order_by("pk")
     with transaction.atomic():
-        updates = {period.environment_id: baselines.record_reading(period, reading) for period in periods}
+        updates = {}
+        for period in periods:
+            updates[period.environment_id] = baselines.record_reading(period, reading)
+
     earlier_ids = baselines.list_compared_snapshot_ids(environments, reading.database_key)
     snapshots.store_comparisons(earlier_ids, snapshot_id, catalogue)
     _store_success(source, environments, reading, updates)
-    if source.database_key == reading.database_key and source.snapshot_id != snapshot_id:
+
+    # `source` still holds the values from before this read.
+    has_schema_changed = source.database_key == reading.database_key and source.snapshot_id != snapshot_id
+    if has_schema_changed:
         schedule.request_reads_of_same_database(source, snapshot_id)
     snapshots.delete_unused(source.organisation_id)
 
@@ -182,7 +195,9 @@ def _store_success(
 def _store_failure(
     source: SchemaSource, environments: QuerySet[Environment], message: str, *, is_rate_limited: bool = False
 ) -> None:
-    delay_seconds: float = RETRY_DELAYS_SECONDS[min(source.failure_count, len(RETRY_DELAYS_SECONDS) - 1)]
+    """Store the error and schedule a retry with backoff. Notify listeners only of the first consecutive failure."""
+    delay_index = min(source.failure_count, len(RETRY_DELAYS_SECONDS) - 1)
+    delay_seconds: float = RETRY_DELAYS_SECONDS[delay_index]
     if is_rate_limited:
         delay_seconds = max(delay_seconds, MAX_WAIT_SECONDS)
     is_stored = schedule.release(

@@ -105,7 +105,8 @@ def release(source: SchemaSource, *, delay: timedelta, **fields: object) -> bool
     leased = SchemaSource.objects.filter(pk=source.pk, claimed_until=source.claimed_until)
     # A request that arrived during the read has moved `next_read_at`, and must not be postponed.
     leased.filter(next_read_at=F("claimed_until")).update(next_read_at=Now() + delay)
-    return leased.update(claimed_until=None, **fields) == 1
+    released_count = leased.update(claimed_until=None, **fields)
+    return released_count == 1
 
 
 def _queue(connection: Connection) -> None:

@@ -25,7 +25,8 @@ UNREADABLE_SNAPSHOT = SchemaChange(
 def store_snapshot(organisation_id: UUID, catalogue: CatalogueSnapshot) -> UUID:
     """Return the ID of the catalogue's snapshot, storing it unless the organisation already has it."""
     snapshots = SchemaSnapshot.objects.filter(organisation_id=organisation_id, fingerprint=catalogue.fingerprint)
-    if not snapshots.update(last_seen_at=Now()):
+    updated_count = snapshots.update(last_seen_at=Now())
+    if not updated_count:
         snapshot = SchemaSnapshot(
             organisation_id=organisation_id,
             fingerprint=catalogue.fingerprint,

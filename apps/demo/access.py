@@ -60,17 +60,23 @@ def list_accounts() -> list[DemoAccount]:
         role_names = {
             (team, slug): name for team, slug, name in roles.values_list("organisation__slug", "slug", "name")
         }
-    return [
-        DemoAccount(email, name, role, role_names.get((team.slug, role), role), team.name)
-        for team in TEAMS
-        for role, name in team.people.items()
-        if (email := f"{role}@{team.slug}.example") in active_emails
-    ]
+    accounts = []
+    for team in TEAMS:
+        for role, name in team.people.items():
+            email = f"{role}@{team.slug}.example"
+            if email in active_emails:
+                role_name = role_names.get((team.slug, role), role)
+                accounts.append(DemoAccount(email, name, role, role_name, team.name))
+    return accounts
 
 
 def _is_local(request: HttpRequest) -> bool:
-    """Check the Host header too, since a tunnel or a DNS rebinding attack also connects from the loopback address."""
-    host = split_domain_port(request.get_host())[0].strip("[]")
+    """Return True if the request comes directly from this machine.
+
+    The Host header is checked too, since a tunnel or a DNS rebinding attack also connects from the loopback address.
+    """
+    domain, _ = split_domain_port(request.get_host())
+    host = domain.strip("[]")  # an IPv6 address is in brackets
     is_proxied = any(header in request.headers for header in PROXY_HEADERS)
     is_local_host = host in ("localhost", "0.0.0.0") or _is_loopback(host)  # noqa: S104 # nosec B104 # not bound
     return is_local_host and _is_loopback(request.META.get("REMOTE_ADDR", "")) and not is_proxied

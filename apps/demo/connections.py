@@ -18,9 +18,9 @@ from apps.timeline.audit_log import SYSTEM
 def connect(organisation: Organisation, slug: str, simulator_info: SimulatorInfo) -> Connection:
     """Create a connection to the organisation's account on one simulator, as described in `simulator_info`."""
     account = simulator_info[slug]["organisations"][organisation.slug]
-    socket_credentials = {
-        name: account["objects"][name] for name in ("app_token",) if name in account["objects"]
-    }  # needed for callbacks
+    socket_credentials = {}
+    if "app_token" in account["objects"]:  # needed for callbacks
+        socket_credentials["app_token"] = account["objects"]["app_token"]
     return connections.connect(
         organisation,
         by=SYSTEM,
@@ -50,18 +50,12 @@ def update_connections(team: Team, organisation: Organisation, simulator_info: S
     """Point connections at the simulators' current URLs, and add those that an older demo lacked."""
     staging_only = set(practice_environment.staging_only_connections(organisation))
     for connection in Connection.objects.filter(organisation=organisation, provider__in=list(simulator_info)):
-        old_url, new_url = connection.base_url, simulator_info[connection.provider]["base_url"]
+        new_url = simulator_info[connection.provider]["base_url"]
         if connection in staging_only:
             new_url = practice_environment.base_url(connection.provider, simulator_info)
-        if old_url != new_url:
-            connection.settings = {
-                name: new_url if value == old_url else value for name, value in connection.settings.items()
-            }
-            connection.base_url = new_url
-            connection.save(update_fields=["base_url", "settings"])
-            credential_release.bind(
-                connection, destinations.get_current(connection, credentials.read_credentials_or_empty(connection))
-            )
+        if connection.base_url != new_url:
+            _change_base_url(connection, new_url)
+
     production = Environment.objects.filter(organisation=organisation, kind="production")
     for environment in production.filter(service__slug=team.service.slug):
         filled_roles = set(environment.connections.values_list("role", flat=True))
@@ -73,6 +67,16 @@ def update_connections(team: Team, organisation: Organisation, simulator_info: S
         if missing_connections:
             lifecycle.change_environment(environment, by=SYSTEM, connections=missing_connections)
     connect_extra_providers(team, organisation, simulator_info)
+
+
+def _change_base_url(connection: Connection, new_url: str) -> None:
+    """Replace the URL, including in the settings, and bind the stored credentials to the new destination."""
+    old_url = connection.base_url
+    connection.settings = {name: new_url if value == old_url else value for name, value in connection.settings.items()}
+    connection.base_url = new_url
+    connection.save(update_fields=["base_url", "settings"])
+    stored_credentials = credentials.read_credentials_or_empty(connection)
+    credential_release.bind(connection, destinations.get_current(connection, stored_credentials))
 
 
 def _get_or_create_connection(organisation: Organisation, slug: str, simulator_info: SimulatorInfo) -> Connection:

@@ -58,7 +58,7 @@ class FaultControls:
         """Return the armed fault, or None."""
         for rule in self.simulators.control(self.path):
             for key, option in FAULT_OPTIONS.items():
-                if option.rule.items() <= rule.items():
+                if all(rule.get(name) == value for name, value in option.rule.items()):
                     return ArmedFault(key, option.label, rule["hits"])
         return None
 
