@@ -89,9 +89,9 @@ def base_url(slug: str, simulator_info: SimulatorInfo) -> str:
 def staging_only_connections(organisation: Organisation) -> QuerySet[Connection]:
     """Return the connections that the staging environment uses and production does not."""
     uses = EnvironmentConnection.objects.filter(organisation=organisation)
-    return Connection.objects.filter(pk__in=uses.filter(environment__name=STAGING).values("connection")).exclude(
-        pk__in=uses.filter(environment__kind="production").values("connection")
-    )
+    staging_ids = uses.filter(environment__name=STAGING).values("connection")
+    production_ids = uses.filter(environment__kind="production").values("connection")
+    return Connection.objects.filter(pk__in=staging_ids).exclude(pk__in=production_ids)
 
 
 def _connect(

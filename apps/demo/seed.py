@@ -80,9 +80,8 @@ def seed() -> None:
         if organisation := Organisation.objects.filter(slug=team.slug).first():
             _update_team(team, organisation, simulator_info)
         else:
-            _seed_team(
-                team, simulator_info, password_hash, practice_environment.create_simulator_accounts(simulators, team)
-            )
+            staging_accounts = practice_environment.create_simulator_accounts(simulators, team)
+            _seed_team(team, simulator_info, password_hash, staging_accounts)
         if team is MAIN_TEAM:
             _seed_story(simulators)
         connections.check_new_connections(team)
@@ -95,7 +94,9 @@ def get_or_create_password(data_dir: Path) -> str:
     path = data_dir / PASSWORD_FILE
     if not path.exists():
         path.touch(mode=0o600)
-        path.write_text("-".join(secrets.choice(PASSWORD_WORDS) for _ in range(3)) + f"-{secrets.randbelow(90) + 10}\n")
+        words = "-".join(secrets.choice(PASSWORD_WORDS) for _ in range(3))
+        two_digit_number = secrets.randbelow(90) + 10
+        path.write_text(f"{words}-{two_digit_number}\n")
     return path.read_text().strip()
 
 
@@ -103,6 +104,7 @@ def get_or_create_password(data_dir: Path) -> str:
 def _seed_team(
     team: Team, simulator_info: SimulatorInfo, password_hash: str, staging_accounts: Mapping[str, SimulatorAccount]
 ) -> None:
+    """Create a demo team's organisation with its people, environments, playbooks and approval rules."""
     organisation = accounts.create_organisation(team.slug, name=team.name, by=SYSTEM, time_zone=team.time_zone)
     people = {
         role: accounts.add_person(organisation, email=f"{role}@{team.slug}.example", name=name, roles=[role], by=SYSTEM)
@@ -132,12 +134,14 @@ def _seed_story(simulators: Simulators) -> None:
     The history takes many transactions. If it is interrupted, the next start skips the rest of it.
     """
     organisation = Organisation.objects.get(slug=MAIN_TEAM.slug)
+    # Past incidents are backdated, so only the open one is newer than the organisation.
     if Incident.objects.filter(organisation=organisation, declared_at__gte=organisation.created_at).exists():
         return
+    # Keyed by role, which is the local part of a demo user's email address.
     people = {person.email.partition("@")[0]: person for person in Person.objects.filter(organisation=organisation)}
     environments = Environment.objects.filter(organisation=organisation, name=MAIN_REGION)
     portal = environments.select_related("service", "live").get(service__slug=MAIN_TEAM.service.slug)
-    if environments.count() == 1:
+    if environments.count() == 1:  # the replay has not started, since it creates further services
         HistoryReplay(portal, people).run(simulators)
     with transaction.atomic():
         _open_status_page(environments.select_related("service").order_by("service__name"), people["admin"])
@@ -152,13 +156,17 @@ def _assign_phone_numbers(team: Team, people: Iterable[Person]) -> None:
 
 def _grant_restore_approval(people: Mapping[str, Person]) -> None:
     """If the team has no CTO, grant the permission to approve restores to the equivalent role."""
-    if role_slug := next((slug for slug in CTO_FALLBACK_ROLES if slug in people and "cto" not in people), ""):
+    if "cto" in people:
+        return
+    role_slug = next((slug for slug in CTO_FALLBACK_ROLES if slug in people), None)
+    if role_slug:
         role = people[role_slug].roles.get()
         permissions = [*role.permission_codes, APPROVE_RESTORES]
         changes.change_role(role, name=role.name, duties=role.duties, permission_codes=permissions, by=SYSTEM)
 
 
 def _create_production(team: Team, organisation: Organisation, simulator_info: SimulatorInfo) -> Environment:
+    """Create the team's service and production environment, with its connections, synthetic check and releases."""
     service_spec = team.service
     service = lifecycle.create_service(
         organisation,
@@ -186,13 +194,15 @@ def _create_production(team: Team, organisation: Organisation, simulator_info: S
         "every_seconds": PROBE_INTERVAL_SECONDS,
     }
     environment.save(update_fields=["probe"])
-    register_releases(team, environment, simulator_info["vercel"]["organisations"][team.slug]["objects"]["deployments"])
+    hosting_account = simulator_info["vercel"]["organisations"][team.slug]
+    register_releases(team, environment, hosting_account["objects"]["deployments"])
     return Environment.objects.select_related("service", "live").get(pk=environment.pk)
 
 
 def _create_approval_rules(organisation: Organisation) -> None:
     """Create the team's approval rules, then the defaults. Names are unique, so the team's rules take precedence."""
     existing_names = set(Rule.objects.filter(organisation=organisation).values_list("name", flat=True))
+    # Skip the rules that an older demo created under a former name.
     rules = [
         rule for rule in TEAM_RULES[organisation.slug] if FORMER_RULE_NAMES.get(rule["name"]) not in existing_names
     ]
@@ -208,16 +218,14 @@ def register_releases(team: Team, environment: Environment, hosted_deployments: 
     )
     for release in released:
         is_latest = release is released[-1]
-        change_details: dict[str, Any] = (
-            {
+        change_details: dict[str, Any] = {"migrations": []}
+        if is_latest:
+            change_details = {
                 "flags": team.service.flags,
                 "losses": team.service.losses,
                 "migrations": team.service.migrations,
                 "env_changes": team.service.env_changes,
             }
-            if is_latest
-            else {"migrations": []}
-        )
         deployment = lifecycle.register_deployment(
             environment,
             by=SYSTEM,
@@ -240,7 +248,8 @@ def _get_outage(bad_release: Deployment) -> Outage:
 
 def _open_status_page(environments: Iterable[Environment], by: Person) -> None:
     """Open the public status page and enable subscriptions."""
-    organisation, names = by.organisation, {environment.pk: environment.service.name for environment in environments}
+    organisation = by.organisation
+    names = {environment.pk: environment.service.name for environment in environments}
     email_connection = Connection.objects.get(organisation=organisation, provider="resend")
     public_page.configure(organisation, by=by, open=True, intro="", names=names, mail=email_connection)
 
@@ -252,6 +261,8 @@ def _declare_incident(environment: Environment, people: Mapping[str, Person]) ->
     outage = _get_outage(environment.live)
     _backfill_probe_history(environment, outage, now)
     backfill_check_summaries(environment.organisation, now)
+    component_names = TEAM_PROFILES["motion-mavericks"].affected_components
+    components = ServiceComponent.objects.filter(service=environment.service, name__in=component_names)
     return incidents.declare(
         environment.organisation,
         by=people["incident-commander"],
@@ -263,11 +274,7 @@ def _declare_incident(environment: Environment, people: Mapping[str, Person]) ->
         started_at=outage.started_at,
         externally_visible=True,
         affected_users_percent=65,
-        components=list(
-            ServiceComponent.objects.filter(
-                service=environment.service, name__in=TEAM_PROFILES["motion-mavericks"].affected_components
-            )
-        ),
+        components=list(components),
     )
 
 
@@ -289,7 +296,8 @@ def _enable_signals(environment: Environment, people: Mapping[str, Person]) -> N
 
 def _backfill_probe_history(environment: Environment, outage: Outage, now: datetime) -> None:
     """Create the probe rounds from before the demo started, matching how the simulated site would have responded."""
-    rounds, timestamp = [], now - PROBE_HISTORY
+    rounds = []
+    timestamp = now - PROBE_HISTORY
     while timestamp < now:
         failure_count = outage.count_failures(timestamp)
         rounds.append(
@@ -313,6 +321,7 @@ def _get_version_at(environment: Environment, timestamp: datetime) -> str:
 
 
 def _update_team(team: Team, organisation: Organisation, simulator_info: SimulatorInfo) -> None:
+    """Point an existing demo team at the simulators' current URLs, and add what an older demo lacked."""
     connections.update_connections(team, organisation, simulator_info)
     _create_approval_rules(organisation)
     if not organisation.holiday_region:  # an older demo without team profiles

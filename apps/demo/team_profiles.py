@@ -36,9 +36,8 @@ def apply_profile(organisation: Organisation, environment: Environment, people: 
     _create_release_window(environment)
     if profile.staging_reason:
         staging = environment.service.environments.filter(name="staging").first()
-        staging = staging or lifecycle.create_environment(
-            environment.service, by=SYSTEM, name="staging", kind="staging"
-        )
+        if staging is None:
+            staging = lifecycle.create_environment(environment.service, by=SYSTEM, name="staging", kind="staging")
         until = timezone.now() + timedelta(hours=3)
         reservations.reserve(staging, by=people["technical-lead"], reason=profile.staging_reason, until=until)
 
@@ -47,10 +46,12 @@ def backfill_profile(organisation: Organisation) -> None:
     """Apply the profile to a team that an older demo created."""
     production = Environment.objects.select_related("service", "live").get(organisation=organisation, kind="production")
     roles = Role.objects.filter(organisation=organisation, people__isnull=False).distinct().prefetch_related("people")
-    apply_profile(organisation, production, {role.slug: role.people.order_by("created_at")[0] for role in roles})
+    first_person_by_role = {role.slug: role.people.order_by("created_at")[0] for role in roles}
+    apply_profile(organisation, production, first_person_by_role)
 
 
 def _create_rotations(organisation: Organisation, profile: TeamProfile, people: Mapping[str, Person]) -> None:
+    """Create the profile's on-call rotations, starting two weeks ago, and give their members the matching role."""
     monday = timezone.localdate() - timedelta(days=timezone.localdate().weekday())
     for duty, role_slugs in profile.rotations.items():
         role = Role.objects.filter(organisation=organisation, slug=ROLE_BY_ROTATION.get(duty, "")).first()

@@ -47,7 +47,10 @@ class DemoSignInView(SignInView):
         form = AccountForm(request.POST)
         email = form.cleaned_data["account"] if form.is_valid() else None
         password = access.get_password_for(request)
-        if not password or all(account.email != email for account in access.list_accounts()):
+        if not password:
+            raise Http404
+        demo_emails = {account.email for account in access.list_accounts()}
+        if email not in demo_emails:
             raise Http404
         self.credentials = {"login": email, "password": password}
         return super().dispatch(request, *args, **kwargs)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from datetime import datetime, time, timedelta
 from functools import partial
 from hashlib import sha256
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.utils import timezone
@@ -41,26 +41,36 @@ from apps.timeline.models import Visibility
 MINUTE = timedelta(minutes=1)
 
 
+class ScheduledAction(NamedTuple):
+    timestamp: datetime
+    action: Callable[[datetime], None]
+
+
 class HistoryReplay:
     """Creates the services in `data`, then replays its releases, incidents and drills in chronological order."""
 
     def __init__(self, portal: Environment, people: Mapping[str, Person]) -> None:
-        self.portal, self.people, self.organisation = portal, people, portal.organisation
+        self.portal = portal
+        self.people = people
+        self.organisation = portal.organisation
         self.commander = people["incident-commander"]
         self.now = timezone.localtime(timezone=get_organisation_time_zone(self.organisation))
         self.environment_ids = {(portal.service.slug, portal.name): portal.pk}
         self.hosted_deployments: dict[UUID, dict[str, Any]] = {}  # by environment ID and version
-        self.schedule: list[tuple[datetime, Callable[[datetime], None]]] = []
+        self.schedule: list[ScheduledAction] = []
 
     def run(self, simulators: Simulators) -> None:
         """Replay everything. Calls the simulators, so it must run outside a transaction."""
         self._create_services(simulators)
-        self.schedule += [(self._get_time(entry), partial(self._release, entry)) for entry in data.RELEASES]
-        self.schedule += [(self._get_time(entry), partial(self._start_incident, entry)) for entry in data.INCIDENTS]
-        self.schedule += [(self._get_time(entry), partial(self._hold_drill, entry)) for entry in data.DRILLS]
+        for release in data.RELEASES:
+            self.schedule.append(ScheduledAction(self._get_time(release), partial(self._release, release)))
+        for incident in data.INCIDENTS:
+            self.schedule.append(ScheduledAction(self._get_time(incident), partial(self._start_incident, incident)))
+        for drill in data.DRILLS:
+            self.schedule.append(ScheduledAction(self._get_time(drill), partial(self._hold_drill, drill)))
         with dispatcher.muted():
             while self.schedule:  # an incident schedules its own resolution and post-mortem
-                self.schedule.sort(key=lambda scheduled: scheduled[0])
+                self.schedule.sort(key=lambda scheduled: scheduled.timestamp)
                 timestamp, action = self.schedule.pop(0)
                 action(timestamp)
 
@@ -74,25 +84,25 @@ class HistoryReplay:
         return [environments.get(pk=self.environment_ids[entry.service, region]) for region in _list_regions(entry)]
 
     def _create_services(self, simulators: Simulators) -> None:
+        """Create a production environment for each service and region, with its releases at the simulated host."""
         specs = {spec.slug: spec for spec in data.SERVICES}
         main_regions = [(slug, services.MAIN_REGION) for slug in specs]
-        earlier_versions = {(region.service, region.name): region.earlier_version for region in data.REGIONS}
-        for slug, region in (*main_regions, *((region.service, region.name) for region in data.REGIONS)):
-            releases = [
-                {
-                    "version": release.version,
-                    "commit": sha256(release.summary.encode()).hexdigest()[:7],
-                    "author": self.people[release.author].name,
-                    "age": self.now.timestamp() - self._get_time(release).timestamp(),
-                    "message": release.summary,
-                }
-                for release in data.RELEASES
-                if release.service == slug
-                and (region in _list_regions(release) or release.version == earlier_versions.get((slug, region)))
-            ]
+        extra_regions = [(region.service, region.name) for region in data.REGIONS]
+        for slug, region in main_regions + extra_regions:
+            releases = [self._serialize_release(release) for release in _list_releases(slug, region)]
             environment, hosted = services.create_production(specs[slug], region, self.portal, simulators, releases)
             self.environment_ids[slug, region] = environment.pk
             self.hosted_deployments[environment.pk] = hosted
+
+    def _serialize_release(self, release: data.PastRelease) -> dict[str, object]:
+        """Return the release in the simulators' format, with a made-up short commit hash."""
+        return {
+            "version": release.version,
+            "commit": sha256(release.summary.encode()).hexdigest()[:7],
+            "author": self.people[release.author].name,
+            "age": self.now.timestamp() - self._get_time(release).timestamp(),
+            "message": release.summary,
+        }
 
     def _release(self, release: data.PastRelease, timestamp: datetime) -> None:
         for environment in self._get_environments(release):
@@ -124,11 +134,14 @@ class HistoryReplay:
         """Return the impact of the incident that the release causes, if any."""
         for incident in data.INCIDENTS:
             started_at = self._get_time(incident)
-            if incident.service == release.service and timestamp <= started_at < timestamp + 10 * MINUTE:
+            follows_release = timestamp <= started_at < timestamp + 10 * MINUTE
+            if incident.service == release.service and follows_release:
                 return Outage(started_at, incident.affected_users_percent)
         return None
 
     def _start_incident(self, past: data.PastIncident, started_at: datetime) -> None:
+        """Declare a past incident, identify its cause, replay any rollback, and schedule its resolution and closure."""
+        investigating_text, identified_text, _ = past.updates
         environment, *regions = self._get_environments(past)
         declared_at = started_at + past.detection_minutes * MINUTE
         with backdated(declared_at):
@@ -146,18 +159,21 @@ class HistoryReplay:
             if regions:
                 scope.add_environments(incident, regions, by=self.commander)
         _backdate_declaration(incident, declared_at)
-        self._post_update(incident, past.updates[0], IncidentState.INVESTIGATING, declared_at + MINUTE)
-        identified_at = declared_at + (past.duration_minutes - past.detection_minutes) / 6 * MINUTE
+        self._post_update(incident, investigating_text, IncidentState.INVESTIGATING, declared_at + MINUTE)
+
+        response_minutes = past.duration_minutes - past.detection_minutes
+        identified_at = declared_at + response_minutes / 6 * MINUTE  # a sixth of the way to the resolution
         with backdated(identified_at):
             incidents.identify(incident, by=self.commander, suspect=environment.live if past.rollback else None)
-        self._post_update(incident, past.updates[1], IncidentState.IDENTIFIED, identified_at + MINUTE / 2)
+        self._post_update(incident, identified_text, IncidentState.IDENTIFIED, identified_at + MINUTE / 2)
         if past.rollback and regions:
-            replay_group(incident, self.people, identified_at + MINUTE, [[environment], regions])
+            replay_group(incident, self.people, identified_at + MINUTE, stages=[[environment], regions])
         elif past.rollback:
             replay_rollback(incident, self.people, identified_at + MINUTE, past.rollback)
         resolved_at = started_at + past.duration_minutes * MINUTE
-        self.schedule.append((resolved_at, partial(self._resolve, incident, past)))
-        self.schedule.append((resolved_at + timedelta(hours=22), partial(self._close, incident, past)))
+        closed_at = resolved_at + timedelta(hours=22)
+        self.schedule.append(ScheduledAction(resolved_at, partial(self._resolve, incident, past)))
+        self.schedule.append(ScheduledAction(closed_at, partial(self._close, incident, past)))
 
     def _post_update(self, incident: Incident, text: str, phase: str, timestamp: datetime) -> None:
         with backdated(timestamp):
@@ -169,7 +185,8 @@ class HistoryReplay:
     def _resolve(self, incident: Incident, past: data.PastIncident, timestamp: datetime) -> None:
         with backdated(timestamp):
             incidents.resolve(incident, by=self.commander)
-        self._post_update(incident, past.updates[2], IncidentState.RESOLVED, timestamp)
+        _, _, resolved_text = past.updates
+        self._post_update(incident, resolved_text, IncidentState.RESOLVED, timestamp)
         for environment in self._get_environments(past):
             if environment.live and environment.live.verification_state == VerificationState.PENDING:
                 verify_release(environment.live)  # an unverified release that the rollback restored
@@ -190,7 +207,8 @@ class HistoryReplay:
 
     def _hold_drill(self, past: data.PastDrill, timestamp: datetime) -> None:
         playbook = Playbook.objects.get(organisation=self.organisation, slug=past.playbook)
-        staging, leader = self.portal.service.environments.get(kind="staging"), self.people[past.leader]
+        staging = self.portal.service.environments.get(kind="staging")
+        leader = self.people[past.leader]
         with backdated(timestamp), timezone.override(timestamp.tzinfo):
             drill = drills.start(playbook, by=leader, environment=staging)
         assert drill.incident is not None
@@ -198,6 +216,18 @@ class HistoryReplay:
         with backdated(timestamp + past.duration_minutes * MINUTE):
             drills.close(drill, by=leader, outcome=past.outcome, lessons=past.lessons)
             incidents.close(drill.incident, by=self.commander)
+
+
+def _list_releases(service_slug: str, region_name: str) -> list[data.PastRelease]:
+    """Return the service's releases since the region was added, and the region's earlier version, if it has one."""
+    earlier_versions = {
+        region.name: region.earlier_version for region in data.REGIONS if region.service == service_slug
+    }
+    earlier_version = earlier_versions.get(region_name)
+    releases = [release for release in data.RELEASES if release.service == service_slug]
+    return [
+        release for release in releases if region_name in _list_regions(release) or release.version == earlier_version
+    ]
 
 
 def _list_regions(entry: data.PastRelease | data.PastIncident) -> list[str]:

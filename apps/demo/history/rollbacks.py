@@ -45,11 +45,12 @@ def replay_rollback(
     incident: Incident, people: Mapping[str, Person], timestamp: datetime, result: RollbackResult
 ) -> None:
     """Propose and approve a rollback to the last good release, and record a run that ends with `result`."""
-    proposal = _prepare(incident, incident.environment, people, timestamp)
-    approved_at = timestamp + timedelta(seconds=50 + 37 * (incident.number % 5))
+    proposal_input, plan_draft = _prepare(incident, incident.environment, people, timestamp)
+    approval_seconds = 50 + 37 * (incident.number % 5)  # arbitrary, so that approval times vary between incidents
+    approved_at = timestamp + timedelta(seconds=approval_seconds)
     with transaction.atomic():  # no worker may see the run before it has ended
         with django_clock_at(timestamp):  # Postgres compares the request's expiry with the real time
-            run = proposals.propose(*proposal)
+            run = proposals.propose(proposal_input, plan_draft)
         _backdate_proposal(run, timestamp)
         with backdated(approved_at):
             for approver in _list_approvers(run, people):
@@ -61,11 +62,12 @@ def replay_group(
     incident: Incident, people: Mapping[str, Person], timestamp: datetime, stages: Sequence[Sequence[Environment]]
 ) -> None:
     """Propose and approve a coordinated rollback, and record a successful run for each member, stage by stage."""
-    drafts = [
-        group_proposals.MemberDraft(number, *_prepare(incident, environment, people, timestamp))
-        for number, stage in enumerate(stages, start=1)
-        for environment in stage
-    ]
+    drafts = []
+    for number, stage in enumerate(stages, start=1):
+        for environment in stage:
+            proposal_input, plan_draft = _prepare(incident, environment, people, timestamp)
+            drafts.append(group_proposals.MemberDraft(number, proposal_input, plan_draft))
+
     with transaction.atomic():  # no worker may see the runs before they have ended
         with django_clock_at(timestamp):
             group = group_proposals.propose(drafts)
@@ -73,14 +75,18 @@ def replay_group(
         members = list(group.members.all())
         for member in members:
             _backdate_proposal(member, timestamp)
-        timestamp += timedelta(seconds=70)
-        with backdated(timestamp):
+
+        approved_at = timestamp + timedelta(seconds=70)
+        with backdated(approved_at):
             for approver in _list_approvers(members[0], people):
                 commands.submit_ballot(group, Ballot("approve", group.plan_hash), by=approver)
+
+        next_stage_at = approved_at
         for number in range(1, len(stages) + 1):
             stage_members = group.members.filter(group_stage=number).order_by("number")
-            timestamp = max(_replay_run(member, timestamp, "succeeded") for member in stage_members)
-            with backdated(timestamp):
+            end_times = [_replay_run(member, next_stage_at, "succeeded") for member in stage_members]
+            next_stage_at = max(end_times)
+            with backdated(next_stage_at):
                 coordinator.coordinate(group.pk)
 
 
@@ -103,19 +109,29 @@ def _prepare(
 
 def _backdate_proposal(run: Rollback, timestamp: datetime) -> None:
     approval_request = run.approval_request
-    due_at = approval_request.due_at and timestamp + (approval_request.due_at - approval_request.requested_at)
+    due_at = None
+    if approval_request.due_at:
+        time_limit = approval_request.due_at - approval_request.requested_at
+        due_at = timestamp + time_limit
     ApprovalRequest.objects.filter(pk=approval_request.pk).update(requested_at=timestamp, due_at=due_at)
     Rollback.objects.filter(pk=run.pk).update(proposed_at=timestamp)
 
 
 def _list_approvers(run: Rollback, people: Mapping[str, Person]) -> list[Person]:
+    """Pick a different person for each approver slot, most restrictive slot first. `people` is keyed by role."""
     available = dict(people)
     slots = sorted(run.approval_request.slots.all(), key=lambda slot: len(slot.roles))
-    return [available.pop(next(role for role in slot.roles if role in available)) for slot in slots]
+    approvers = []
+    for slot in slots:
+        role = next(role for role in slot.roles if role in available)
+        approver = available.pop(role)
+        approvers.append(approver)
+    return approvers
 
 
 def _replay_run(run: Rollback, timestamp: datetime, result: RollbackResult) -> datetime:
     """Run every step from `timestamp`, and return when the run ended."""
+    # Present the run's fencing token to the database triggers, as a worker would.
     with connection.cursor() as cursor:
         cursor.execute("SELECT set_config('app.fence', %s, true)", [str(run.fence)])
     with backdated(timestamp):
@@ -139,11 +155,16 @@ def _replay_step(run: Rollback, step: Step, timestamp: datetime, result: Rollbac
         if step.kind == "action":
             _replay_attempt(run, step, timestamp, cause)
     if cause:
-        failure, seconds = causes.describe(cause), 1.0
+        failure = causes.describe(cause)
+        seconds = 1.0
     elif step.kind == "check" and result == "check_failed":
-        failure, seconds = "GET / returned 503, expected 200.", step.timeout_seconds
+        failure = "GET / returned 503, expected 200."
+        seconds = step.timeout_seconds
     else:
-        failure, seconds = "", step.typical_seconds * (0.8 + 0.15 * (run.number % 4)) + 1
+        failure = ""
+        variation = 0.8 + 0.15 * (run.number % 4)  # 80% to 125%, so that durations differ between runs
+        seconds = step.typical_seconds * variation + 1
+
     ended_at = timestamp + timedelta(seconds=seconds)
     with backdated(ended_at):
         if failure:
@@ -168,6 +189,7 @@ def _build_rejection(run: Rollback, step: Step) -> causes.Cause:
 
 
 def _replay_attempt(run: Rollback, step: Step, timestamp: datetime, cause: causes.Cause | None) -> None:
+    """Record one provider request for the step: rejected if there is a failure `cause`, otherwise accepted."""
     key = sha256(str(step.pk).encode()).hexdigest()
     attempt = Attempt.objects.create(
         organisation_id=run.organisation_id,
@@ -193,6 +215,7 @@ def _replay_attempt(run: Rollback, step: Step, timestamp: datetime, cause: cause
 
 
 def _complete_step(run: Rollback, step: Step, timestamp: datetime) -> None:
+    """Mark the step as succeeded, with scripted evidence for its kind of check or action."""
     if step.kind == "check":
         message = "GET / returned 200."
     elif step.action == "rollback":

@@ -31,7 +31,7 @@ def create_production(
     simulators: Simulators,
     releases: Sequence[Mapping[str, object]],
 ) -> HostedEnvironment:
-    """Create an environment that shares the portal's chat."""
+    """Create a production environment with its own simulated hosting. It shares the chat connection of `portal`."""
     params = {"organisation": _get_account_name(spec.slug, region), "releases": releases}
     account = simulators.run_action("vercel", "join", **params)
     site = simulators.run_action("site", "join", **params)["objects"]
@@ -44,21 +44,24 @@ def create_production(
         settings=account["settings"],
         credentials=account["credentials"],
     )
-    existing_service = Service.objects.filter(organisation=portal.organisation, slug=spec.slug).first()
-    service = existing_service or lifecycle.create_service(
-        portal.organisation,
-        by=SYSTEM,
-        slug=spec.slug,
-        name=spec.name,
-        rto_minutes=spec.rto_minutes,
-        audience=spec.audience,
-    )
+    service = Service.objects.filter(organisation=portal.organisation, slug=spec.slug).first()
+    if service is None:
+        service = lifecycle.create_service(
+            portal.organisation,
+            by=SYSTEM,
+            slug=spec.slug,
+            name=spec.name,
+            rto_minutes=spec.rto_minutes,
+            audience=spec.audience,
+        )
+
+    site_base_url, _, _ = portal.public_url.rpartition("/")
     environment = lifecycle.create_environment(
         service,
         by=SYSTEM,
         name=region,
         kind="production",
-        public_url=portal.public_url.rpartition("/")[0] + site["path"],
+        public_url=site_base_url + site["path"],
         serving=portal.serving,
         connections={"hosting": hosting, "chat": portal.connections.get(role="chat").connection},
     )
@@ -75,7 +78,8 @@ def create_production(
 def update_public_urls(organisation: Organisation, site_base_url: str) -> None:
     """Point the services at the site simulator's current URL."""
     main_regions = [(spec.slug, MAIN_REGION) for spec in SERVICES]
-    for slug, region in (*main_regions, *((region.service, region.name) for region in REGIONS)):
+    extra_regions = [(region.service, region.name) for region in REGIONS]
+    for slug, region in main_regions + extra_regions:
         environments = Environment.objects.filter(organisation=organisation, service__slug=slug, name=region)
         environments.update(public_url=f"{site_base_url}/{_get_account_name(slug, region)}")
 

@@ -37,15 +37,16 @@ class Outage:
 
 
 def verify_release(deployment: Deployment, outage: Outage | None = None) -> None:
-    """Reach the verdict on a live deployment. Workers finish a window that is still open."""
+    """Verify a live deployment with generated samples. Workers finish a verification window that is still open."""
     period = deployment.live_periods.select_related("environment").get(ended_at=None)
     has_previous = period.environment.live_periods.exclude(pk=period.pk).exists()
+    # Samples are numbered from go-live. Those with negative numbers are the previous release's baseline.
     first_number = -BASELINE_SAMPLE_COUNT if has_previous else 0
     last_number = timedelta(minutes=period.environment.verification_minutes) // SAMPLE_INTERVAL
     noise = Random(deployment.version)  # noqa: S311 # nosec B311 # sample data
     samples = []
     for number in range(first_number, last_number):
-        measured_at = period.started_at + (number + 0.5) * SAMPLE_INTERVAL
+        measured_at = period.started_at + (number + 0.5) * SAMPLE_INTERVAL  # the middle of its interval
         failures = outage.count_failures(measured_at) if outage else 0
         latency_ms = FAILING_LATENCY_MS if failures else HEALTHY_LATENCY_MS
         sample = VerificationSample(

@@ -251,8 +251,10 @@ def list_deployments(request: Request, listing: Query[DeploymentListing]) -> res
     deployments = Deployment.objects.filter(organisation=request.organisation)
     deployments = filter_by_visibility(deployments, permissions.get_release_visibility(request.actor))
     service, environment = resolve_scope(request, listing.service, listing.environment)
-    deployments = deployments.filter(service=service) if service else deployments
-    deployments = deployments.filter(environment=environment) if environment else deployments
+    if service:
+        deployments = deployments.filter(service=service)
+    if environment:
+        deployments = deployments.filter(environment=environment)
     rows = annotate_eligibility(deployments.select_related("service", "environment"))
     return rest_api.paginate(
         request, rows, order="-deployed_at", render=lambda row: DeploymentResponse.from_model(row, request.actor)

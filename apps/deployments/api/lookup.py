@@ -35,25 +35,25 @@ def prefetch_service_details(
     """Prefetch the visible data that `ServiceResponse` needs, in a constant five queries."""
     connections = EnvironmentConnection.objects.filter(environment=OuterRef("pk")).order_by("role")
     roles = ArraySubquery(connections.values_list(JSONObject(role="role", connection="connection_id")))
+    visible_environments = filter_by_visibility(Environment.objects.all(), visibility)
+    deferred_fields = [f"live__{name}" for name in DEFERRED_DEPLOYMENT_FIELDS]
     environments = (
-        annotate_rollback_origin(filter_by_visibility(Environment.objects.all(), visibility))
+        annotate_rollback_origin(visible_environments)
         .select_related("live", "freeze_switch")
         .annotate(connected=roles, source_name=F("requires_verification_in__name"))
-        .defer(*(f"live__{name}" for name in DEFERRED_DEPLOYMENT_FIELDS))
+        .defer(*deferred_fields)
         .prefetch_related(prefetch_open_pins())
         .order_by("name")
     )
     if not include_archived:
-        services, environments = services.filter(archived_at=None), environments.filter(archived_at=None)
-    is_external_or_visible = Q(internal_service=None) | Q(
-        internal_service__in=filter_by_visibility(Service.objects.all(), visibility)
-    )
+        services = services.filter(archived_at=None)
+        environments = environments.filter(archived_at=None)
+
+    visible_services = filter_by_visibility(Service.objects.all(), visibility)
+    is_external_or_visible = Q(internal_service=None) | Q(internal_service__in=visible_services)
+    dependencies = Dependency.objects.filter(is_external_or_visible).select_related("internal_service")
     return services.prefetch_related(
-        Prefetch("environments", environments, "known_environments"),
-        Prefetch("components", ServiceComponent.objects.filter(retired=False), "known_components"),
-        Prefetch(
-            "dependencies",
-            Dependency.objects.filter(is_external_or_visible).select_related("internal_service"),
-            "known_dependencies",
-        ),
+        Prefetch("environments", environments, to_attr="known_environments"),
+        Prefetch("components", ServiceComponent.objects.filter(retired=False), to_attr="known_components"),
+        Prefetch("dependencies", dependencies, to_attr="known_dependencies"),
     )
