@@ -39,9 +39,11 @@ class DeploymentIdentity(NamedTuple):
     @property
     def digest(self) -> str:
         """The image digest, which a version such as "app@sha256:…" may also supply."""
+        if self.image_digest:
+            return self.image_digest
         named_digest = parse_name(self.version).digest
-        is_complete = len(named_digest.partition(":")[2]) >= MIN_DIGEST_LENGTH
-        return self.image_digest or (named_digest if is_complete else "")
+        _, _, digest_hex = named_digest.partition(":")
+        return named_digest if len(digest_hex) >= MIN_DIGEST_LENGTH else ""
 
 
 Keys = dict[DeploymentIdentity, str]
@@ -56,88 +58,127 @@ def group_by_release(deployments: Sequence[DeploymentIdentity]) -> dict[str, lis
     """
     keys = _assign_commit_keys(deployments)
     keys |= _assign_image_keys(deployments, keys)
-    keys_by_id = _index(keys, _get_immutable_id)
-    keys_by_version = _index(keys, _get_version_number)
-    for deployment in deployments:
-        key = keys.get(deployment) or _get_only(keys_by_id[deployment.immutable_id])
-        if not key and (number := deployment.version_number):
-            key = _get_only(keys_by_version[number]) or f"version:{number}"
-        if key:
-            keys[deployment] = key
+    keys |= _infer_missing_keys(deployments, keys)
+
     keys_by_id = _index(keys, _get_immutable_id)
     groups = defaultdict(list)
     for deployment in sorted(deployments, key=lambda deployment: (deployment.deployed_at, deployment.id)):
         own_key = f"provider:{deployment.immutable_id}" if deployment.immutable_id else f"deployment:{deployment.id}"
         shared_key = keys.get(deployment) or _get_only(keys_by_id[deployment.immutable_id])
         groups[shared_key or own_key].append(deployment)
-    return {key: build for group_key, group in groups.items() for key, build in _split_builds(group_key, group).items()}
+
+    releases: dict[str, list[DeploymentIdentity]] = {}
+    for key, group in groups.items():
+        releases |= _split_builds(key, group)
+    return releases
+
+
+def _infer_missing_keys(deployments: Sequence[DeploymentIdentity], keys: Keys) -> Keys:
+    """Return release keys for deployments that are not in `keys`, from their immutable ID or version number."""
+    keys_by_id = _index(keys, _get_immutable_id)
+    keys_by_version = _index(keys, _get_version_number)
+    inferred_keys = {}
+    for deployment in deployments:
+        if deployment in keys:
+            continue
+        if key := _get_only(keys_by_id[deployment.immutable_id]):
+            inferred_keys[deployment] = key
+        elif number := deployment.version_number:
+            inferred_keys[deployment] = _get_only(keys_by_version[number]) or f"version:{number}"
+    return inferred_keys
 
 
 def get_release_fields(key: str, deployments: Sequence[DeploymentIdentity]) -> dict[str, object]:
-    """Return the fields of the release for one group of `group_by_release`."""
+    """Return the fields of the release with this key. `deployments` are its deployments, oldest first."""
+    oldest = deployments[0]
     numbered = [deployment for deployment in deployments if deployment.version_number]
-    digests = {deployment.digest for deployment in deployments} - {""}
+    version = numbered[0].version if numbered else oldest.version
+    digests = {deployment.digest for deployment in deployments if deployment.digest}
+
     kind, _, identity = key.partition(":")
+    commit = ""
+    if kind in ("commit", "build"):  # "commit:<hash>" or "build:<hash>@<digest>"
+        commit, _, _ = identity.partition("@")
     return {
         "key": key,
-        "version": (numbered or deployments)[0].version,
-        "commit": identity.partition("@")[0] if kind in ("commit", "build") else "",
+        "version": version,
+        "commit": commit,
         "image_digest": _get_only(digests),
-        "first_deployed_at": deployments[0].deployed_at,
+        "first_deployed_at": oldest.deployed_at,
     }
 
 
 def _split_builds(key: str, deployments: list[DeploymentIdentity]) -> dict[str, list[DeploymentIdentity]]:
-    """Split a commit's deployments by image digest. Those that may have run any of its images keep the key."""
+    """Split a commit's deployments into one release per image digest. Those whose image is unknown keep `key`."""
     commit = key.removeprefix("commit:")
     build_keys = {deployment: f"build:{commit}@{deployment.digest}" for deployment in deployments if deployment.digest}
     if len(set(build_keys.values())) < 2:
         return {key: deployments}
+
     keys_by_id = _index(build_keys, _get_immutable_id)
     keys_by_version = _index(build_keys, _get_version_number)
     builds = defaultdict(list)
     for deployment in deployments:
-        inferred_key = _get_only(keys_by_id[deployment.immutable_id] or keys_by_version[deployment.version_number])
-        builds[build_keys.get(deployment) or inferred_key or key].append(deployment)
+        build_key = build_keys.get(deployment)
+        if build_key is None:  # infer the image from deployments with the same immutable ID or version
+            possible_keys = keys_by_id[deployment.immutable_id] or keys_by_version[deployment.version_number]
+            build_key = _get_only(possible_keys) or key
+        builds[build_key].append(deployment)
     return builds
 
 
 def _assign_commit_keys(deployments: Sequence[DeploymentIdentity]) -> Keys:
-    """Expand each abbreviated hash to the longest known one. An ambiguous abbreviation stays as it is."""
+    """Return the release key of each deployment that has a commit, expanding unambiguous abbreviated hashes."""
     hashes_by_prefix = defaultdict(set)
     for deployment in deployments:
         hashes_by_prefix[deployment.commit_hash[:SHORT_COMMIT_LENGTH]].add(deployment.commit_hash)
+
     keys = {}
     for deployment in deployments:
         if commit := deployment.commit_hash:
-            extensions = [other for other in hashes_by_prefix[commit[:SHORT_COMMIT_LENGTH]] if other.startswith(commit)]
+            similar_hashes = hashes_by_prefix[commit[:SHORT_COMMIT_LENGTH]]
+            extensions = [other for other in similar_hashes if other.startswith(commit)]
             longest = max(extensions, key=len)
-            keys[deployment] = f"commit:{longest if all(map(longest.startswith, extensions)) else commit}"
+            is_unambiguous = all(longest.startswith(extension) for extension in extensions)
+            expanded = longest if is_unambiguous else commit
+            keys[deployment] = f"commit:{expanded}"
     return keys
 
 
 def _assign_image_keys(deployments: Sequence[DeploymentIdentity], commit_keys: Keys) -> Keys:
-    """Assign keys to deployments that have an image digest but no commit."""
-    images = {
+    """Return release keys for deployments that have an image digest but no commit.
+
+    An image gets its commit's key if other deployments identify exactly one commit, and otherwise a key of its own.
+    """
+    image_keys = {
         deployment: f"image:{deployment.digest}"
         for deployment in deployments
         if deployment.digest and deployment not in commit_keys
     }
     commits_by_digest = _index(commit_keys, lambda deployment: deployment.digest)
-    commits_by_version, images_by_version = (
-        _index(commit_keys, _get_version_number),
-        _index(images, _get_version_number),
-    )
-    commits_with_image = {key for keys in commits_by_digest.values() for key in keys}
-    commits_by_image: dict[str, set[str]] = defaultdict(set)
-    for version, image_keys in images_by_version.items():
+    commits_by_image = _match_images_by_version(image_keys, commit_keys)
+    keys = {}
+    for deployment, image_key in image_keys.items():
+        possible_commits = commits_by_digest[deployment.digest] or commits_by_image[image_key]
+        keys[deployment] = _get_only(possible_commits) or image_key
+    return keys
+
+
+def _match_images_by_version(image_keys: Keys, commit_keys: Keys) -> defaultdict[str, set[str]]:
+    """Map each image key to the commit keys with which it shares a version number.
+
+    A version counts only if it has exactly one image and one commit, and that commit has no known image.
+    """
+    commits_by_version = _index(commit_keys, _get_version_number)
+    images_by_version = _index(image_keys, _get_version_number)
+    commits_with_image = {key for deployment, key in commit_keys.items() if deployment.digest}
+    commits_by_image: defaultdict[str, set[str]] = defaultdict(set)
+    for version, version_images in images_by_version.items():
+        image_key = _get_only(version_images)
         commit_key = _get_only(commits_by_version[version])
-        if len(image_keys) == 1 and commit_key and commit_key not in commits_with_image:
-            commits_by_image[_get_only(image_keys)].add(commit_key)
-    return {
-        deployment: _get_only(commits_by_digest[deployment.digest] or commits_by_image[key]) or key
-        for deployment, key in images.items()
-    }
+        if image_key and commit_key and commit_key not in commits_with_image:
+            commits_by_image[image_key].add(commit_key)
+    return commits_by_image
 
 
 def _index(keys: Keys, get_value: Callable[[DeploymentIdentity], str]) -> defaultdict[str, set[str]]:
@@ -151,8 +192,8 @@ def _index(keys: Keys, get_value: Callable[[DeploymentIdentity], str]) -> defaul
 
 def _get_only(values: Iterable[str]) -> str:
     """Return the only value, or "" if there are none or several."""
-    first, *others = [*values] or [""]
-    return "" if others else first
+    candidates = list(values)
+    return candidates[0] if len(candidates) == 1 else ""
 
 
 def _get_immutable_id(deployment: DeploymentIdentity) -> str:

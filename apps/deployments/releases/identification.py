@@ -33,7 +33,7 @@ class Identification:
 
 
 def identify(resolution: Resolution, service: Service, visibility: Visibility) -> Identification:
-    """Identify the name among the deployments that are within `visibility`."""
+    """Return the release that the resolved name identifies within `visibility`, or a warning if there is not one."""
     name = resolution.name
     matches = [match for match in resolution.matches if is_visible(match, visibility)]
     if releases := resolving.list_releases(matches):
@@ -42,12 +42,15 @@ def identify(resolution: Resolution, service: Service, visibility: Visibility) -
         ambiguity = resolving.describe_ambiguity(str(name), releases)
         warning = f"{ambiguity} The gate checked all of them. Pass the commit and the image digest to identify one."
         return Identification(IdentificationState.AMBIGUOUS, warning=warning)
-    if not (name.has_fixed_label or name.commit_hash or name.digest):
+
+    has_stable_identifier = name.has_fixed_label or name.commit_hash or name.digest
+    if not has_stable_identifier:
         return Identification(
             IdentificationState.MOVING_NAME,
             warning=f"{name} cannot be identified: a branch or a moving tag may stand for any release, including one "
             "that was rolled back. Pass the commit or the image digest.",
         )
+
     sees_everything = visibility.unrestricted or service.pk in visibility.services
     scope = "" if sees_everything else " in the environments that you can see"
     advice = "" if name.commit_hash else " If it was deployed under another name, also pass its commit."

@@ -30,12 +30,16 @@ def is_ambiguous(environment: Environment, version: str, commit: str = "") -> bo
     resolution = resolve(environment.deployments.all(), name)
     deployments = [deployment for deployment in resolution.candidates if _has_label(deployment, name)]
     registered_commits = {deployment.commit for deployment in deployments}
-    known_commits = (registered_commits | {commit.strip()}) - {""}
+    known_commits = {commit.strip(), *registered_commits}
+    known_commits.discard("")
     longest_commit = max(known_commits, key=len, default="")
     if not all(is_same_commit(known_commit, longest_commit) for known_commit in known_commits):
         return True
+    if all(deployment.commit for deployment in deployments):
+        return False
+
     # Without commits to compare, a rollback between two releases with this label shows that they differ.
-    pin = get_active_pin(environment) if "" in registered_commits else None
+    pin = get_active_pin(environment)
     if pin is None or not _has_label(pin.deployment, name):
         return False
     return any(deployment.rolled_back_by for deployment in deployments)
@@ -48,11 +52,14 @@ def is_release(deployment: Deployment, version: str, commit: str) -> bool:
     if name.has_digest(digest):
         return True
     if name.digest and digest:
-        return False
+        return False  # both digests are known, and they differ
+
     environment = deployment.environment
-    is_named = _has_label(deployment, name)
-    if not is_named and deployment not in resolve(environment.deployments.all(), parse_name(version)).matches:
-        return False
+    if not _has_label(deployment, name):
+        # The version may be another name for the deployment, such as its reference.
+        resolution = resolve(environment.deployments.all(), parse_name(version))
+        if deployment not in resolution.matches:
+            return False
     if name.commit and deployment.commit:
         return is_same_commit(deployment.commit, name.commit)
     return not is_ambiguous(environment, version, commit)
@@ -62,23 +69,32 @@ def find_latest(deployments: QuerySet[Deployment], version: str, commit: str) ->
     """Return the latest of `deployments` that `version` and `commit` identify or, failing that, may refer to."""
     resolution = resolve(deployments, parse_name(version, commit))
     matches = resolution.matches or resolution.other_builds or resolution.possible
-    return min(matches, key=lambda match: match.discovered, default=None)  # only a registration has the details
+    for match in matches:
+        if not match.discovered:  # prefer a registered deployment, because only a registration has the details
+            return match
+    return matches[0] if matches else None
 
 
 def find_verdicts(environment: Environment, resolution: Resolution) -> list[Verdict]:
     """Return the verdicts that apply in the environment to a release that the name may refer to."""
     name = resolution.name
-    if any(name.has_digest(get_digest(match)) for match in resolution.matches):
+    is_known_image = any(name.has_digest(get_digest(match)) for match in resolution.matches)
+    if is_known_image:
         verdicts = _list_verdicts(environment, resolution.matches)
         if not any(get_commit(match) for match in resolution.matches):
+            # The image's commit is unknown, so also look up the name's commit, and its version if the image never ran.
             was_deployed = any(match.confirmed or match.served_at for match in resolution.matches)
             code_name = replace(name, text="", label="", number="") if was_deployed else name
             verdicts += _list_code_verdicts(environment, code_name)
     else:
         verdicts = _list_verdicts(environment, [*resolution.candidates, *resolution.other_builds])
-        verdicts = _select_for_new_build(verdicts) if name.digest else verdicts
+        if name.digest:
+            verdicts = _select_for_new_build(verdicts)
+    if verdicts:
+        return verdicts
+
     # A configuration-only rollback says nothing about the code, but blocks its own version where it happened.
-    return verdicts or [
+    return [
         Verdict(ROLLED_BACK, deployment, is_service_wide=False)
         for deployment in resolution.candidates
         if deployment.environment_id == environment.pk and _was_label_rolled_back(deployment, name)
@@ -89,7 +105,10 @@ def is_build_rollback(verdict: Verdict) -> bool:
     """Return whether the verdict is a rollback to another image of the same code, which blames only the build."""
     marked = verdict.deployment
     target = marked.rolled_back_to if verdict.kind == ROLLED_BACK else None
-    if target is None or not get_digest(marked) or get_digest(marked) == get_digest(target):
+    if target is None:
+        return False
+    marked_digest = get_digest(marked)
+    if not marked_digest or marked_digest == get_digest(target):
         return False
     if get_commit(marked) and get_commit(target):
         return is_same_commit(get_commit(marked), get_commit(target))
@@ -97,6 +116,7 @@ def is_build_rollback(verdict: Verdict) -> bool:
 
 
 def _list_verdicts(environment: Environment, deployments: Sequence[Deployment]) -> list[Verdict]:
+    """Return the distinct verdicts on these deployments' releases that apply in the environment."""
     by_release = get_release_verdicts(deployment.release_id for deployment in deployments)
     verdicts = [verdict for release_verdicts in by_release.values() for verdict in release_verdicts]
     unlinked_ids = [deployment.pk for deployment in deployments if deployment.release_id is None]
@@ -112,17 +132,17 @@ def _list_code_verdicts(environment: Environment, name: ReleaseName) -> list[Ver
 
 
 def _select_for_new_build(verdicts: Sequence[Verdict]) -> list[Verdict]:
-    """Keep the verdicts that apply to a new image of the same code: all but those on a build that is at fault."""
+    """Return the verdicts that also apply to a new image of the same code, omitting those that blame one build."""
     faulty_build_ids = {verdict.deployment.release_id for verdict in verdicts if is_build_rollback(verdict)}
-    return [
-        verdict
-        for verdict in verdicts
-        if not (
-            is_build_rollback(verdict)
-            if verdict.kind == ROLLED_BACK
-            else verdict.deployment.release_id in faulty_build_ids
-        )
-    ]
+    selected = []
+    for verdict in verdicts:
+        if verdict.kind == ROLLED_BACK:
+            blames_build = is_build_rollback(verdict)
+        else:
+            blames_build = verdict.deployment.release_id in faulty_build_ids
+        if not blames_build:
+            selected.append(verdict)
+    return selected
 
 
 def _has_label(deployment: Deployment, name: ReleaseName) -> bool:
@@ -131,6 +151,7 @@ def _has_label(deployment: Deployment, name: ReleaseName) -> bool:
 
 
 def _was_label_rolled_back(deployment: Deployment, name: ReleaseName) -> bool:
+    """Return True if the deployment has this label and was rolled back, unless to a target with the same label."""
     if not deployment.rolled_back_by or not _has_label(deployment, name):
         return False
     return deployment.rolled_back_to is None or not _has_label(deployment.rolled_back_to, name)

@@ -31,7 +31,8 @@ def link_deployment(deployment: Deployment) -> None:
 
     The caller holds other locks, so this never waits for one. If it would have to, it links after the commit instead.
     """
-    if not _link_service(deployment.organisation_id, deployment.service_id, wait=False):
+    is_linked = _link_service(deployment.organisation_id, deployment.service_id, wait=False)
+    if not is_linked:
         transaction.on_commit(lambda: _link_and_refresh(deployment), robust=True)
     deployment.refresh_from_db(fields=["release", "is_linked"])
 
@@ -46,9 +47,11 @@ def link_pending_deployments() -> None:
     services = get_unlinked_deployments().values_list("organisation_id", "service_id").distinct()
 
     def link_service(service_key: tuple[UUID, UUID]) -> None:
-        _link_service(*service_key, wait=False)
+        organisation_id, service_id = service_key
+        _link_service(organisation_id, service_id, wait=False)
 
-    process_each(services, link_service, key=itemgetter(1))
+    get_service_id = itemgetter(1)
+    process_each(services, link_service, key=get_service_id)
 
 
 def _link_and_refresh(deployment: Deployment) -> None:
@@ -59,29 +62,38 @@ def _link_and_refresh(deployment: Deployment) -> None:
 @transaction.atomic(savepoint=False)
 def _link_service(organisation_id: UUID, service_id: UUID, *, wait: bool) -> bool:
     """Link the service's pending deployments. Return False, with nothing changed, if a lock is unavailable."""
-    if not _lock_releases(service_id, wait=wait):
+    has_lock = _lock_releases(service_id, wait=wait)
+    if not has_lock:
         return False
     deployments = Deployment.objects.filter(service_id=service_id)
     lockable = deployments.select_for_update(no_key=True, skip_locked=True)
     pending = _load_identities(lockable.filter(is_linked=False))
     if not pending:
         return True
+
+    # New deployments can join or split existing releases, so regroup everything that is related to them.
     related = _load_related(deployments, pending)
     groups = group_by_release(list(related))
     current_ids = {deployment.release_id for deployment in related}
     existing = list(Release.objects.filter(Q(key__in=groups) | Q(pk__in=current_ids), service_id=service_id))
     releases = _choose_releases(organisation_id, service_id, groups, existing)
-    moves = {
-        key: [deployment.id for deployment in members if deployment.release_id != releases[key].pk]
-        for key, members in groups.items()
-    }
-    moved_ids = {pk for ids in moves.values() for pk in ids} - {deployment.id for deployment in pending}
-    if len(lockable.filter(pk__in=moved_ids).values_list("pk")) < len(moved_ids):
+
+    # Lock the deployments that move to another release. The pending ones are locked already.
+    moving_ids_by_key = {}
+    moving_ids: set[UUID] = set()
+    for key, members in groups.items():
+        moving_ids_by_key[key] = [member.id for member in members if member.release_id != releases[key].pk]
+        moving_ids.update(moving_ids_by_key[key])
+    pending_ids = {deployment.id for deployment in pending}
+    ids_to_lock = moving_ids - pending_ids
+    locked_rows = list(lockable.filter(pk__in=ids_to_lock).values_list("pk"))
+    if len(locked_rows) < len(ids_to_lock):
         return False
+
     for key, release in releases.items():
         _save_release(release, get_release_fields(key, groups[key]))
-        deployments.filter(pk__in=moves[key]).update(release=release)
-    deployments.filter(pk__in=[deployment.id for deployment in pending]).update(is_linked=True)
+        deployments.filter(pk__in=moving_ids_by_key[key]).update(release=release)
+    deployments.filter(pk__in=pending_ids).update(is_linked=True)
     if unused := set(existing) - set(releases.values()):
         Release.objects.filter(pk__in=[release.pk for release in unused], deployments=None).delete()
     return True
@@ -92,7 +104,10 @@ def _lock_releases(service_id: UUID, *, wait: bool) -> bool:
     function = "pg_advisory_xact_lock" if wait else "pg_try_advisory_xact_lock"
     with connection.cursor() as cursor:
         cursor.execute(f"SELECT {function}(hashtextextended(%s, 0))", [f"releases:{service_id}"])
-        return wait or bool(cursor.fetchone()[0])
+        if wait:
+            return True
+        (is_acquired,) = cursor.fetchone()
+        return bool(is_acquired)
 
 
 def _load_identities(deployments: QuerySet[Deployment]) -> set[DeploymentIdentity]:
@@ -103,42 +118,59 @@ def _load_related(deployments: QuerySet[Deployment], seeds: set[DeploymentIdenti
     """Return `seeds` and every deployment that shares part of its identity with them, directly or indirectly."""
     deployments = deployments.alias(commit_prefix=Lower(Left("commit", SHORT_COMMIT_LENGTH)))
     related = {deployment.id: deployment for deployment in seeds}
-    while seeds:
-        prefixes = {deployment.commit_hash[:SHORT_COMMIT_LENGTH] for deployment in seeds} - {""}
-        digests = {deployment.digest for deployment in seeds} - {""}
-        shares_identity = (
-            Q(commit_prefix__in=prefixes)
-            | _build_version_filter(seeds, prefixes | digests)
-            | Q(image_digest__in=digests)
-            | Q(immutable_id__in={deployment.immutable_id for deployment in seeds} - {""})
-            | Q(release__in={deployment.release_id for deployment in seeds} - {None})
-        )
-        seeds = _load_identities(deployments.filter(shares_identity).exclude(pk__in=related))
-        related |= {deployment.id: deployment for deployment in seeds}
+    frontier = seeds
+    while frontier:
+        neighbours = deployments.filter(_build_identity_filter(frontier)).exclude(pk__in=related)
+        frontier = _load_identities(neighbours)
+        related |= {deployment.id: deployment for deployment in frontier}
     return related.values()
+
+
+def _build_identity_filter(seeds: Collection[DeploymentIdentity]) -> Q:
+    """Match deployments that share part of their identity with one of `seeds`. Requires the `commit_prefix` alias."""
+    prefixes = {seed.commit_hash[:SHORT_COMMIT_LENGTH] for seed in seeds if seed.commit_hash}
+    digests = {seed.digest for seed in seeds if seed.digest}
+    immutable_ids = {seed.immutable_id for seed in seeds if seed.immutable_id}
+    release_ids = {seed.release_id for seed in seeds if seed.release_id}
+    return (
+        Q(commit_prefix__in=prefixes)
+        | _build_version_filter(seeds, prefixes | digests)
+        | Q(image_digest__in=digests)
+        | Q(immutable_id__in=immutable_ids)
+        | Q(release__in=release_ids)
+    )
 
 
 def _build_version_filter(seeds: Collection[DeploymentIdentity], fragments: set[str]) -> Q:
     """Match the versions that contain one of `fragments`, or the whole version number of one of `seeds`."""
-    numbers = {parse_name(deployment.version).number for deployment in seeds} - {""}
-    patterns = [rf"(?<![0-9.]){re.escape(number)}(?![0-9.])" for number in numbers]
+    numbers = {parse_name(deployment.version).number for deployment in seeds}
+    # The lookarounds stop "1.2" from matching inside "11.2" or "1.2.3".
+    patterns = [rf"(?<![0-9.]){re.escape(number)}(?![0-9.])" for number in numbers if number]
     patterns += [re.escape(fragment) for fragment in fragments]
     if len(patterns) > MAX_VERSION_PATTERNS:
-        return Q(version__isnull=False)
-    return Q(version__iregex="|".join(sorted(patterns))) if patterns else Q(pk=None)
+        return Q(version__isnull=False)  # matching everything is cheaper than such a long search
+    if not patterns:
+        return Q(pk=None)  # matches nothing
+    return Q(version__iregex="|".join(sorted(patterns)))
 
 
 def _choose_releases(
     organisation_id: UUID, service_id: UUID, groups: Groups, existing: Sequence[Release]
 ) -> dict[str, Release]:
-    """Return a release, possibly unsaved, for each key. The oldest part of a changed release keeps its ID."""
+    """Return a release, possibly unsaved, for each group's key.
+
+    A release whose key is no longer in use keeps its ID: the oldest new group with one of its deployments reuses it.
+    """
     releases = {release.key: release for release in existing if release.key in groups}
     reusable = {release.pk: release for release in existing if release.key not in groups}
-    for key in sorted(groups.keys() - releases.keys(), key=lambda key: (groups[key][0].deployed_at, key)):
+    new_keys = [key for key in groups if key not in releases]
+    new_keys.sort(key=lambda key: (groups[key][0].deployed_at, key))  # by each group's oldest deployment
+    for key in new_keys:
         former_id = next((member.release_id for member in groups[key] if member.release_id in reusable), None)
-        releases[key] = (
-            reusable.pop(former_id) if former_id else Release(organisation_id=organisation_id, service_id=service_id)
-        )
+        if former_id:
+            releases[key] = reusable.pop(former_id)
+        else:
+            releases[key] = Release(organisation_id=organisation_id, service_id=service_id)
     return releases
 
 

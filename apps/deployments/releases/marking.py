@@ -30,8 +30,10 @@ def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
     ]
     for verdict in verdicts:
         _may_clear(by, deployment, verdict).raise_if_denied()
+
     clear_verdicts(deployment, verdicts)
-    deployment.good, deployment.rolled_back_by = True, ""
+    deployment.good = True
+    deployment.rolled_back_by = ""
     deployment.save(update_fields=["good", "rolled_back_by"])
     details = _get_names(deployment)
     if verdicts:
@@ -61,18 +63,27 @@ def get_known_bad_reason(deployment: Deployment) -> str:
         subject_id__in=[str(pk) for pk in (deployment.pk, *deployment.merged_ids)],
     )
     latest = marks.order_by("-seq").first()
-    return " ".join(ReasonDetails.parse(latest.details).reason.split()) if latest else ""
+    if latest is None:
+        return ""
+    reason = ReasonDetails.parse(latest.details).reason
+    return " ".join(reason.split())
 
 
 def _may_clear(person: Person, deployment: Deployment, verdict: Verdict) -> PermissionResult:
-    """A verdict from production is cleared only from production, by a user with permission where it was made."""
-    is_from_production, is_in_production = verdict.environment.is_production, deployment.environment.is_production
+    """Check whether the person may clear a verdict by marking this deployment as known good.
+
+    A mark in production always clears a non-production verdict, and the reverse is never allowed. In other cases, the
+    person needs permission in the verdict's environment.
+    """
+    is_from_production = verdict.environment.is_production
+    is_in_production = deployment.environment.is_production
     if is_in_production and not is_from_production:
         return ALLOWED
     if is_in_production == is_from_production and permissions.may_register(person, verdict.environment):
         return ALLOWED
+    redacted_verdict = verdict.redact(permissions.get_release_visibility(person))
     return deny(
-        f"{deployment.version} was {verdict.redact(permissions.get_release_visibility(person)).describe()}. Nothing "
+        f"{deployment.version} was {redacted_verdict.describe()}. Nothing "
         "was changed. Someone who may register deployments there must mark it as known good in that environment."
     )
 
@@ -80,11 +91,10 @@ def _may_clear(person: Person, deployment: Deployment, verdict: Verdict) -> Perm
 def _lock_with_release(deployment: Deployment) -> Deployment:
     """Lock the deployment and the others of its release and commit in a fixed order, and return a fresh copy."""
     release = Release.objects.filter(deployments=deployment)
-    builds = Release.objects.filter(
-        service=deployment.service_id, commit__in=release.exclude(commit="").values("commit")
-    )
+    commit = release.exclude(commit="").values("commit")
+    builds = Release.objects.filter(service=deployment.service_id, commit__in=commit)
     related = Deployment.objects.filter(Q(pk=deployment.pk) | Q(release__in=release) | Q(release__in=builds))
-    list(related.select_for_update(no_key=True).order_by("pk").values_list("pk"))
+    list(related.select_for_update(no_key=True).order_by("pk").values_list("pk"))  # evaluated to take the locks
     return Deployment.objects.select_related("service", "environment").get(pk=deployment.pk)
 
 

@@ -90,19 +90,23 @@ def build_matrix(
     releases, has_more = _select_releases(service, environments)
     deployments = _load_deployments(environments, releases)
     verdicts = get_release_verdicts(release.pk for release in releases)
-    rows = [
-        MatrixRow(
-            environment,
-            get_live_status(environment),
-            still_running.get_rollback_origin(environment, visibility),
-            [_build_cell(environment, release, deployments.get((environment.pk, release.pk))) for release in releases],
-        )
-        for environment in environments
-    ]
-    columns = [
-        MatrixColumn(release, _list_verdict_kinds(verdicts.get(release.pk, []), environments)) for release in releases
-    ]
-    return ReleaseMatrix(service, columns, rows, still_running.group_warnings(environments, visibility), has_more)
+
+    rows = []
+    for environment in environments:
+        live_status = get_live_status(environment)
+        origin = still_running.get_rollback_origin(environment, visibility)
+        cells = []
+        for release in releases:
+            deployment = deployments.get((environment.pk, release.pk))
+            cells.append(_build_cell(environment, release, deployment))
+        rows.append(MatrixRow(environment, live_status, origin, cells))
+
+    columns = []
+    for release in releases:
+        verdict_kinds = _list_verdict_kinds(verdicts.get(release.pk, []), environments)
+        columns.append(MatrixColumn(release, verdict_kinds))
+    warnings = still_running.group_warnings(environments, visibility)
+    return ReleaseMatrix(service, columns, rows, warnings, has_more)
 
 
 def _intersect(service: Service, first: Visibility, second: Visibility) -> Visibility:
@@ -115,8 +119,10 @@ def _intersect(service: Service, first: Visibility, second: Visibility) -> Visib
 
 
 def _load_environments(service: Service, visibility: Visibility) -> list[Environment]:
+    """Return the service's visible, active environments, production first and then oldest first."""
+    visible = filter_by_visibility(service.environments.active(), visibility)
     environments = (
-        still_running.annotate_rollback_origin(filter_by_visibility(service.environments.active(), visibility))
+        still_running.annotate_rollback_origin(visible)
         .select_related("live", "desired")
         .prefetch_related(prefetch_open_pins())
         .order_by("created_at")
@@ -131,19 +137,23 @@ class ReleaseSelection(NamedTuple):
 
 def _select_releases(service: Service, environments: Sequence[Environment]) -> ReleaseSelection:
     """Return the releases in use and the latest ones, newest first, and whether there are others."""
-    in_use_ids = {
-        deployment.release_id
-        for environment in environments
-        for deployment in (environment.live, environment.desired, *(pin.deployment for pin in environment.open_pins))
-        if deployment and deployment.release_id
-    }
+    in_use_ids = set()
+    for environment in environments:
+        pinned = [pin.deployment for pin in environment.open_pins]
+        for deployment in (environment.live, environment.desired, *pinned):
+            if deployment and deployment.release_id:
+                in_use_ids.add(deployment.release_id)
+
     deployed = Deployment.objects.filter(release=OuterRef("pk"), environment__in=environments)
     newest_first = service.releases.order_by("-first_deployed_at", "-pk")
+    # Fetch one extra row to detect whether there are more.
     in_use = list(newest_first.filter(pk__in=in_use_ids)[: MAX_RELEASES + 1])
     recent = list(newest_first.filter(Exists(deployed))[: MAX_RELEASES + 1])
-    selected = list(dict.fromkeys([*in_use, *recent[:MAX_RECENT_RELEASES]]))[:MAX_RELEASES]
+    recent_unused = [release for release in recent[:MAX_RECENT_RELEASES] if release not in in_use]
+    selected = (in_use + recent_unused)[:MAX_RELEASES]
     selected.sort(key=lambda release: (release.first_deployed_at, release.pk), reverse=True)
-    return ReleaseSelection(selected, has_more=len({*in_use, *recent}) > len(selected))
+    distinct_count = len(set(in_use + recent))
+    return ReleaseSelection(selected, has_more=distinct_count > len(selected))
 
 
 def _load_deployments(
@@ -156,24 +166,26 @@ def _load_deployments(
         .distinct("environment", "release")
         .defer("summary", "flags", "migrations", "env_changes", "variables", "losses")
     )
-    in_use = [deployment for environment in environments for deployment in (environment.live, environment.desired)]
-    return {
-        (deployment.environment_id, deployment.release_id): deployment
-        for deployment in (*latest, *in_use)
-        if deployment and deployment.release_id
-    }
+    deployments = {(deployment.environment_id, deployment.release_id): deployment for deployment in latest}
+    for environment in environments:
+        for in_use in (environment.live, environment.desired):
+            if in_use and in_use.release_id:
+                deployments[in_use.environment_id, in_use.release_id] = in_use
+    return deployments
 
 
 def _build_cell(environment: Environment, release: Release, deployment: Deployment | None) -> MatrixCell:
+    """Return a release's state in an environment. Its traffic percentage is included only if it is not 0 or 100."""
     if deployment is None:
         return MatrixCell(release, CellState.NEVER_DEPLOYED)
-    percent = (environment.host_report.get("shares") or {}).get(deployment.reference) or None
-    held = [get_held_deployment(environment, pin) for pin in environment.open_pins if pin.holds]
+    traffic_shares = environment.host_report.get("shares") or {}
+    percent = traffic_shares.get(deployment.reference) or None
+    pinned_at_provider = [get_held_deployment(environment, pin) for pin in environment.open_pins if pin.holds]
     return MatrixCell(
         release,
         _get_state(environment, deployment, percent),
         deployment,
-        is_pinned=any(kept_live.release_id == release.pk for kept_live in held),
+        is_pinned=any(pinned.release_id == release.pk for pinned in pinned_at_provider),
         percent=percent if percent != 100 else None,
     )
 
@@ -181,7 +193,8 @@ def _build_cell(environment: Environment, release: Release, deployment: Deployme
 def _get_state(environment: Environment, deployment: Deployment, percent: float | None) -> CellState:
     if deployment.pk == environment.desired_id:
         return CellState.STUCK if environment.stuck_reason else CellState.ROLLING_OUT
-    if deployment.pk == environment.live_id or (percent and environment.desired_id):
+    serves_during_rollout = bool(percent) and environment.desired_id is not None
+    if deployment.pk == environment.live_id or serves_during_rollout:
         return CellState.LIVE
     if deployment.rolled_back_by:
         return CellState.ROLLED_BACK
@@ -191,5 +204,10 @@ def _get_state(environment: Environment, deployment: Deployment, percent: float 
 
 
 def _list_verdict_kinds(verdicts: Sequence[Verdict], environments: Sequence[Environment]) -> list[VerdictKind]:
-    applicable = (verdict for verdict in verdicts if any(verdict.applies_to(row.pk) for row in environments))
-    return list(dict.fromkeys(verdict.kind for verdict in applicable))
+    """Return the distinct kinds of the verdicts that apply in any of the environments."""
+    kinds: list[VerdictKind] = []
+    for verdict in verdicts:
+        applies = any(verdict.applies_to(environment.pk) for environment in environments)
+        if applies and verdict.kind not in kinds:
+            kinds.append(verdict.kind)
+    return kinds

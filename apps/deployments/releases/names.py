@@ -89,7 +89,8 @@ class ReleaseName:
         if self.digest:
             return digest.startswith(self.digest)
         image_id = self.text.lower()
-        return bool(IMAGE_ID_RE.fullmatch(image_id)) and digest.partition(":")[2].startswith(image_id)
+        _, _, digest_hex = digest.partition(":")
+        return bool(IMAGE_ID_RE.fullmatch(image_id)) and digest_hex.startswith(image_id)
 
     def list_commits(self) -> tuple[str, ...]:
         """Return the hashes that may be the release's commit. One passed with the name overrides those in it."""
@@ -108,12 +109,16 @@ class ReleaseName:
 def parse_name(text: str, commit: str = "") -> ReleaseName:
     """Parse a version, Git reference, commit hash or image reference. `commit` is empty if unknown."""
     text = text.strip()
-    label, digest = _split_digest(text)
-    is_branch = label.startswith("refs/heads/")
-    has_moved = bool(PORTAL_SUFFIX_RE.search(label)) and REVISION_SEPARATOR not in label
-    label = _strip_location(PORTAL_SUFFIX_RE.sub("", label), has_digest=bool(digest))
+    raw_label, digest = _split_digest(text)
+    is_branch = raw_label.startswith("refs/heads/")
+    # The portal appends a suffix in parentheses either to number a revision, or because an image tag has moved.
+    has_moved_tag = bool(PORTAL_SUFFIX_RE.search(raw_label)) and REVISION_SEPARATOR not in raw_label
+    label = _strip_location(PORTAL_SUFFIX_RE.sub("", raw_label), has_digest=bool(digest))
     clean_label = DIRTY_SUFFIX_RE.sub("", label)
-    is_modified = has_moved or clean_label != label
+    is_dirty = clean_label != label
+    is_modified = has_moved_tag or is_dirty
+
+    # A branch name is never read as a version number or a commit hash.
     version = _parse_version("" if is_branch else clean_label)
     return ReleaseName(
         text=text,
@@ -152,12 +157,14 @@ class ImageName(NamedTuple):
 
 
 def _split_digest(text: str) -> ImageName:
+    """Split a name such as "app@sha256:…" into its label and its digest."""
     match = DIGEST_RE.search(text)
     if match is None:
         return ImageName(text, digest="")
-    is_scheme = match[0].startswith("://")
-    label = "" if is_scheme else text[: match.start()]
-    return ImageName(label, digest=f"{match[1]}:{match[2]}".lower())
+    algorithm, digest_hex = match.groups()
+    follows_scheme = match.group().startswith("://")  # in "docker://sha256:…", the prefix is not a label
+    label = "" if follows_scheme else text[: match.start()]
+    return ImageName(label, digest=f"{algorithm}:{digest_hex}".lower())
 
 
 def _strip_location(label: str, *, has_digest: bool) -> str:
@@ -170,6 +177,7 @@ def _strip_location(label: str, *, has_digest: bool) -> str:
 
 
 def _find_own_commit(label: str) -> str:
+    """Return the commit hash in `git describe` output, in a tag such as "sha-1a2b3c4" or in a bare hash, or ""."""
     if described := DESCRIBE_RE.fullmatch(label):
         return described["commit"]
     if marked := MARKED_HASH_RE.fullmatch(label):
@@ -178,13 +186,20 @@ def _find_own_commit(label: str) -> str:
 
 
 def _parse_version(label: str) -> _Version:
+    """Split a label such as "api-v1.2.0+45" into its version number, build metadata and package name."""
     described = DESCRIBE_RE.fullmatch(label)
     if described and described["distance"] == "0":  # `git describe --long` on the tag itself
         label = f"{described['tag']}+g{described['commit']}"
+
     package = ""
     packaged = None if get_version_number(label) else PACKAGE_RE.fullmatch(label)
     if packaged and not BRANCH_PREFIX_RE.match(label):
         label = packaged["version"]
         package = packaged["package"].lower()
-    number, *build = BUILD_SEPARATOR_RE.split(get_version_number(label).lower(), maxsplit=1)
-    return _Version(number, "".join(build), "" if package in NEUTRAL_PACKAGES else package)
+    if package in NEUTRAL_PACKAGES:  # a prefix such as "release-" names no package
+        package = ""
+
+    full_number = get_version_number(label).lower()
+    number, *metadata = BUILD_SEPARATOR_RE.split(full_number, maxsplit=1)
+    build = metadata[0] if metadata else ""
+    return _Version(number, build, package)

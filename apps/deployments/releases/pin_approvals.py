@@ -37,21 +37,26 @@ def covers(approval_request: ApprovalRequest, service_id: UUID, name: ReleaseNam
     approved = parse_name(content["version"])
     if approved.digest:
         digests = {name.digest} if name.digest else _list_digests(service_id, name)
-        return bool(digests) and all(map(approved.has_digest, digests))
+        return bool(digests) and all(approved.has_digest(digest) for digest in digests)
     if trust_label and approved.has_same_label(name):
         return True
     if not is_same_commit(resolve_commit(service_id, approved), resolve_commit(service_id, name)):
         return False
-    approved_digests = _list_digests(service_id, approved) - {""}
-    is_every_build_covered = bool(approved.commit_hash) or not approved_digests
-    return is_every_build_covered or _list_digests(service_id, name) - {""} <= approved_digests
+
+    # The commits match. A request by label covers only the images that are known under that label, if there are any.
+    approved_digests = {digest for digest in _list_digests(service_id, approved) if digest}
+    if approved.commit_hash or not approved_digests:
+        return True
+    return all(digest in approved_digests for digest in _list_digests(service_id, name) if digest)
 
 
 def is_redeployment_approved(deployment: Deployment) -> bool:
     """Return whether redeploying this code was approved after the environment's latest rollback."""
     pin = deployment.environment.pins.order_by("-since").first()
+    if pin is None:
+        return False
     name = parse_name(add_digest(deployment.version, deployment.image_digest), deployment.commit)
-    return pin is not None and any(
+    return any(
         approval_request.state == ApprovalState.GRANTED and covers(approval_request, deployment.service_id, name)
         for approval_request in list_pin_requests(pin)
     )
@@ -63,7 +68,7 @@ def get_verified_content(approval_request: ApprovalRequest) -> dict[str, str] | 
         organisation_id=approval_request.organisation_id,
         kind=events.REDEPLOYMENT_REQUESTED.name,
         subject_kind="environment",
-        details__question=str(approval_request.pk),
+        details__question=str(approval_request.pk),  # "question" is the stored key for the approval request's ID
     ).first()
     content = {name: request_event.details[name] for name in CONTENT_FIELDS} if request_event else {}
     return content if approval_requests.hash_content(content) == approval_request.content_hash else None

@@ -75,34 +75,38 @@ class _Outcome:
 
 
 def set_requirement(environment: Environment, source: Environment | None) -> list[str]:
-    """Set or remove the rule, and return descriptions of what changed.
+    """Set the environment in which releases must be verified first, or None for none. Return the change descriptions.
 
     The caller has checked the permission. For an existing environment, it holds the organisation's lock, which
     serializes the check for cycles. Raises InvalidInputError.
     """
-    if environment.requires_verification_in_id == (source.pk if source else None):
+    source_id = source.pk if source else None
+    if environment.requires_verification_in_id == source_id:
         return []
     if source:
         _validate_source(environment, source)
     environment.requires_verification_in = source
     environment.save(update_fields=[SETTING])
     # The audit event is shown to users who may see only this environment, so it does not name the other one.
-    return [f"verification in another environment {'required' if source else 'no longer required'}"]
+    state = "required" if source else "no longer required"
+    return [f"verification in another environment {state}"]
 
 
 def check_requirement(environment: Environment, resolution: Resolution, visibility: Visibility) -> Requirement | None:
-    """Evaluate the environment's rule for a name. Return None if it has no rule."""
+    """Check that the release was verified in the environment that this one requires. Return None if there is none."""
     source = environment.requires_verification_in
     if source is None:
         return None
     source_name = source.name if visibility.includes(get_scope(source)) else ""
     outcome = _evaluate(source, resolution)
     if outcome.state != RequirementState.VERIFIED and is_return(environment, resolution):
-        outcome = _Outcome(RequirementState.EXEMPT)
+        outcome = _Outcome(RequirementState.EXEMPT)  # the release has served this environment before
     if outcome.state in (RequirementState.VERIFIED, RequirementState.EXEMPT):
         return Requirement(source.pk, source_name, outcome.state, reason="")
+
+    source_label = source_name or "another environment"
     sentences = [
-        f"{resolution.name} must be verified in {source_name or 'another environment'} first.",
+        f"{resolution.name} must be verified in {source_label} first.",
         EXPLANATIONS[outcome.state],
         outcome.detail if source_name else "",
         ARCHIVED_ADVICE if source.archived_at else ADVICE[outcome.state],
@@ -112,10 +116,13 @@ def check_requirement(environment: Environment, resolution: Resolution, visibili
 
 def list_failure_warnings(resolution: Resolution, requirement: Requirement | None, visibility: Visibility) -> list[str]:
     """Return a warning for each environment where the release failed verification, unless the rule reports it."""
-    reported_id = requirement.source_id if requirement and requirement.state == RequirementState.FAILED else None
+    reported_environment_id = None
+    if requirement and requirement.state == RequirementState.FAILED:
+        reported_environment_id = requirement.source_id
+
     warnings = []
-    for deployments in _group_by_release(resolution.matches):
-        if deployments[0].environment_id == reported_id:
+    for deployments in _group_by_release(resolution.matches):  # each group is one release in one environment
+        if deployments[0].environment_id == reported_environment_id:
             continue
         if not any(deployment.verification.state == VerificationState.FAILED for deployment in deployments):
             continue
@@ -131,14 +138,18 @@ def list_failure_warnings(resolution: Resolution, requirement: Requirement | Non
 
 
 def _validate_source(environment: Environment, source: Environment) -> None:
+    """Raise InvalidInputError unless `source` is another active environment of the service and creates no cycle."""
     environments = Environment.objects.filter(service=environment.service_id).in_bulk()
     if source.pk not in environments or source.pk == environment.pk:
         raise InvalidInputError("Select another environment of this service.", field=SETTING)
     if environments[source.pk].archived_at:
         raise InvalidInputError(f"{source.name} is archived. Restore it, or select another environment.", field=SETTING)
+
+    # Follow the chain of requirements. Removing each visited environment guarantees that the loop ends.
     upstream_id: UUID | None = source.pk
     while upstream_id in environments:
-        upstream_id = environments.pop(upstream_id).requires_verification_in_id
+        upstream = environments.pop(upstream_id)
+        upstream_id = upstream.requires_verification_in_id
         if upstream_id == environment.pk:
             raise InvalidInputError(
                 f"{source.name} already waits for {environment.name}, directly or through another environment, so no "
@@ -149,26 +160,34 @@ def _validate_source(environment: Environment, source: Environment) -> None:
 
 
 def _evaluate(source: Environment, resolution: Resolution) -> _Outcome:
-    """Every build in `source` that the name may mean must be verified."""
-    name, matches = resolution.name, resolution.matches
-    is_moving = not (matches or name.has_fixed_label or name.commit_hash or name.digest)
-    commits = {get_commit(match) for match in matches} - {""}
-    if is_moving or (len(commits) > 1 and not is_one_image(name, matches)):
+    """Return a release's verification result in `source`. All builds there that the name may mean must agree."""
+    name = resolution.name
+    matches = resolution.matches
+    has_stable_identifier = name.has_fixed_label or name.commit_hash or name.digest
+    if not matches and not has_stable_identifier:
         return _Outcome(RequirementState.UNIDENTIFIED)
-    in_source = [match for match in matches if match.environment_id == source.pk]
+    commits = {get_commit(match) for match in matches}
+    commits.discard("")
+    if len(commits) > 1 and not is_one_image(name, matches):
+        return _Outcome(RequirementState.UNIDENTIFIED)
+
     # A deployment without a digest matches an image only if the source is not known to have run another.
     if any(build.environment_id == source.pk for build in resolution.other_builds):
         return _Outcome(RequirementState.NEVER_DEPLOYED, "Only another image of the same code was.")
-    builds = [in_source] if in_source and is_one_image(name, matches) else _group_by_release(in_source)
-    outcomes = [_get_outcome(_select_decisive(deployments)) for deployments in builds]
-    if not outcomes:
+    in_source = [match for match in matches if match.environment_id == source.pk]
+    if not in_source:
         return _Outcome(RequirementState.NEVER_DEPLOYED)
-    if len({outcome.state for outcome in outcomes}) > 1:
+
+    builds = [in_source] if is_one_image(name, matches) else _group_by_release(in_source)
+    outcomes = [_get_outcome(_select_decisive(deployments)) for deployments in builds]
+    states = {outcome.state for outcome in outcomes}
+    if len(states) > 1:
         return _Outcome(RequirementState.UNIDENTIFIED, "It matches several builds there, with different results.")
     return outcomes[0]
 
 
 def _get_outcome(deployment: Deployment) -> _Outcome:
+    """Return the deployment's verification result. Verdicts, incidents and users' marks override the automatic one."""
     verdict = get_verdict(deployment)
     if verdict and verdict.deployment.environment_id == deployment.environment_id:
         return _Outcome(RequirementState.FAILED, f"It was {verdict.describe(deployment.environment_id)}.")
@@ -198,7 +217,7 @@ def _group_by_release(deployments: Sequence[Deployment]) -> list[list[Deployment
 
 
 def _is_marked_good_by_user(deployment: Deployment) -> bool:
-    """A mark does not count if the release failed verification after it was made."""
+    """Return True if a user marked the deployment as known good, and it has not failed verification since."""
     marks = Event.objects.filter(
         organisation_id=deployment.organisation_id,
         kind=events.MARKED_GOOD.name,
@@ -220,17 +239,17 @@ def is_return(environment: Environment, resolution: Resolution) -> bool:
     if is_one_image(name, served):
         return True
     served_release_ids = {deployment.release_id for deployment in served}
-    return not any(
-        match.release_id not in served_release_ids and match.deployed_at > served[0].deployed_at
-        for match in resolution.matches
-    )
+    latest_served = served[0]
+    newer_matches = [match for match in resolution.matches if match.deployed_at > latest_served.deployed_at]
+    return all(match.release_id in served_release_ids for match in newer_matches)
 
 
 def _has_served(deployment: Deployment, environment: Environment) -> bool:
-    """History that was imported or listed by the hosting provider counts, although it was never observed live."""
+    """Return True if the deployment was observed live in the environment, or was stored later as past history."""
     if deployment.environment_id != environment.pk or deployment.confirmed is False:
         return False
-    # History had been replaced by the time it was stored, unlike a build that was held back and never went live.
+    # An imported or provider-listed deployment counts if another one went live before it was stored. That tells it
+    # apart from a build that was held back and never went live.
     successors = environment.live_periods.filter(
         started_at__gt=deployment.deployed_at, started_at__lte=deployment.created_at
     )

@@ -64,6 +64,7 @@ def request_redeployment(
         by=by,
         advice="assign an approver role to a second user.",
     )
+
     content["pin"] = str(pin.pk)
     approval_request = approval_requests.request_approval(
         organisation=by.organisation,
@@ -98,17 +99,16 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
     version_requests = _list_covering_requests(pin, environment, version, commit)
     if any(approval_request.state == ApprovalState.GRANTED for approval_request in version_requests):
         return ""
+
     # A provider can also block releases without a rollback, or after a failed one.
     change = "pinned" if pin.holds and pin.rollback_id is None else "rolled back"
     reason = (
         f"{environment} was {change} to {pin.deployment.version} on {pin.since:%Y-%m-%d %H:%M} UTC. "
         f"Deploying {parse_name(version)} requires another user to approve the root cause and added tests"
     )
-    pending_request = next(
-        (approval_request for approval_request in version_requests if approval_request.state == ApprovalState.OPEN),
-        None,
-    )
-    if pending_request:
+    open_requests = [request for request in version_requests if request.state == ApprovalState.OPEN]
+    if open_requests:
+        pending_request = open_requests[0]
         until = f"{pending_request.expires_at:%Y-%m-%d %H:%M} UTC"
         return f"{reason}. The request from {pending_request.requester.name} is pending and expires at {until}."
     if identity.is_ambiguous(environment, version, commit):
@@ -125,30 +125,34 @@ def list_blocking_rollbacks(
 ) -> list[Verdict]:
     """Return the rollbacks among `verdicts` that block the release in this environment.
 
-    While it is pinned, its own rollbacks do not block the pinned release. An approved redeployment overrides them, and
-    those that happened elsewhere before the request was made.
+    While the environment is pinned, its own rollbacks do not block the pinned release. An approved redeployment
+    overrides its own rollbacks, and those in other environments that happened before approval was requested.
     """
     rollbacks = [verdict for verdict in verdicts if verdict.kind == ROLLED_BACK]
     pin = get_active_pin(environment) if rollbacks else None
     if pin is None:
         return rollbacks
+
     requests = _list_covering_requests(pin, environment, version, commit)
-    if approved := next((request for request in requests if request.state == ApprovalState.GRANTED), None):
-        return [
-            verdict
-            for verdict in rollbacks
-            if verdict.environment != environment
-            and (verdict.deployment.rolled_back_at or pin.since) > approved.requested_at
-        ]
-    if not identity.is_release(pin.deployment, version, commit):
+    approved = next((request for request in requests if request.state == ApprovalState.GRANTED), None)
+    if approved is None and not identity.is_release(pin.deployment, version, commit):
         return rollbacks
-    # A name that fits the pinned release may still mean the other image, which it replaced.
-    return [
-        verdict
-        for verdict in rollbacks
-        if verdict.environment != environment
-        or (identity.is_build_rollback(verdict) and verdict.deployment.release_id != pin.deployment.release_id)
-    ]
+
+    blocking = []
+    for verdict in rollbacks:
+        is_elsewhere = verdict.environment != environment
+        if approved:
+            rolled_back_at = verdict.deployment.rolled_back_at or pin.since
+            is_blocking = is_elsewhere and rolled_back_at > approved.requested_at
+        elif is_elsewhere:
+            is_blocking = True
+        else:
+            # A name that fits the pinned release may still mean the image of the same code that it replaced.
+            is_other_release = verdict.deployment.release_id != pin.deployment.release_id
+            is_blocking = identity.is_build_rollback(verdict) and is_other_release
+        if is_blocking:
+            blocking.append(verdict)
+    return blocking
 
 
 def list_requests(environment: Environment) -> list[tuple[ApprovalRequest, Mapping[str, str]]]:
@@ -165,7 +169,8 @@ def list_root_causes(rollback_ids: Iterable[UUID]) -> list[Mapping[str, str]]:
     pin_requests = ApprovalRequest.objects.filter(
         kind=APPROVAL_KIND, subject_kind="pin", subject_id__in=pin_ids
     ).order_by("requested_at")
-    return [content for approval_request in pin_requests if (content := get_verified_content(approval_request))]
+    contents = [get_verified_content(approval_request) for approval_request in pin_requests]
+    return [content for content in contents if content]
 
 
 def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
@@ -174,13 +179,18 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     pin = Pin.objects.select_related("deployment", "environment__service").get(pk=approval_request.subject_id)
     visibility = Visibility(environments=frozenset({pin.environment_id}))  # approvers may see no other environment
     resolution = identity.resolve_for(pin.environment, parse_name(content.get("version", "")))
-    verdicts = dict.fromkeys(
-        verdict.redact(visibility).describe() for verdict in identity.find_verdicts(pin.environment, resolution)
-    )
-    return [
+    verdicts = identity.find_verdicts(pin.environment, resolution)
+    descriptions = [verdict.redact(visibility).describe() for verdict in verdicts]
+
+    facts = [
         Fact("Version", content.get("version", "")),
         Fact("Rolled back to", f"{pin.deployment.version} in {pin.environment}"),
-        *([Fact("Release status", f"{capfirst('; '.join(verdicts))}.")] if verdicts else []),
+    ]
+    if descriptions:
+        status = "; ".join(dict.fromkeys(descriptions))  # without duplicates
+        facts.append(Fact("Release status", f"{capfirst(status)}."))
+    return [
+        *facts,
         Fact("Root cause", content.get("root_cause", "")),
         Fact("Changes and tests", content.get("evidence", "")),
         Fact("Effect of approval", f"This version passes the deploy gate. {_describe_activation(pin)}"),
@@ -195,26 +205,32 @@ def _describe_activation(pin: Pin) -> str:
 
 
 def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
-    """Lock and return the pin that blocks the version. The row lock serializes concurrent requests."""
+    """Lock and return the pin that blocks the version. The row lock serializes concurrent requests.
+
+    Raises an error if there is no pin, the version is ambiguous, or an open or granted request already covers it.
+    """
     pin = get_active_pin(environment)
-    if pin is None or not Pin.objects.select_for_update(no_key=True).filter(pk=pin.pk, lifted_at=None).exists():
+    is_still_open = False
+    if pin:
+        is_still_open = Pin.objects.select_for_update(no_key=True).filter(pk=pin.pk, lifted_at=None).exists()
+    if pin is None or not is_still_open:
         raise ApplicationError(
             f"{environment} is not blocked by a rollback, so no approval is needed.", code="not_pinned"
         )
+
     name = parse_name(version)
-    if candidates := resolving.list_commit_candidates(
-        environment.service_id, get_commit_hash("", version) or name.commit_hash
-    ):
+    commit_hash = get_commit_hash("", commit=version) or name.commit_hash  # the version itself may be a hash
+    if candidates := resolving.list_commit_candidates(environment.service_id, commit_hash):
         raise resolving.build_ambiguity_error(version, candidates, advice="Enter the full hash.", field="version")
     if identity.is_ambiguous(environment, version):
         raise ApplicationError(
             f"{version} refers to more than one release in {environment}. Enter the commit SHA as the version.",
             code="ambiguous_version",
         )
+
     for approval_request in list_pin_requests(pin):
-        if approval_request.state in {ApprovalState.OPEN, ApprovalState.GRANTED} and covers(
-            approval_request, environment.service_id, name
-        ):
+        is_active = approval_request.state in {ApprovalState.OPEN, ApprovalState.GRANTED}
+        if is_active and covers(approval_request, environment.service_id, name):
             is_open = approval_request.state == ApprovalState.OPEN
             status_text = "already has a pending approval request" if is_open else "is already approved"
             raise ApplicationError(

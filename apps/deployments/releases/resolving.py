@@ -40,6 +40,8 @@ def find_deployments(deployments: QuerySet[Deployment], name: str) -> list[Deplo
     name = name.strip()
     if not name or not name.isprintable():
         return []
+
+    # Try exact matches first: an ID, then a reference or version.
     ids = _parse_uuids(name)
     conditions = [Q(pk__in=ids) | Q(release__in=ids)]
     if not get_commit_hash(name):
@@ -48,11 +50,15 @@ def find_deployments(deployments: QuerySet[Deployment], name: str) -> list[Deplo
     for condition in conditions:
         if matches := list(latest_first.filter(condition)):
             return matches
+
+    # Then try other spellings, and finally aliases and the IDs of merged duplicates.
     resolution = resolve(deployments, parse_name(name))
     matches = list(resolution.matches)
     if not matches and not resolution.name.digest:
         matches = [row for row in resolution.possible if resolution.name.has_same_label(parse_name(row.version))]
-    return matches or list(latest_first.filter(Q(aliases__contains=[name]) | Q(merged_ids__overlap=ids)))
+    if matches:
+        return matches
+    return list(latest_first.filter(Q(aliases__contains=[name]) | Q(merged_ids__overlap=ids)))
 
 
 def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id: UUID | None = None) -> Resolution:
@@ -61,8 +67,10 @@ def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id
     With `environment_id`, names that mean something else in each environment match only in that one. One query.
     """
     candidates = _load_candidates(deployments, name)
-    if same_image := [candidate.deployment for candidate in candidates if name.has_digest(candidate.digest)]:
-        return Resolution(name, same_image)
+    same_image = [candidate.deployment for candidate in candidates if name.has_digest(candidate.digest)]
+    if same_image:
+        return Resolution(name, matches=same_image)
+
     candidates = [candidate for candidate in candidates if not _has_other_commit(name, candidate)]
     matches = _select_matches(name, candidates, environment_id)
     is_commit_known = any(match.commit for match in matches)
@@ -71,18 +79,24 @@ def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id
         for candidate in candidates
         if candidate not in matches and _may_match(name, candidate, environment_id, is_commit_known=is_commit_known)
     ]
+
+    def is_other_image(candidate: _Candidate) -> bool:
+        return bool(name.digest and candidate.digest)  # an equal digest would have matched above
+
     return Resolution(
         name,
-        matches=[match.deployment for match in matches if not (name.digest and match.digest)],
-        possible=[candidate.deployment for candidate in possible if not (name.digest and candidate.digest)],
-        other_builds=[match.deployment for match in matches if name.digest and match.digest],
+        matches=[match.deployment for match in matches if not is_other_image(match)],
+        possible=[candidate.deployment for candidate in possible if not is_other_image(candidate)],
+        other_builds=[match.deployment for match in matches if is_other_image(match)],
     )
 
 
 def get_commit(deployment: Deployment) -> str:
     """Return the deployment's commit, which its release may know better than it does, or ""."""
     release = deployment.release if deployment.is_linked else None
-    return (release.commit if release else "") or deployment.commit.lower()
+    if release and release.commit:
+        return release.commit
+    return deployment.commit.lower()
 
 
 def get_digest(deployment: Deployment) -> str:
@@ -94,7 +108,8 @@ def get_digest(deployment: Deployment) -> str:
 def resolve_commit(service_id: UUID, name: ReleaseName) -> str:
     """Return the commit hash that a name stands for, or "" if it is unknown or ambiguous."""
     if name.commit_hash:
-        return "" if list_commit_candidates(service_id, name.commit_hash) else name.commit_hash
+        is_ambiguous = bool(list_commit_candidates(service_id, name.commit_hash))
+        return "" if is_ambiguous else name.commit_hash
     resolution = resolve(Deployment.objects.filter(service=service_id), name)
     commits = {get_commit(match) for match in resolution.matches}
     return commits.pop() if len(commits) == 1 else ""
@@ -102,19 +117,31 @@ def resolve_commit(service_id: UUID, name: ReleaseName) -> str:
 
 def list_commit_candidates(service_id: UUID, commit: str) -> list[Release]:
     """Return the service's releases that an abbreviated hash could mean if there are several, or else nothing."""
-    matches = list(Release.objects.filter(service=service_id, commit__startswith=commit.lower())) if commit else []
-    longest = {match.commit: match for match in matches if not any(_extends(other, match) for other in matches)}
-    return sorted(longest.values(), key=lambda release: release.commit) if len(longest) > 1 else []
+    if not commit:
+        return []
+    matches = list(Release.objects.filter(service=service_id, commit__startswith=commit.lower()))
+    releases_by_commit = {}
+    for match in matches:
+        abbreviates_another = any(_extends(other, match) for other in matches)
+        if not abbreviates_another:
+            releases_by_commit[match.commit] = match
+    if len(releases_by_commit) < 2:
+        return []
+    return sorted(releases_by_commit.values(), key=lambda release: release.commit)
 
 
 def describe_ambiguity(name: str, candidates: Sequence[Release]) -> str:
     """Return a sentence that lists the releases that `name` could mean."""
+    hash_length = max(CANDIDATE_HASH_LENGTH, len(name) + 1)  # always longer than the ambiguous abbreviation
     labels = [
-        f"{release.version} ({_get_content_name(release, candidates, max(CANDIDATE_HASH_LENGTH, len(name) + 1))})"
+        f"{release.version} ({_get_content_name(release, candidates, hash_length)})"
         for release in candidates[:MAX_LISTED_CANDIDATES]
     ]
     omitted = len(candidates) - len(labels)
-    return f"{name} matches more than one release: {', '.join(labels)}{f' and {omitted} more' if omitted else ''}."
+    listing = ", ".join(labels)
+    if omitted:
+        listing += f" and {omitted} more"
+    return f"{name} matches more than one release: {listing}."
 
 
 def build_ambiguity_error(
@@ -146,49 +173,71 @@ class _Candidate:
 
 def _load_candidates(deployments: QuerySet[Deployment], name: ReleaseName) -> list[_Candidate]:
     """Load a superset of the deployments that the name may refer to."""
-    if not f"{name.text}{name.commit}".isprintable():
+    if not name.text.isprintable() or not name.commit.isprintable():
         return []
-    references = {name.text, name.label} - {""}
+
+    references = {text for text in (name.text, name.label) if text}
     condition = Q(reference__in=references) | Q(immutable_id__in=references) | Q(aliases__overlap=list(references))
     if name.label:
-        numeric_prefix = NUMERIC_PREFIX_RE.match(name.number)
-        has_label = Q(
-            version__contains=numeric_prefix[0] if numeric_prefix else min(list_spellings(name.label), key=len)
-        )
-        if get_commit_hash("", name.commit):  # a moving label may be on every deployment
-            has_label &= ~Q(commit__iregex=f"^[0-9a-f]{{{SHORT_COMMIT_LENGTH},}}$")
-        condition |= has_label
+        condition |= _build_label_filter(name)
     for commit in name.list_commits():
         prefix = commit[:SHORT_COMMIT_LENGTH]
         condition |= (
             Q(commit__istartswith=prefix) | Q(release__commit__startswith=prefix) | Q(version__icontains=prefix)
         )
     if name.digest or IMAGE_ID_RE.fullmatch(name.text.lower()):
-        digest = name.digest or f":{name.text.lower()}"
+        digest = name.digest or f":{name.text.lower()}"  # a bare image ID follows the colon in "sha256:…"
         condition |= Q(image_digest__contains=digest) | Q(release__image_digest__contains=digest)
+
     rows = deployments.filter(condition).select_related("release").order_by("-deployed_at", "-pk")
     return [_Candidate(row, parse_name(row.version), get_commit(row), get_digest(row)) for row in rows]
 
 
+def _build_label_filter(name: ReleaseName) -> Q:
+    """Match the deployments whose version may be a spelling of the name's label."""
+    if numeric_prefix := NUMERIC_PREFIX_RE.match(name.number):
+        common_text = numeric_prefix.group()
+    else:
+        common_text = min(list_spellings(name.label), key=len)
+    has_label = Q(version__contains=common_text)
+    if get_commit_hash("", name.commit):
+        # A moving label may be on every deployment, so leave those that have a commit hash to be matched by commit.
+        has_commit_hash = Q(commit__iregex=f"^[0-9a-f]{{{SHORT_COMMIT_LENGTH},}}$")
+        return has_label & ~has_commit_hash
+    return has_label
+
+
 def _has_other_commit(name: ReleaseName, candidate: _Candidate) -> bool:
-    """A placeholder such as "unknown" in place of the commit does not rule out a deployment that has a hash."""
+    """Return True if both commits are known and differ."""
     if not name.commit or not candidate.commit:
         return False
-    is_placeholder = not get_commit_hash("", name.commit) and bool(get_commit_hash("", candidate.commit))
-    return not is_placeholder and not is_same_commit(name.commit, candidate.commit)
+    name_hash = get_commit_hash("", name.commit)
+    candidate_hash = get_commit_hash("", candidate.commit)
+    if candidate_hash and not name_hash:
+        return False  # a placeholder such as "unknown" does not rule out a deployment that has a real hash
+    return not is_same_commit(name.commit, candidate.commit)
 
 
 def _select_matches(
     name: ReleaseName, candidates: Sequence[_Candidate], environment_id: UUID | None
 ) -> list[_Candidate]:
+    """Return the candidates with the name's version, reference or commit, in their original order.
+
+    If there are none, return those whose version differs only in build metadata.
+    """
     same_version = {
         candidate
         for candidate in candidates
         if _has_same_version(name, candidate) or _has_reference(name, candidate, environment_id)
     }
-    same_commit = set() if name.is_modified else {row for row in candidates if _has_same_commit(name, row)}
-    if name.number and same_version & same_commit:  # the version says which build of the commit is meant
-        same_commit = {row for row in same_commit if not row.name.number or name.has_same_number(row.name)}
+    same_commit: set[_Candidate] = set()
+    if not name.is_modified:
+        same_commit = {candidate for candidate in candidates if _has_same_commit(name, candidate)}
+    has_match_on_both = any(candidate in same_version for candidate in same_commit)
+    if name.number and has_match_on_both:
+        # The version says which build of the commit is meant, so drop the builds with another version number.
+        same_commit = {build for build in same_commit if not build.name.number or name.has_same_number(build.name)}
+
     matches = same_version | same_commit
     if not matches:
         matches = {candidate for candidate in candidates if _differs_only_in_metadata(name, candidate)}
@@ -201,44 +250,63 @@ def _has_same_version(name: ReleaseName, candidate: _Candidate) -> bool:
 
 
 def _has_same_commit(name: ReleaseName, candidate: _Candidate) -> bool:
+    """Return True if the name contains the candidate's commit or, if that is unknown, a hash from its version."""
     if candidate.commit:
         return name.has_commit(candidate.commit)
     if candidate.name.is_modified:
         return False
-    # Two names may share a date or a timestamp, so digits alone count only against a known commit.
-    return any(name.has_commit(token) for token in candidate.name.hashes if name.commit_hash or not token.isdecimal())
+    hashes = list(candidate.name.hashes)
+    if not name.commit_hash:
+        # Two names may share a date or a timestamp, so digits alone count only against a known commit.
+        hashes = [token for token in hashes if not token.isdecimal()]
+    return any(name.has_commit(token) for token in hashes)
 
 
 def _has_reference(name: ReleaseName, candidate: _Candidate, environment_id: UUID | None) -> bool:
+    """Return True if the name identifies the candidate by its provider reference, immutable ID or alias."""
     deployment = candidate.deployment
-    references = {deployment.reference, deployment.immutable_id} - {""}
+    references = {text for text in (deployment.reference, deployment.immutable_id) if text}
+    spellings = [name.text]
     if name.has_fixed_label:
         references.update(deployment.aliases)
-    if name.text not in references and not (name.has_fixed_label and name.label in references):
+        spellings.append(name.label)
+    if not any(spelling in references for spelling in spellings):
         return False
+
     if name.has_same_label(candidate.name):  # the reference repeats the version, which may be a moving label
         return False
     if COUNTER_RE.fullmatch(name.label):
-        is_local = environment_id in (None, deployment.environment_id)
-        return is_local and not COUNTER_RE.fullmatch(candidate.name.label)
+        # Each environment has its own revision numbers, and a version that is also a plain number takes precedence.
+        is_local = environment_id is None or environment_id == deployment.environment_id
+        has_numeric_version = bool(COUNTER_RE.fullmatch(candidate.name.label))
+        return is_local and not has_numeric_version
     return True
 
 
 def _differs_only_in_metadata(name: ReleaseName, candidate: _Candidate) -> bool:
+    """Return True if the versions are equal apart from build metadata, which does not name another commit."""
     if name.is_modified or candidate.name.is_modified:
         return False
-    names_other_commit = bool(candidate.commit) and not all(token.isdecimal() for token in name.hashes)
+    contains_hash = any(not token.isdecimal() for token in name.hashes)  # digits alone may be a date
+    names_other_commit = bool(candidate.commit) and contains_hash
     return name.has_same_number(candidate.name) and not names_other_commit
 
 
 def _may_match(name: ReleaseName, candidate: _Candidate, environment_id: UUID | None, *, is_commit_known: bool) -> bool:
+    """Return True if the name may refer to a candidate that it does not identify for certain.
+
+    `is_commit_known` means that a certain match has already established the name's commit.
+    """
     if name.is_modified and _has_same_commit(name, candidate):
         return True
     if name.has_same_label(candidate.name):
-        # In another environment, a moving label counts only for lack of anything better.
-        is_local = environment_id in (None, candidate.deployment.environment_id)
-        return name.has_fixed_label or is_local or not name.commit_hash
-    return name.has_same_number(candidate.name) and not (is_commit_known and candidate.commit)
+        is_local = environment_id is None or environment_id == candidate.deployment.environment_id
+        if name.has_fixed_label or is_local:
+            return True
+        # A moving label such as "main" matches in another environment only if there is no commit to go by.
+        return not name.commit_hash
+    can_compare_commits = is_commit_known and bool(candidate.commit)
+    return name.has_same_number(candidate.name) and not can_compare_commits
 
 
 def _extends(release: Release, other: Release) -> bool:
@@ -251,7 +319,8 @@ def _get_content_name(release: Release, candidates: Sequence[Release], hash_leng
     if not release.commit or release.commit in other_commits:
         return release.image_digest or str(release.pk)
     short_hash = release.commit[:hash_length]
-    return release.commit if any(commit.startswith(short_hash) for commit in other_commits) else short_hash
+    is_ambiguous = any(commit.startswith(short_hash) for commit in other_commits)
+    return release.commit if is_ambiguous else short_hash
 
 
 def _parse_uuids(text: str) -> list[UUID]:
