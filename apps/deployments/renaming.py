@@ -21,7 +21,8 @@ def rename_service(service: Service, slug: str, *, by: Actor) -> None:
 
     Raises InvalidInputError, or ApplicationError if another service or a playbook uses the slug.
     """
-    previous, slug = service.slug, validation.clean_slug(slug, "slug")
+    previous = service.slug
+    slug = validation.clean_slug(slug, "slug")
     if slug == previous:
         return
     if playbook_names := _list_captured_playbooks(service, slug):
@@ -40,7 +41,9 @@ def rename_environment(environment: Environment, name: str, *, by: Actor) -> Non
 
     Raises InvalidInputError, or ApplicationError if another environment of the service uses the name.
     """
-    previous, name, service_name = environment.name, validation.clean_slug(name, "name"), environment.service.name
+    previous = environment.name
+    name = validation.clean_slug(name, "name")
+    service_name = environment.service.name
     if name == previous:
         return
     _save_unique(environment, "name", name, f"Another environment of {service_name} has or had the name “{name}”.")
@@ -65,4 +68,4 @@ def _save_unique(instance: Service | Environment, field: str, value: str, confli
             instance.save(update_fields=[field])
     except IntegrityError:
         raise ApplicationError(f"{conflict_message} Nothing was changed.", code="already_there", field=field) from None
-    instance.refresh_from_db(fields=[f"former_{field}s"])
+    instance.refresh_from_db(fields=[f"former_{field}s"])  # a database trigger has added the previous value

@@ -65,8 +65,9 @@ def reserve(environment: Environment, *, by: Person, reason: str, until: datetim
     if not now < until <= now + MAX_DURATION:
         raise InvalidInputError("Enter an end time within the next 30 days.", field="until")
     reason = validation.clean_text(reason, "reason", limit=200)
+
     unreleased = Reservation.objects.filter(environment=environment, released_at=None)
-    unreleased.filter(until__lte=now).update(released_at=F("until"))
+    unreleased.filter(until__lte=now).update(released_at=F("until"))  # close expired reservations
     reservation = unreleased.select_related("person").first()
     if reservation and reservation.person_id != by.pk:
         raise ApplicationError(
@@ -75,10 +76,11 @@ def reserve(environment: Environment, *, by: Person, reason: str, until: datetim
             "changed. You can request the environment from them.",
             code="in_use",
         )
-    reservation = reservation or Reservation(
-        organisation_id=environment.organisation_id, environment=environment, person=by
-    )
-    reservation.reason, reservation.until = reason, until
+
+    if reservation is None:
+        reservation = Reservation(organisation_id=environment.organisation_id, environment=environment, person=by)
+    reservation.reason = reason
+    reservation.until = until
     reservation.save()
     details = {"until": _format_local_time(environment, until), "reason": reason}
     record_event(events.ENVIRONMENT_RESERVED, reservation, details, by=by, **get_environment_names(environment))
@@ -112,12 +114,14 @@ def request_from_holder(environment: Environment, *, by: Person, reason: str) ->
     if reservation is None:
         raise ApplicationError(f"{environment} is not reserved. No request was sent.", code="free")
     reason = validation.clean_text(reason, "reason", limit=300)
-    earlier_requests = Event.objects.filter(
-        organisation_id=environment.organisation_id, kind=events.RESERVATION_REQUESTED.name, actor_id=by.pk
+    recent_requests = Event.objects.filter(
+        organisation_id=environment.organisation_id,
+        kind=events.RESERVATION_REQUESTED.name,
+        actor_id=by.pk,
+        subject_id=str(reservation.pk),
+        occurred_at__gt=timezone.now() - REQUEST_COOLDOWN,
     )
-    if earlier_requests.filter(
-        subject_id=str(reservation.pk), occurred_at__gt=timezone.now() - REQUEST_COOLDOWN
-    ).exists():
+    if recent_requests.exists():
         raise RateLimitError(
             f"You recently sent {reservation.person.name} a request. Try again in a few minutes.",
             retry_after=int(REQUEST_COOLDOWN.total_seconds()),

@@ -51,31 +51,46 @@ def search_releases(viewer: Principal, query: SearchQuery, limit: int) -> list[S
         return []
     visible = filter_by_visibility(Deployment.objects.visible_to(viewer), get_release_visibility(viewer))
     commits = [term for term in query.terms if COMMIT_RE.fullmatch(term)]
-    words = [word for word in query.text.split() if any(map(str.isdecimal, word))][:MAX_VERSION_WORDS]
-    versions = sorted({spelling for word in words for spelling in (*list_spellings(word), word.lower())})
-    columns: list[str | Left] = [*TEXT_COLUMNS, *(Left("commit", len(commit)) for commit in commits)]
+    versions = _list_version_spellings(query.text)
+
+    columns: list[str | Left] = [*TEXT_COLUMNS]
+    columns += [Left("commit", len(commit)) for commit in commits]  # a commit matches only by its prefix
     if versions or commits:  # a service name narrows these, but alone it would list all of the service's releases
         columns += ["service__slug", "service__name", "environment__name"]
-    recent, *older = _iter_candidate_ids(visible, versions, commits)
+
+    recent_ids, *prefix_match_ids = _iter_candidate_ids(visible, versions, commits)
+    candidate_ids = recent_ids.union(*prefix_match_ids, all=True)
+    exact_versions_first = Case(When(version__in=versions, then=0), default=1)
     releases = (
-        Deployment.objects.filter(query.matches_columns(*columns), pk__in=recent.union(*older, all=True))
+        Deployment.objects.filter(query.matches_columns(*columns), pk__in=candidate_ids)
         .select_related("service", "environment")
         .only(*RESULT_FIELDS)
-        .order_by(Case(When(version__in=versions, then=0), default=1), "-deployed_at")
+        .order_by(exact_versions_first, "-deployed_at")
     )
     return [_build_release_result(release) for release in releases[:limit]]
+
+
+def _list_version_spellings(text: str) -> list[str]:
+    """Return the spellings of the first few words that contain a digit, and so may be versions."""
+    words_with_digits = [word for word in text.split() if any(char.isdecimal() for char in word)]
+    spellings: set[str] = set()
+    for word in words_with_digits[:MAX_VERSION_WORDS]:
+        spellings.update(list_spellings(word))
+        spellings.add(word.lower())
+    return sorted(spellings)
 
 
 def _iter_candidate_ids(
     releases: QuerySet[Deployment], versions: list[str], commits: list[str]
 ) -> Iterator[QuerySet[Deployment, Mapping[str, object]]]:
-    """Yield bounded index scans: the recent releases, then those with each version or commit prefix.
+    """Yield bounded ID queries: the recent releases, then prefix matches for each version and for the first commit.
 
     Prefixes are ranges because, under row-level security, Postgres uses an index only for leakproof operators. LIKE and
     the full-text operators are not leakproof.
     """
     yield releases.order_by("-deployed_at").values("pk")[:MAX_RECENT_RELEASES]
-    for column, prefixes in (("version", versions), ("commit", commits[:1])):
+    prefixes_by_column = {"version": versions, "commit": commits[:1]}
+    for column, prefixes in prefixes_by_column.items():
         for prefix in prefixes:
             matches = releases.alias(key=Collate(column, "C")).filter(key__gte=prefix, key__lt=prefix + LAST_CHARACTER)
             yield matches.order_by("key").values("pk")[:MAX_PREFIX_MATCHES]

@@ -32,7 +32,8 @@ class DependencySpec:
     def __str__(self) -> str:
         """Format the dependency in the syntax that `parse_dependency` accepts."""
         target_name = self.service.name if self.service else self.name
-        return " ".join(filter(None, (f"{self.purpose}:" if self.purpose else "", target_name, self.status_url)))
+        purpose_prefix = f"{self.purpose}:" if self.purpose else ""
+        return " ".join(filter(None, (purpose_prefix, target_name, self.status_url)))
 
 
 def parse_dependency(line: str, services: Mapping[str, Service]) -> DependencySpec:
@@ -41,11 +42,13 @@ def parse_dependency(line: str, services: Mapping[str, Service]) -> DependencySp
     A name found in `services` (keyed by lower-case slug or name) refers to that service in the portal.
     """
     tokens = line.split()
-    status_url = tokens.pop() if tokens and _URL_RE.match(tokens[-1]) else ""
-    purpose, colon, name = " ".join(tokens).rpartition(": ")
+    status_url = ""
+    if tokens and _URL_RE.match(tokens[-1]):
+        status_url = tokens.pop()
+    purpose, _, name = " ".join(tokens).rpartition(": ")
     internal_service = services.get(name.strip().casefold())
     return DependencySpec(
-        purpose=purpose.strip() if colon else "",
+        purpose=purpose.strip(),
         name="" if internal_service else name.strip(),
         service=internal_service,
         status_url=status_url,
@@ -85,10 +88,12 @@ def change_service(
     Raises ForbiddenError, InvalidInputError, or ApplicationError if the slug is in use.
     """
     # Changing a unique column needs the stronger lock, and upgrading to it later could deadlock.
-    service = Service.objects.select_for_update(no_key=slug in (None, service.slug)).get(pk=service.pk)
+    keeps_slug = slug is None or slug == service.slug
+    service = Service.objects.select_for_update(no_key=keeps_slug).get(pk=service.pk)
     permissions.may_manage_services(by).raise_if_denied()
     if slug is not None:
         rename_service(service, slug, by=by)
+
     new_values = {
         "name": None if name is None else validation.clean_name(name, "name", limit=120),
         "description": _clean_optional_text(description, "description", 2000),
@@ -102,10 +107,16 @@ def change_service(
     for field in changed_fields:
         setattr(service, field, new_values[field])
     service.save(update_fields=changed_fields)
-    if components is not None and _set_components(service, validation.clean_string_list(components, "parts")):
-        changes.append(f"components: {', '.join(str(part) for part in list_components(service)) or 'none'}")
-    if dependencies is not None and _set_dependencies(service, list(dependencies), by):
-        changes.append("dependencies")
+
+    if components is not None:
+        components_changed = _set_components(service, validation.clean_string_list(components, "parts"))
+        if components_changed:
+            component_names = ", ".join(str(component) for component in list_components(service)) or "none"
+            changes.append(f"components: {component_names}")
+    if dependencies is not None:
+        dependencies_changed = _set_dependencies(service, list(dependencies), by)
+        if dependencies_changed:
+            changes.append("dependencies")
     if changes:
         record_event(events.SERVICE_CHANGED, service, by=by, service=service.name, changes="; ".join(changes))
     return service
@@ -130,7 +141,8 @@ def _set_components(service: Service, names: Sequence[str]) -> bool:
     """
     if len(names) > MAX_ITEMS:
         raise InvalidInputError(f"A service can have at most {MAX_ITEMS} components.", field="parts")
-    if [str(part) for part in list_components(service)] == list(names):
+    current_names = [str(component) for component in list_components(service)]
+    if current_names == list(names):
         return False
     service.components.exclude(name__in=names).update(retired=True)
     for position, name in enumerate(names, start=1):
@@ -148,9 +160,9 @@ def _set_dependencies(service: Service, specs: Sequence[DependencySpec], by: Act
         raise InvalidInputError(f"A service can have at most {MAX_ITEMS} dependencies.", field="dependencies")
     current = list_dependencies(service, by)
     replacements = [_build_dependency(service, spec, position) for position, spec in enumerate(specs, start=1)]
-    if [_get_comparison_key(dependency) for dependency in current] == [
-        _get_comparison_key(dependency) for dependency in replacements
-    ]:
+    current_keys = [_get_comparison_key(dependency) for dependency in current]
+    replacement_keys = [_get_comparison_key(dependency) for dependency in replacements]
+    if current_keys == replacement_keys:
         return False
     Dependency.objects.filter(pk__in=[dependency.pk for dependency in current]).delete()
     Dependency.objects.bulk_create(replacements)

@@ -48,6 +48,7 @@ def annotate_rollback_origin(environments: QuerySet[Environment]) -> QuerySet[En
 
 
 def _build_origin_subquery() -> Subquery:
+    """Select, as JSON, the latest rollback of the outer environment's live release in another environment."""
     rolled_back = select_live_release_rollbacks().exclude(environment=OuterRef("pk"))
     origins = rolled_back.order_by(F("rolled_back_at").desc(nulls_last=True), "pk").values_list(
         JSONObject(

@@ -59,7 +59,8 @@ class Verdict:
     def describe(self, environment_id: UUID | None = None) -> str:
         """Return a clause such as "rolled back in eu by RB-7 …". It omits the environment if it is the given one."""
         if self.is_redacted:
-            return f"{'marked as known bad' if self.kind == KNOWN_BAD else 'rolled back'} in another environment"
+            action = "marked as known bad" if self.kind == KNOWN_BAD else "rolled back"
+            return f"{action} in another environment"
         location = "" if self.deployment.environment_id == environment_id else f" in {self.environment.name}"
         if self.kind == KNOWN_BAD:
             return f"marked as known bad{location}"
@@ -67,19 +68,25 @@ class Verdict:
 
 
 def get_release_verdicts(release_ids: Iterable[UUID | None]) -> dict[UUID, list[Verdict]]:
-    """Map each of these releases that has verdicts to them, the latest rollback first. One query.
+    """Return the verdicts by release ID, the latest rollback first, omitting releases without any. One query.
 
     Use `Verdict.applies_to` to select those that apply in an environment.
     """
-    wanted_ids = {release_id for release_id in release_ids if release_id}
-    same_commit = Release.objects.filter(pk__in=wanted_ids).exclude(commit="")
-    related = Release.objects.filter(service__in=same_commit.values("service"), commit__in=same_commit.values("commit"))
-    related_ids = related.values("pk").union(Release.objects.filter(pk__in=wanted_ids).values("pk"))
+    requested_ids = {release_id for release_id in release_ids if release_id}
+    if not requested_ids:
+        return {}
+
+    # A verdict on another build of the same commit can apply too.
+    requested = Release.objects.filter(pk__in=requested_ids)
+    with_commit = requested.exclude(commit="")
+    builds = Release.objects.filter(service__in=with_commit.values("service"), commit__in=with_commit.values("commit"))
+    related_ids = builds.values("pk").union(requested.values("pk"))
+
     verdicts = defaultdict(list)
-    for verdict in list_verdicts(Deployment.objects.filter(release__in=related_ids)) if wanted_ids else ():
+    for verdict in list_verdicts(Deployment.objects.filter(release__in=related_ids)):
         assert verdict.deployment.release_id is not None
         for release_id in (verdict.deployment.release_id, *verdict.other_build_ids):
-            if release_id in wanted_ids:
+            if release_id in requested_ids:
                 verdicts[release_id].append(verdict)
     return dict(verdicts)
 
@@ -127,18 +134,14 @@ def list_verdicts(deployments: QuerySet[Deployment]) -> list[Verdict]:
         .select_related("environment", "release")
         .order_by(F("rolled_back_at").desc(nulls_last=True), "-deployed_at", "pk")
     )
-    return [
-        *(
-            Verdict(ROLLED_BACK, row, row.is_service_wide, row.rolled_back_build_ids)
-            for row in marked
-            if row.is_code_rollback
-        ),
-        *(
-            Verdict(KNOWN_BAD, row, is_service_wide=True, other_build_ids=row.known_bad_build_ids)
-            for row in marked
-            if row.good is False
-        ),
-    ]
+    rollbacks = []
+    known_bad = []
+    for row in marked:
+        if row.is_code_rollback:
+            rollbacks.append(Verdict(ROLLED_BACK, row, row.is_service_wide, row.rolled_back_build_ids))
+        if row.good is False:
+            known_bad.append(Verdict(KNOWN_BAD, row, is_service_wide=True, other_build_ids=row.known_bad_build_ids))
+    return rollbacks + known_bad
 
 
 def build_has_verdict_filter() -> Q:
@@ -147,19 +150,21 @@ def build_has_verdict_filter() -> Q:
 
 
 def _build_has_verdict_condition() -> Q:
-    applies = _build_service_wide_filter() | Q(environment=OuterRef("environment"))
-    is_rolled_back = _build_rolled_back_filter() & applies
+    """Match deployments that are rolled back or known bad: directly, through their release or through their commit."""
+    # The null check makes the condition false, rather than NULL, for a deployment without a mark.
+    has_own_mark = Q(good=False, good__isnull=False) | ~Q(rolled_back_by="")
+
+    applies_here = _build_service_wide_filter() | Q(environment=OuterRef("environment"))
+    is_rolled_back = _build_rolled_back_filter() & applies_here
     same_release = Deployment.objects.filter(release=OuterRef("release"))
+    has_release_verdict = Exists(same_release.filter(Q(good=False) | is_rolled_back))
+
     same_commit = Deployment.objects.filter(_build_same_commit_filter())
-    this_release = Q(pk=OuterRef(OuterRef("release")))
+    this_release = Q(pk=OuterRef(OuterRef("release")))  # of the deployment being tested, two subqueries up
     is_rolled_back_build = is_rolled_back & Q(Exists(_select_rolled_back_builds().filter(this_release)))
     is_known_bad_build = Q(good=False) & Q(Exists(_select_known_bad_builds().filter(this_release)))
-    return (
-        Q(good=False, good__isnull=False)
-        | ~Q(rolled_back_by="")
-        | Q(Exists(same_release.filter(Q(good=False) | is_rolled_back)))
-        | Q(Exists(same_commit.filter(is_rolled_back_build | is_known_bad_build)))
-    )
+    has_build_verdict = Exists(same_commit.filter(is_rolled_back_build | is_known_bad_build))
+    return has_own_mark | Q(has_release_verdict) | Q(has_build_verdict)
 
 
 def filter_service_wide_rollbacks(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
@@ -172,14 +177,17 @@ def select_live_release_rollbacks() -> QuerySet[Deployment]:
     same_commit = Deployment.objects.filter(
         release__service=OuterRef("service"), release__commit=OuterRef("live__release__commit")
     )
-    applies_to_live_build = Exists(_select_rolled_back_builds().filter(pk=OuterRef(OuterRef("live__release"))))
-    return filter_service_wide_rollbacks(same_commit).filter(
-        Q(release=OuterRef("live__release")) | Q(applies_to_live_build)
-    )
+    is_live_release = Q(release=OuterRef("live__release"))
+    live_release_id = OuterRef(OuterRef("live__release"))  # the environment is two subqueries up
+    applies_to_live_build = Exists(_select_rolled_back_builds().filter(pk=live_release_id))
+    return filter_service_wide_rollbacks(same_commit).filter(is_live_release | Q(applies_to_live_build))
 
 
 def clear_verdicts(deployment: Deployment, verdicts: Iterable[Verdict]) -> None:
-    """Stop the verdicts from applying to the deployment's release. One made on another build stays on that build."""
+    """Stop the verdicts from applying to the deployment's release.
+
+    A verdict on another build of the same commit remains, and only exempts this release's image digest.
+    """
     digest = deployment.release.image_digest if deployment.release else ""
     for verdict in verdicts:
         marked = Deployment.objects.filter(pk=verdict.deployment.pk)
@@ -193,9 +201,10 @@ def clear_verdicts(deployment: Deployment, verdicts: Iterable[Verdict]) -> None:
 
 def _select_other_builds() -> QuerySet[Release]:
     """Select the other releases of the outer deployment's commit, unless they are exempt from its verdicts."""
-    marked = Deployment.objects.filter(pk=OuterRef(OuterRef("pk")))
+    outer_deployment = Deployment.objects.filter(pk=OuterRef(OuterRef("pk")))
+    # Wrap the release's digest in a one-element array, which the `contains` lookup needs.
     digests = Func(OuterRef("image_digest"), template="ARRAY[%(expressions)s]", output_field=ArrayField(CharField()))
-    is_exempt = Exists(marked.filter(exempt_builds__contains=digests))
+    is_exempt = Exists(outer_deployment.filter(exempt_builds__contains=digests))
     same_commit = Release.objects.filter(service=OuterRef("service"), commit=OuterRef("release__commit"), commit__gt="")
     return same_commit.filter(~Q(pk=OuterRef("release")), ~is_exempt)
 
@@ -207,7 +216,11 @@ def _build_may_be_same_image_filter() -> Q:
 
 
 def _select_rolled_back_builds() -> QuerySet[Release]:
-    """Select the other builds to which the outer deployment's rollback applies."""
+    """Select the other builds of the outer deployment's commit to which its rollback applies.
+
+    A rollback to another commit blames the code, and so every build. A rollback within the commit applies only to
+    builds that may be the same image. It never applies to its own target.
+    """
     target = Deployment.objects.filter(pk=OuterRef(OuterRef("rolled_back_to")))
     is_target = Exists(target.filter(release=OuterRef("pk")))
     is_code_fault = ~Exists(target.filter(release__commit=OuterRef("commit")))
@@ -234,7 +247,11 @@ def _build_rolled_back_filter() -> Q:
 
 
 def _build_service_wide_filter() -> Q:
-    """Match deployments whose rollback applies in every environment of the service."""
+    """Match deployments whose rollback applies in every environment of the service.
+
+    That is any rollback in production, and a rollback for an incident elsewhere if what it blames has never served
+    production. A rollback to the same commit blames only the build, and any other blames the code.
+    """
     in_production = ~non_production_filter("environment__")
     served = Deployment.objects.filter(in_production, served_at__isnull=False).exclude(confirmed=False)
     is_build_fault = Exists(Deployment.objects.filter(_build_same_commit_filter(), pk=OuterRef("rolled_back_to")))

@@ -22,6 +22,7 @@ from apps.timeline.audit_log import record_event
 MAX_WINDOW_DURATION = timedelta(days=7)
 MAX_START_OFFSET = timedelta(days=366)  # past or future; anything beyond is a mistyped year
 MAX_PAST_WINDOWS = 5
+MAX_LISTED_WINDOWS = 50
 
 
 @dataclass(frozen=True)
@@ -60,21 +61,20 @@ def summarise_window(window: ReleaseWindow) -> WindowSummary:
 def list_windows(environment: Environment, now: datetime | None = None) -> list[WindowSummary]:
     """Return planned, open and recent windows with their deployments, latest first. Two queries."""
     now = now or timezone.now()
-    windows = list(environment.windows.filter(cancelled_at=None).select_related("created_by")[:50])
+    windows = list(environment.windows.filter(cancelled_at=None).select_related("created_by")[:MAX_LISTED_WINDOWS])
     unfinished = [window for window in windows if window.ends_at > now]
     past = [window for window in windows if window.ends_at <= now]
     listed_windows = unfinished + past[:MAX_PAST_WINDOWS]
     if not listed_windows:
         return []
-    since = min(window.starts_at for window in listed_windows)
-    deployments = list(environment.deployments.filter(deployed_at__gte=since).order_by("deployed_at"))
-    return [
-        WindowSummary(
-            window,
-            [deployment for deployment in deployments if window.starts_at <= deployment.deployed_at < window.ends_at],
-        )
-        for window in listed_windows
-    ]
+
+    earliest_start = min(window.starts_at for window in listed_windows)
+    deployments = list(environment.deployments.filter(deployed_at__gte=earliest_start).order_by("deployed_at"))
+    summaries = []
+    for window in listed_windows:
+        in_window = [row for row in deployments if window.starts_at <= row.deployed_at < window.ends_at]
+        summaries.append(WindowSummary(window, in_window))
+    return summaries
 
 
 @transaction.atomic
@@ -97,6 +97,7 @@ def plan_window(
     overlapping = environment.windows.filter(cancelled_at=None, starts_at__lt=ends_at, ends_at__gt=starts_at).first()
     if overlapping:
         raise ApplicationError(f"This window overlaps “{overlapping.name}”. Nothing was changed.", code="overlaps")
+
     window = ReleaseWindow.objects.create(
         organisation_id=environment.organisation_id,
         environment=environment,
@@ -106,7 +107,8 @@ def plan_window(
         created_by_id=by.pk,
     )
     zone = ZoneInfo(environment.organisation.time_zone)
-    since, until = (f"{timestamp.astimezone(zone):%-d %b, %H:%M %Z}" for timestamp in (starts_at, ends_at))
+    since = f"{starts_at.astimezone(zone):%-d %b, %H:%M %Z}"
+    until = f"{ends_at.astimezone(zone):%-d %b, %H:%M %Z}"
     names = get_environment_names(window.environment)
     record_event(events.WINDOW_PLANNED, window, by=by, since=since, until=until, window=window.name, **names)
     return window

@@ -46,10 +46,14 @@ def get_stored_availability(deployment: Deployment) -> Availability:
 
 def apply_image_report(at_host: Availability, report: ImageReport | None) -> Availability:
     """Qualify the hosting provider's result: a deployment is usable only if all its images were found."""
-    if report is None or report.state == ImageState.PRESENT or at_host.usable is False:
+    if at_host.usable is False:
+        return at_host
+    if report is None or report.state == ImageState.PRESENT:
         return at_host
     if report.state == ImageState.MISSING:
-        return Availability(False, report.summary, report.checked_at, is_image_missing=True)
+        return Availability(usable=False, reason=report.summary, checked_at=report.checked_at, is_image_missing=True)
     if at_host.usable is None:
         return at_host
-    return Availability(None, report.summary, report.checked_at or at_host.checked_at, is_image_unconfirmed=True)
+    # The provider can serve the deployment, but its images could not be confirmed.
+    checked_at = report.checked_at or at_host.checked_at
+    return Availability(usable=None, reason=report.summary, checked_at=checked_at, is_image_unconfirmed=True)

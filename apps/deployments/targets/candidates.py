@@ -85,9 +85,13 @@ class Target:
 
         It must precede the live release, fail no fitness test, and change the code or undo a stuck rollout.
         """
-        is_current = self.is_stuck or ((self.is_live or self.is_configuration_only) and not self.undoes_rollout)
+        if self.is_stuck or self.is_newer:
+            return False
+        runs_live_code = self.is_live or self.is_configuration_only
+        if runs_live_code and not self.undoes_rollout:
+            return False
         fails_test = any(test.result is False for test in self.tests)
-        return self.eligibility.is_eligible and not (is_current or self.is_newer or fails_test)
+        return self.eligibility.is_eligible and not fails_test
 
     @property
     def known_good(self) -> bool:
@@ -108,9 +112,11 @@ class Target:
             return "Currently live."
         if self.usable is False:
             return self.usable_reason
-        first_failure = next((test.reason for test in self.tests if test.result is False), "")
-        if first_failure or self.is_eligible:
-            return first_failure
+        for test in self.tests:
+            if test.result is False:
+                return test.reason
+        if self.is_eligible:
+            return ""
         if self.is_configuration_only:
             return "Same code as the current release."
         return "Newer than the live release." if self.is_newer else self.eligibility.reason
@@ -156,13 +162,20 @@ def list_targets(
     visibility = visibility or Visibility(environments=frozenset({environment.pk}))
     newest_first = environment.deployments.order_by("-deployed_at", "-pk")
     targets = _load_targets(environment, newest_first[:MAX_RECENT_TARGETS], before, host_report, visibility)
-    eligible_count = sum(target.is_eligible if allow_unverified else target.known_good for target in targets)
-    if len(targets) < MAX_RECENT_TARGETS or eligible_count >= MIN_ELIGIBLE_TARGETS:
+    if allow_unverified:
+        eligible_targets = [target for target in targets if target.is_eligible]
+    else:
+        eligible_targets = [target for target in targets if target.known_good]
+    has_loaded_all = len(targets) < MAX_RECENT_TARGETS
+    if has_loaded_all or len(eligible_targets) >= MIN_ELIGIBLE_TARGETS:
         return targets
+
+    # Add a few older eligible deployments, and the live one if it is not among the latest.
     older = newest_first.exclude(pk__in=[target.deployment.pk for target in targets])
-    earlier = older.filter(deployed_at__lt=before) if before else older
-    eligible = filter_default_targets(earlier.exclude(IS_UNAVAILABLE), allow_unverified=allow_unverified)
-    selection = older.filter(Q(pk__in=eligible.values("pk")[:MAX_ELIGIBLE_TARGETS]) | Q(pk=environment.live_id))
+    before_issue = older.filter(deployed_at__lt=before) if before else older
+    older_eligible = filter_default_targets(before_issue.exclude(IS_UNAVAILABLE), allow_unverified=allow_unverified)
+    older_eligible_ids = older_eligible.values("pk")[:MAX_ELIGIBLE_TARGETS]
+    selection = older.filter(Q(pk__in=older_eligible_ids) | Q(pk=environment.live_id))
     return targets + _load_targets(environment, selection, before, host_report, visibility)
 
 
@@ -178,16 +191,15 @@ def _load_targets(
     with_verdict = [row for row in deployments if get_eligibility(row).status in VERDICT_STATUSES]
     unredacted = verdicts.get_deployment_verdicts(with_verdict)
     verdicts_by_id = {pk: verdict.redact(visibility) for pk, verdict in unredacted.items()}
-    live = next((row for row in deployments if row.pk == environment.live_id), None) or environment.live
-    return [
-        _build_target(
-            deployment,
-            environment,
-            live,
-            FitnessContext(get_eligibility(deployment), before, host_report, verdicts_by_id.get(deployment.pk)),
-        )
-        for deployment in deployments
-    ]
+    # Reuse the live deployment if it is already loaded, which saves a query.
+    loaded_live = next((row for row in deployments if row.pk == environment.live_id), None)
+    live = loaded_live or environment.live
+
+    targets = []
+    for deployment in deployments:
+        context = FitnessContext(get_eligibility(deployment), before, host_report, verdicts_by_id.get(deployment.pk))
+        targets.append(_build_target(deployment, environment, live, context))
+    return targets
 
 
 def select_default(targets: Iterable[Target]) -> Target | None:
@@ -216,7 +228,8 @@ def resolve_target(
     if kind == "forward":
         raise InvalidInputError("Select the release to roll forward to.", field="target")
     targets = list_targets(environment, before, query_host=query_host, allow_unverified=allow_unverified)
-    if default := select_default(target for target in targets if allow_unverified or target.known_good):
+    allowed_targets = targets if allow_unverified else [target for target in targets if target.known_good]
+    if default := select_default(allowed_targets):
         return default.deployment
     raise InvalidInputError(
         f"{explain_no_target(targets)} Select a target, or mark a deployment as known good.",
@@ -225,12 +238,21 @@ def resolve_target(
     )
 
 
+def _select_most_likely(targets: Iterable[Target]) -> Target | None:
+    """Return the target that a user would expect: the default, else the latest with any evidence, else the latest."""
+    inactive = [target for target in targets if not (target.is_live or target.is_stuck)]
+    relevant = [target for target in inactive if target.verdict or not target.is_newer]
+    if default := select_default(relevant):
+        return default
+    for target in relevant:
+        if target.eligibility.status != TargetStatus.NO_EVIDENCE:
+            return target
+    return relevant[0] if relevant else None
+
+
 def explain_no_target(targets: Iterable[Target]) -> str:
-    """Explain that none of the result of `list_targets` is known good, and why the most likely one is not."""
-    others = [target for target in targets if not (target.is_live or target.is_stuck)]
-    relevant = [target for target in others if target.verdict or not target.is_newer]
-    with_evidence = (target for target in relevant if target.eligibility.status != TargetStatus.NO_EVIDENCE)
-    target = select_default(relevant) or next(with_evidence, None) or next(iter(relevant), None)
+    """Return a message that no target is known good, with the reason why the most likely one is not."""
+    target = _select_most_likely(targets)
     if target is None:
         return "No earlier known good deployment found."
     version = target.deployment.version
@@ -298,6 +320,7 @@ def _build_target(
         is_stuck=deployment == environment.stuck_release,
         undoes_rollout=is_live and suspected_rollout(environment, context.before) is not None,
         verdict=context.verdict,
-        is_configuration_only=any(map(deployment.has_same_release, (live, environment.stuck_upgrade))),
+        is_configuration_only=deployment.has_same_release(live)
+        or deployment.has_same_release(environment.stuck_upgrade),
         is_newer=live is not None and deployment.deployed_at > live.deployed_at,
     )

@@ -163,7 +163,7 @@ def get_eligibility(deployment: Deployment) -> Eligibility:
 def filter_eligible(deployments: QuerySet[Deployment], *, allow_unverified: bool = True) -> QuerySet[Deployment]:
     """Filter to the deployments that could be a default target, whichever release is live."""
     statuses = ELIGIBLE_STATUSES if allow_unverified else KNOWN_GOOD_STATUSES
-    if not allow_unverified:  # spares Postgres the status of every unverified deployment
+    if not allow_unverified:  # a cheap prefilter, so that Postgres need not compute every deployment's status
         deployments = deployments.filter(MAY_BE_KNOWN_GOOD)
     deployments = deployments.exclude(preview_reviewed=False).alias(eligible_status=_get_status_expression())
     return deployments.filter(eligible_status__in=statuses)
@@ -183,13 +183,18 @@ def _get_status_expression() -> Precompiled:
 
 
 def _build_status() -> Case:
+    """Return the SQL expression for a deployment's `TargetStatus`. The first matching rule wins.
+
+    An incident or a failed verification counts only if it is later than the last time a user marked it as good.
+    """
     marked_good_at = Coalesce(_select_latest_event_time(events.MARKED_GOOD), Value(NEVER))
     is_verified = Q(verification_state=VerificationState.VERIFIED)
     has_failed = ~is_verified & Q(GreaterThan(_select_failure_time(), marked_good_at))
+    has_caused_incident = GreaterThan(_select_cause_time(), marked_good_at)
     return Case(
         When(confirmed=False, then=Value(TargetStatus.UNCONFIRMED.value)),
         When(build_has_verdict_filter(), then=_build_verdict_status()),
-        When(GreaterThan(_select_cause_time(), marked_good_at), then=Value(TargetStatus.INCIDENT_CAUSE.value)),
+        When(has_caused_incident, then=Value(TargetStatus.INCIDENT_CAUSE.value)),
         When(has_failed, then=Value(TargetStatus.VERIFICATION_FAILED.value)),
         When(is_verified, then=Value(TargetStatus.VERIFIED.value)),
         When(good=True, then=Value(TargetStatus.MARKED_GOOD.value)),
@@ -223,27 +228,29 @@ def _select_cause_time() -> Subquery:
     If the cause was rolled back to the same code, its configuration was at fault and not the release. Nested scalar
     subqueries make Postgres follow the indexes; with joins it scans all incidents for each deployment.
     """
-    applies = Q(environment=OuterRef("environment")) | ~non_production_filter("environment__")
+    is_in_production = ~non_production_filter("environment__")
+    is_here_or_in_production = Q(environment=OuterRef("environment")) | is_in_production
     same_code_target = Deployment.objects.filter(pk=OuterRef("rolled_back_to"), release=OuterRef("release"))
     blames_code = Q(rolled_back_by="") | ~Q(Exists(same_code_target))
-    causes = _incident_source.get().get_causes().filter(suspect=OuterRef("pk")).order_by("-named_at")
-    suspects = Deployment.objects.filter(_match_same_release(), applies, blames_code).annotate(
-        last_named_at=Subquery(causes.values("named_at")[:1])
-    )
-    return Subquery(suspects.order_by(F("last_named_at").desc(nulls_last=True)).values("last_named_at")[:1])
+    suspects = Deployment.objects.filter(_match_same_release(), is_here_or_in_production, blames_code)
+
+    causes = _incident_source.get().get_causes().filter(suspect=OuterRef("pk"))
+    last_named_at = Subquery(causes.order_by("-named_at").values("named_at")[:1])
+    latest_first = suspects.annotate(last_named_at=last_named_at).order_by(F("last_named_at").desc(nulls_last=True))
+    return Subquery(latest_first.values("last_named_at")[:1])
 
 
 def _select_failure_time() -> Subquery:
     """Select when the outer deployment's release last failed verification in its environment.
 
-    The event counts, because going live again resets the state.
+    The time comes from the audit event, because going live again resets `verification_state`. A failed deployment
+    without such an event falls back to its creation time.
     """
     same_release = Deployment.objects.filter(_match_same_release(), environment=OuterRef("environment"))
-    without_event = Case(When(verification_state=VerificationState.FAILED, then="created_at"))
-    failures = same_release.annotate(
-        failed_at=Coalesce(_select_latest_event_time(events.VERIFICATION_FAILED), without_event)
-    )
-    return Subquery(failures.order_by(F("failed_at").desc(nulls_last=True)).values("failed_at")[:1])
+    fallback_time = Case(When(verification_state=VerificationState.FAILED, then="created_at"))
+    failed_at = Coalesce(_select_latest_event_time(events.VERIFICATION_FAILED), fallback_time)
+    latest_first = same_release.annotate(failed_at=failed_at).order_by(F("failed_at").desc(nulls_last=True))
+    return Subquery(latest_first.values("failed_at")[:1])
 
 
 def _select_latest_event_time(kind: EventKind) -> Subquery:
@@ -259,19 +266,22 @@ def _select_latest_event_time(kind: EventKind) -> Subquery:
 
 
 def _filter_clean_periods() -> QuerySet[LivePeriod]:
-    """Return the outer deployment's live periods that lasted a whole window without an incident.
+    """Return the outer deployment's live periods that lasted a whole verification window without an incident.
 
-    An incident spoils a period if it began in the first window. One that began earlier spoils it unless a whole window
-    remained after the impact ended, so a fix that is deployed during an incident can qualify.
+    An incident disqualifies a period if it began in the period's first window. One that began before the period does
+    so unless a whole window remained after its impact ended, so a fix that is deployed during an incident can qualify.
     """
     minutes = F("environment__verification_minutes")
     window = models.ExpressionWrapper(minutes * timedelta(minutes=1), models.DurationField())
     periods = LivePeriod.objects.filter(deployment=OuterRef("pk")).annotate(
         first_window_end=F("started_at") + window, last_window_start=Coalesce("ended_at", Now()) - window
     )
+
     began_in_period = Q(impact_start__gte=OuterRef("started_at"))
-    lasted = Q(impact_end__isnull=True) | Q(impact_end__gt=OuterRef("last_window_start"))
-    spoils_period = Q(impact_start__lt=OuterRef("first_window_end")) & (began_in_period | lasted)
+    reaches_last_window = Q(impact_end__isnull=True) | Q(impact_end__gt=OuterRef("last_window_start"))
+    began_by_first_window_end = Q(impact_start__lt=OuterRef("first_window_end"))
+    disqualifies = began_by_first_window_end & (began_in_period | reaches_last_window)
     for impacts in _incident_source.get().list_impacts():
-        periods = periods.filter(~Exists(impacts.filter(spoils_period, environment=OuterRef("environment"))))
-    return periods.filter(last_window_start__gte=F("started_at"))
+        disqualifying_impacts = impacts.filter(disqualifies, environment=OuterRef("environment"))
+        periods = periods.filter(~Exists(disqualifying_impacts))
+    return periods.filter(last_window_start__gte=F("started_at"))  # at least one window long

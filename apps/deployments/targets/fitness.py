@@ -55,11 +55,13 @@ def run_fitness_tests(deployment: Deployment, context: FitnessContext) -> tuple[
 def _check_known_good(deployment: Deployment, context: FitnessContext) -> FitnessOutcome:
     if verdict := context.verdict:
         suffix = " and not marked as known good since" if verdict.kind == ROLLED_BACK else ""
-        return FitnessOutcome(False, f"{capfirst(verdict.describe(deployment.environment_id))}{suffix}.")
+        description = capfirst(verdict.describe(deployment.environment_id))
+        return FitnessOutcome(False, f"{description}{suffix}.")
     eligibility = context.eligibility
     if eligibility.is_excluded:
         return FitnessOutcome(False, eligibility.reason)
-    return FitnessOutcome(eligibility.is_known_good or None, eligibility.reason)
+    passed = True if eligibility.is_known_good else None  # without evidence either way, the result is unknown
+    return FitnessOutcome(passed, eligibility.reason)
 
 
 def _check_predates_issue(deployment: Deployment, context: FitnessContext) -> FitnessOutcome:
@@ -71,6 +73,7 @@ def _check_predates_issue(deployment: Deployment, context: FitnessContext) -> Fi
 
 
 def _check_served_production(deployment: Deployment, context: FitnessContext) -> FitnessOutcome:
+    """Test whether the deployment has served traffic before. The result is None if that is unknown."""
     hosted = context.host.find(deployment) if context.host else None
     if context.host and context.host.rejects_as_target(deployment.reference):
         return FitnessOutcome(False, f"{context.host.host} does not offer this deployment as a rollback target.")

@@ -44,20 +44,34 @@ def list_importable(environment: Environment) -> ImportCandidates:
         return ImportCandidates([], "No hosting connection can list past releases.")
     if host_report.problem:
         return ImportCandidates([], host_report.problem)
-    rated_references = set(environment.deployments.exclude(good=None).values_list("reference", flat=True))
-    live = host_report.deployments.get(host_report.live.reference) if host_report.live else None
-    until = live.created_at if live and live.created_at else timezone.now()
-    since = timezone.now() - MAX_RELEASE_AGE
-    releases = list(dict.fromkeys(host_report.deployments.values()))
-    listed_after_live = releases[releases.index(live) + 1 :] if live else []  # the order stands in for missing times
+
+    marked_references = set(environment.deployments.exclude(good=None).values_list("reference", flat=True))
     candidates = []
-    for release in releases:
-        is_earlier = since < release.created_at <= until if release.created_at else release in listed_after_live
-        if release is live or not is_earlier or rated_references.intersection(release.references):
+    for release in _list_earlier_releases(host_report):
+        is_marked_good_or_bad = any(reference in marked_references for reference in release.references)
+        if is_marked_good_or_bad:
             continue
         if can_serve_again(release) and not _is_faulty(release, host_report):
             candidates.append(release)
     return ImportCandidates(candidates[:MAX_CANDIDATES])
+
+
+def _list_earlier_releases(host_report: HostReport) -> list[HostedDeployment]:
+    """Return the provider's recent releases that precede the live one, latest first."""
+    live = host_report.deployments.get(host_report.live.reference) if host_report.live else None
+    until = live.created_at if live and live.created_at else timezone.now()
+    since = timezone.now() - MAX_RELEASE_AGE
+    releases = list(dict.fromkeys(host_report.deployments.values()))  # a release can have several references
+
+    earlier_releases = []
+    for position, release in enumerate(releases):
+        if release.created_at:
+            is_earlier = since < release.created_at <= until
+        else:  # fall back to the provider's order, which is latest first
+            is_earlier = live is not None and position > releases.index(live)
+        if is_earlier and release is not live:
+            earlier_releases.append(release)
+    return earlier_releases
 
 
 def import_releases(environment: Environment, references: Collection[str], *, by: Person) -> list[Deployment]:
@@ -68,19 +82,22 @@ def import_releases(environment: Environment, references: Collection[str], *, by
     permissions.may_register(by, environment).raise_if_denied()
     host_report = fetch_host_report(environment)
     if host_report is None or host_report.problem:
-        raise InvalidInputError(
-            f"{host_report.problem if host_report else 'No hosting provider is connected.'} Nothing was changed."
-        )
-    if unknown := [reference for reference in references if reference not in host_report.deployments]:
-        raise InvalidInputError(
-            f"Release {unknown[0][:100]} not found on {host_report.host}. Nothing was changed.", field="releases"
-        )
+        problem = host_report.problem if host_report else "No hosting provider is connected."
+        raise InvalidInputError(f"{problem} Nothing was changed.")
+    for reference in references:
+        if reference not in host_report.deployments:
+            raise InvalidInputError(
+                f"Release {reference[:100]} not found on {host_report.host}. Nothing was changed.", field="releases"
+            )
+
     releases = [host_report.deployments[reference] for reference in references]
-    if faulty := [release.version or release.reference for release in releases if _is_faulty(release, host_report)]:
-        raise InvalidInputError(
-            f"{host_report.host} reports a problem with {faulty[0]}, so it is not known good. Nothing was changed.",
-            field="releases",
-        )
+    for release in releases:
+        if _is_faulty(release, host_report):
+            label = release.version or release.reference
+            raise InvalidInputError(
+                f"{host_report.host} reports a problem with {label}, so it is not known good. Nothing was changed.",
+                field="releases",
+            )
     return _store_as_good(environment, releases, host_report, by)
 
 

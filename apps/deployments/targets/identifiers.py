@@ -28,31 +28,47 @@ MAX_UNSTORED_RELEASES = 10
 def get_by_identifier(environment: Environment, text: str, *, query_host: bool = True) -> Deployment:
     """Return the deployment that `text` names. Raises InvalidInputError if there is none, or if it is ambiguous.
 
-    A commit or digest names a release, and stands for its latest deployment that is neither live nor marked. With
-    `query_host`, a deployment that only the hosting provider has gets its row, so use no transaction. An unconfirmed
-    registration is the last resort, unless it claims that another deployment at the provider has this version.
+    A commit or digest names a release, and stands for its latest deployment, preferably one that is not live, rolled
+    back or known bad. With `query_host`, this may call the hosting provider and store a deployment that only the
+    provider has, so do not call it in a transaction.
     """
     matches = resolving.find_deployments(environment.deployments.exclude(confirmed=False), text)
     if not matches and query_host:
         matches = _discover(environment, text)
     unconfirmed = resolving.find_deployments(environment.deployments.filter(confirmed=False), text)
-    matches = [*matches, *_list_rival_claims(unconfirmed, text)] if matches else unconfirmed
+    if matches:
+        # An unconfirmed registration of this version under its own reference makes the name ambiguous.
+        matches = matches + _list_rival_claims(unconfirmed, text)
+    else:
+        matches = unconfirmed
     if not matches:
         raise InvalidInputError("target: no matching deployment found.", code="unknown_reference", field="target")
+
+    # Ignore duplicates that are waiting to be merged into another match.
     matches = [match for match in matches if find_survivor(match, matches) is None]
+    _require_unambiguous(text, matches)
+
+    def get_drawbacks(match: Deployment) -> tuple[bool, bool]:
+        is_live = match.pk == environment.live_id
+        is_faulty = bool(match.rolled_back_by) or match.good is False
+        return is_live, is_faulty
+
+    return min(matches, key=get_drawbacks)
+
+
+def _require_unambiguous(text: str, matches: list[Deployment]) -> None:
+    """Raise InvalidInputError if `text` matches several releases, or several deployments by version or reference."""
     releases = resolving.list_releases(matches)
     if len(releases) > 1:
         raise resolving.build_ambiguity_error(text, releases, advice="Specify the deployment ID.", field="target")
-    if len(matches) > 1 and any(text == match.reference or is_same_version(text, match.version) for match in matches):
+    is_reference_or_version = any(text == match.reference or is_same_version(text, match.version) for match in matches)
+    if len(matches) > 1 and is_reference_or_version:
         references = ", ".join(match.reference for match in matches[: resolving.MAX_LISTED_CANDIDATES])
         raise InvalidInputError(
             f"More than one deployment matches {text}, such as {references}. Specify the deployment ID or reference.",
             code="ambiguous",
             field="target",
         )
-    return min(
-        matches, key=lambda match: (match.pk == environment.live_id, bool(match.rolled_back_by) or match.good is False)
-    )
 
 
 def list_unstored_releases(environment: Environment) -> list[HostedDeployment]:
@@ -63,16 +79,21 @@ def list_unstored_releases(environment: Environment) -> list[HostedDeployment]:
     report = fetch_host_report(environment)
     if report is None or report.live is None:
         return []
-    releases = [
-        replace(hosted, version=infer_version(hosted.reference, hosted))
-        for candidate in list_candidates(environment, report)
-        if (hosted := candidate.hosted) and candidate.deployment is None and hosted.reference != report.live.reference
-    ]
-    # A registration that no poll has confirmed yet is not among the candidates.
+    candidates = list_candidates(environment, report)
+    # A candidate is not linked to a registration that no poll has confirmed yet, so look those up separately.
     unchecked = environment.deployments.filter(confirmed=None, reference__in=report.deployments)
     stored_references = set(unchecked.values_list("reference", flat=True))
-    unstored = [release for release in releases if stored_references.isdisjoint(release.references)]
-    return [release for release in unstored if can_serve_again(release)][:MAX_UNSTORED_RELEASES]
+
+    releases = []
+    for candidate in candidates:
+        hosted = candidate.hosted
+        if hosted is None or hosted.reference == report.live.reference:
+            continue
+        has_unchecked_row = any(reference in stored_references for reference in hosted.references)
+        is_stored = candidate.deployment is not None or has_unchecked_row
+        if not is_stored and can_serve_again(hosted):
+            releases.append(replace(hosted, version=infer_version(hosted.reference, hosted)))
+    return releases[:MAX_UNSTORED_RELEASES]
 
 
 def _list_rival_claims(unconfirmed: list[Deployment], version: str) -> list[Deployment]:
@@ -93,16 +114,19 @@ def _discover(environment: Environment, text: str) -> list[Deployment]:
         return []
     if report.problem:
         if resolving.find_deployments(environment.deployments.all(), text):
-            return []
+            return []  # the caller can fall back to the stored, unconfirmed match
         raise InvalidInputError(
             f"target: no matching deployment is stored, and {report.host} could not be queried. {report.problem}",
             code="unknown_reference",
             field="target",
         )
-    name = parse_name(text)
-    entries = [hosted for hosted in dict.fromkeys(report.deployments.values()) if _has_name(hosted, name)]
+
     if text in report.deployments:
         entries = [report.deployments[text]]
+    else:
+        name = parse_name(text)
+        distinct_entries = dict.fromkeys(report.deployments.values())
+        entries = [hosted for hosted in distinct_entries if _has_name(hosted, name)]
     if not entries:
         return []
     with transaction.atomic():
@@ -112,9 +136,11 @@ def _discover(environment: Environment, text: str) -> list[Deployment]:
 
 
 def _has_name(hosted: HostedDeployment, name: ReleaseName) -> bool:
+    """Return True if the provider's deployment is ready and matches the name by digest, version or commit."""
     if not hosted.ready:
         return False
-    if name.digest:
+    if name.digest:  # an explicit digest decides alone
         return name.has_digest(hosted.image_digest)
     has_version = name.has_same_label(parse_name(infer_version(hosted.reference, hosted)))
-    return has_version or name.has_digest(hosted.image_digest) or name.has_commit(hosted.commit)
+    has_bare_image_id = name.has_digest(hosted.image_digest)
+    return has_version or has_bare_image_id or name.has_commit(hosted.commit)
