@@ -39,6 +39,7 @@ def clean_text(value: str, field: str, *, limit: int, required: bool = True) -> 
         raise InvalidInputError(f"“{field}” is required.", field=field)
     if len(value) > limit:
         raise InvalidInputError(f"“{field}” must be at most {limit} characters.", field=field)
+    # The Unicode categories "Cc" and "Cs" are control characters and surrogates. Newlines and tabs are allowed.
     if any(unicodedata.category(character) in ("Cc", "Cs") for character in value if character not in "\n\t"):
         raise InvalidInputError(f"“{field}” must not contain control characters.", field=field)
     return value
@@ -46,7 +47,7 @@ def clean_text(value: str, field: str, *, limit: int, required: bool = True) -> 
 
 def clean_image_digest(value: str) -> str:
     """Return the lowercase digest, which may follow an image name and "@". Raises InvalidInputError for a tag."""
-    digest = value.strip().rpartition("@")[2].lower()
+    _, _, digest = value.strip().lower().rpartition("@")
     if value.strip() and not _IMAGE_DIGEST_RE.match(digest):
         raise InvalidInputError(
             "“image_digest” must be a digest such as sha256:4f53…, not a tag.", field="image_digest"
@@ -57,7 +58,7 @@ def clean_image_digest(value: str) -> str:
 def clean_name(value: str, field: str, *, limit: int) -> str:
     """Like `clean_text`, but also rejects bidi controls and invisible characters, which allow spoofing."""
     value = clean_text(value, field, limit=limit)
-    if not INVISIBLE_CHARS.isdisjoint(value):
+    if any(character in INVISIBLE_CHARS for character in value):
         raise InvalidInputError(
             f"“{field}” must not contain invisible or bidirectional control characters.", field=field
         )
@@ -116,13 +117,18 @@ def clean_version_endpoint(endpoint: Mapping[str, object] | None) -> dict[str, s
             )
         if value is not None and not isinstance(value, str):
             raise InvalidInputError(f"“serving.{name}” must be a string.", field=f"serving.{name}")
-    path, header, json_path = (
-        clean_text(str(endpoint.get(name) or ""), f"serving.{name}", limit=300, required=False)
-        for name in ("path", "header", "json")
-    )
+
+    def clean_value(key: str) -> str:
+        text = str(endpoint.get(key) or "")
+        return clean_text(text, f"serving.{key}", limit=300, required=False)
+
+    path = clean_value("path")
+    header = clean_value("header")
+    json_path = clean_value("json")
     if not path.startswith("/"):
         raise InvalidInputError("“serving.path” must start with “/”.", field="serving.path")
-    if bool(header) == bool(json_path):
+    has_exactly_one_source = bool(header) != bool(json_path)
+    if not has_exactly_one_source:
         raise InvalidInputError("“serving” requires either a header or a JSON path, but not both.", field="serving")
     if header and not _HEADER_NAME_RE.match(header):
         raise InvalidInputError("“serving.header” is not a valid header name.", field="serving.header")
@@ -159,7 +165,7 @@ def clean_timestamp(value: datetime | None, field: str) -> datetime:
         raise InvalidInputError(f"“{field}” must include a time zone, for example 2026-08-18T14:02:00Z.", field=field)
     if value > now + MAX_CLOCK_SKEW:
         raise InvalidInputError(f"“{field}” must not be in the future.", field=field)
-    if parse_timestamp(value) is None:
+    if parse_timestamp(value) is None:  # outside the supported range of dates
         raise InvalidInputError(f"“{field}” is too far in the past.", field=field)
     return min(value, now)
 

@@ -37,15 +37,21 @@ def is_same_version(version: str, other_version: str) -> bool:
 def is_same_commit(first: str, second: str) -> bool:
     """Return whether two commit ids are equal, or one abbreviates the other. An empty id matches nothing."""
     shorter, longer = sorted((first.lower(), second.lower()), key=len)
-    return longer.startswith(shorter) if len(shorter) >= SHORT_COMMIT_LENGTH else bool(shorter) and shorter == longer
+    if not shorter:
+        return False
+    if len(shorter) < SHORT_COMMIT_LENGTH:  # too short to count as an abbreviation
+        return shorter == longer
+    return longer.startswith(shorter)
 
 
 def list_spellings(version: str) -> tuple[str, ...]:
     """Return every spelling under which a version may be registered, starting with the given one."""
     unprefixed = _strip_v_prefix(version)
-    if not unprefixed[:1].isdecimal():
+    starts_with_digit = unprefixed[:1].isdecimal()
+    if not starts_with_digit:
         return (version,)
-    return tuple(dict.fromkeys((version, unprefixed, f"v{unprefixed}", f"V{unprefixed}")))
+    spellings = (version, unprefixed, f"v{unprefixed}", f"V{unprefixed}")
+    return tuple(dict.fromkeys(spellings))  # deduplicate, preserving order
 
 
 def _strip_v_prefix(version: str) -> str:

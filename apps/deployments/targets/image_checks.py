@@ -70,7 +70,8 @@ def store_images(deployments: Iterable[Deployment], host_report: HostReport) -> 
         hosted = host_report.find(deployment)
         if hosted is None:
             continue
-        images = [asdict(replace(image, name=_clean_name(image.name))) for image in hosted.images]
+        cleaned_images = [replace(image, name=_clean_name(image.name)) for image in hosted.images]
+        images = [asdict(image) for image in cleaned_images]
         if images != deployment.images:
             deployment.images = images
             deployment.stored_image_report = None
@@ -78,6 +79,7 @@ def store_images(deployments: Iterable[Deployment], host_report: HostReport) -> 
             deployment.next_image_check_at = database_now() if images else None
             deployment.save(update_fields=["images", *RESULT_FIELDS])
         elif images and hosted.ready and deployment.next_image_check_at is None:
+            # Monitoring had stopped, but the provider can serve the deployment again.
             deployment.next_image_check_at = database_now()
             deployment.save(update_fields=["next_image_check_at"])
 
@@ -88,9 +90,11 @@ def check_default_target(environment: Environment, host_report: HostReport, *, r
     Results from the last minute are reused unless `refresh` is set. Call it outside a transaction.
     """
     lists_images = any(hosted.images for hosted in host_report.deployments.values())
-    # Compose lists only the images that it would have to pull, so stored ones may have to be cleared.
-    if not (host_report.problem or lists_images or environment.deployments.exclude(images=[]).exists()):
+    has_no_images_at_host = not host_report.problem and not lists_images
+    # Docker Compose lists only the images that it would have to pull, so stored ones may still have to be cleared.
+    if has_no_images_at_host and not environment.deployments.exclude(images=[]).exists():
         return
+
     live = _fetch_live(environment)
     targets = list(filter_default_targets(environment.deployments.exclude(usable=False))[:MAX_RECENT_TARGETS])
     store_images([live, *targets] if live else targets, host_report)
@@ -121,24 +125,32 @@ def check_due_images() -> int:
     Those that became due last go first, so that a new release overtakes a backlog.
     """
     due = get_due_deployments().order_by("-next_image_check_at", "-deployed_at")
-    batch = Deployment.objects.filter(pk__in=list(due.values_list("pk", flat=True)[:MAX_DEPLOYMENTS_PER_PASS]))
+    batch_ids = list(due.values_list("pk", flat=True)[:MAX_DEPLOYMENTS_PER_PASS])
+    batch = Deployment.objects.filter(pk__in=batch_ids)
     environment_ids = set(batch.values_list("environment", flat=True))
-    return len(process_each(environment_ids, partial(_check_due_deployments, batch=batch), lease=LEASE))
+    results = process_each(environment_ids, partial(_check_due_deployments, batch=batch), lease=LEASE)
+    return len(results)
 
 
 def on_event_recorded(sender: object, *, event_id: UUID, kind: str, organisation_id: UUID, **kwargs: object) -> None:
     """Check the organisation's images again when a connection that can look them up has changed."""
     if kind not in CONNECTION_EVENT_KINDS:
         return
-    connection = Connection.objects.get(pk=Event.objects.get(pk=event_id).subject_id)
-    if not supports_image_checks(type(get_provider(connection.provider))):
+    event = Event.objects.get(pk=event_id)
+    connection = Connection.objects.get(pk=event.subject_id)
+    provider_class = type(get_provider(connection.provider))
+    if not supports_image_checks(provider_class):
         return
     RegistryImage.objects.filter(connection=connection).update(expires_at=Now(), retry_at=None)
-    _reschedule(Deployment.objects.filter(organisation=organisation_id, next_image_check_at__gt=Now()), timedelta())
+    not_yet_due = Deployment.objects.filter(organisation=organisation_id, next_image_check_at__gt=Now())
+    _reschedule(not_yet_due, delay=timedelta())
 
 
 def _check_due_deployments(environment_id: UUID, batch: QuerySet[Deployment]) -> None:
-    if claimed_ids := _reschedule(batch.filter(environment=environment_id, next_image_check_at__lte=Now()), LEASE):
+    """Claim the environment's due deployments in `batch` by postponing them for a lease, then check their images."""
+    due = batch.filter(environment=environment_id, next_image_check_at__lte=Now())
+    claimed_ids = _reschedule(due, delay=LEASE)
+    if claimed_ids:
         environment = Environment.objects.prefetch_related("connections__connection").get(pk=environment_id)
         _check_deployments(ImageLookup(environment), Deployment.objects.filter(pk__in=claimed_ids))
 
@@ -158,6 +170,7 @@ def _fetch_live(environment: Environment) -> Deployment | None:
 
 
 def _check_deployments(lookup: ImageLookup, deployments: QuerySet[Deployment]) -> None:
+    """Check the deployments' images, and notify the rollback target listeners if any state has changed."""
     live = _fetch_live(lookup.environment)
     has_changed = False
     for deployment in deployments.order_by("-deployed_at"):
@@ -177,17 +190,29 @@ def _check_deployment(deployment: Deployment, live: Deployment | None, lookup: I
     now = lookup.started_at
     was_just_replaced = deployment.live_periods.filter(ended_at__gt=now - REPLACED_PERIOD).exists()
     interval = REPLACED_INTERVAL if was_just_replaced else ROUTINE_INTERVAL
-    results = [
-        _check_image(image, deployment, live, lookup, min(max_age, interval)) for image in _list_images(deployment)
-    ]
-    report = min((result.report for result in results), key=lambda report: list(ImageState).index(report.state))
+    max_result_age = min(max_age, interval)
+    results = [_check_image(image, deployment, live, lookup, max_result_age) for image in _list_images(deployment)]
+
+    states_worst_first = list(ImageState)
+    worst_result = min(results, key=lambda result: states_worst_first.index(result.report.state))
+    report = worst_result.report
     checked_at = report.checked_at or now
     deployment.stored_image_report = report.to_json()
     deployment.image_missing_until = checked_at + MAX_MISSING_AGE if report.state == ImageState.MISSING else None
-    expires_at = min(checked_at + interval, *(result.expires_at for result in results))
-    if deployment != live and not was_just_replaced and not _is_recent(deployment):
-        is_present = report.state == ImageState.PRESENT
-        expires_at = checked_at + (OLDER_PRESENT_INTERVAL if is_present else OLDER_PROBLEM_INTERVAL)
+
+    is_high_priority = deployment == live or was_just_replaced or _is_recent(deployment)
+    if is_high_priority:
+        earliest_expiry = min(result.expires_at for result in results)
+        expires_at = min(checked_at + interval, earliest_expiry)
+    elif report.state == ImageState.PRESENT:
+        expires_at = checked_at + OLDER_PRESENT_INTERVAL
+    else:
+        expires_at = checked_at + OLDER_PROBLEM_INTERVAL
+    _save_image_results(deployment, expires_at=expires_at, now=now)
+
+
+def _save_image_results(deployment: Deployment, *, expires_at: datetime, now: datetime) -> None:
+    """Save the results and schedule the next check, unless the deployment is unusable or no longer probed."""
     is_unlisted = deployment.checked_at is not None and now - deployment.checked_at > MAX_UNLISTED_AGE
     is_monitored = deployment.usable is not False and not is_unlisted
     deployment.next_image_check_at = max(expires_at, now + MIN_INTERVAL) if is_monitored else None
@@ -204,12 +229,14 @@ def _is_recent(deployment: Deployment) -> bool:
 def _check_image(
     image: ContainerImage, deployment: Deployment, live: Deployment | None, lookup: ImageLookup, max_age: timedelta
 ) -> ImageResult:
+    """Look up one of a deployment's images in its registry. An invalid image name is reported as an error."""
     try:
         reference = parse_image(_get_pulled_name(image, deployment, live))
     except ValueError as error:
         now = lookup.started_at
         report = ImageReport(ImageState.ERROR, sanitise_text(image.name), detail=str(error), checked_at=now)
         return ImageResult(report, now + ROUTINE_INTERVAL)
+
     result = lookup.look_up(reference, max_age)
     state = ImageState(result.state)
     if state == ImageState.MISSING and _is_running(image, deployment, live):
@@ -223,8 +250,12 @@ def _check_image(
 
 def _get_pulled_name(image: ContainerImage, deployment: Deployment, live: Deployment | None) -> str:
     """Return the name that the host pulls: the tag for the live release, and any pinned digest for a rollback."""
-    is_pinned = image.pins_digest and deployment.image_digest and deployment != live and "@" not in image.name
-    return f"{image.name}@{deployment.image_digest}" if is_pinned else image.name
+    if deployment == live or not image.pins_digest:
+        return image.name
+    name_has_digest = "@" in image.name
+    if deployment.image_digest and not name_has_digest:
+        return f"{image.name}@{deployment.image_digest}"
+    return image.name
 
 
 def _is_running(image: ContainerImage, deployment: Deployment, live: Deployment | None) -> bool:
@@ -242,5 +273,5 @@ def _list_images(deployment: Deployment) -> list[ContainerImage]:
 
 
 def _clean_name(name: str) -> str:
-    """Keep a name storable. One that this changes was invalid, and remains so."""
+    """Return a storable image name. A sanitised name gets an ellipsis, so that it remains invalid."""
     return name if name.isprintable() and len(name) <= MAX_IMAGE_NAME_LENGTH else f"{sanitise_text(name)}…"

@@ -75,9 +75,11 @@ class ImageLookup:
     def look_up(self, image: ImageReference, max_age: timedelta) -> RegistryImage:
         """Return the best result that any connection gives. A stored one is reused up to `max_age`."""
         results = []
-        for connection in self._list_connections(image.registry) or [None]:
-            results.append(self._look_up_through(connection, image, max_age))
-            if results[-1].state == ImageState.PRESENT:
+        connections = self._list_connections(image.registry) or [None]  # None means anonymous access
+        for connection in connections:
+            result = self._look_up_through(connection, image, max_age)
+            results.append(result)
+            if result.state == ImageState.PRESENT:
                 break
         return min(results, key=lambda result: BEST_STATE_FIRST.index(ImageState(result.state)))
 
@@ -90,6 +92,7 @@ class ImageLookup:
         return [hosting, *registries] if hosting else list(registries)
 
     def _list_connections(self, registry: str) -> list[Connection | None]:
+        """Return the connections that can check images in this registry."""
         matches: list[Connection | None] = []
         for connection in self._connections:
             provider_class = type(get_provider(connection.provider))
@@ -101,6 +104,7 @@ class ImageLookup:
     def _look_up_through(
         self, connection: Connection | None, image: ImageReference, max_age: timedelta
     ) -> RegistryImage:
+        """Return the result for one connection, or for anonymous access if None. Stored results act as a cache."""
         identity = {
             "organisation_id": self.environment.organisation_id,
             "connection": connection,
@@ -112,10 +116,11 @@ class ImageLookup:
             result = RegistryImage(**identity)
             _set_state(result, ImageState.NO_ACCESS, denial)
             return result
+
         result = RegistryImage.objects.filter(**identity).first() or RegistryImage(**identity)
         if self._is_reusable(result, max_age):
             return result
-        if failure := self._find_recent_failure(result):
+        if failure := self._find_recent_failure(result):  # still backing off, so repeat that failure
             _set_state(result, ImageState(failure.state), failure.detail)
             result.retry_at = failure.retry_at
         else:
@@ -129,18 +134,23 @@ class ImageLookup:
         return result
 
     def _get_denial(self, connection: Connection | None, registry: str) -> str:
+        """Return why this environment may not query the registry through the connection, or "" if it may."""
         if connection and connection.runner:
             return get_denial(connection.runner, self.environment.to_ref())
-        if connection or settings.PUBLIC_REGISTRY_CHECKS or is_loopback_registry(registry):
+        if connection:
+            return ""
+        if settings.PUBLIC_REGISTRY_CHECKS or is_loopback_registry(registry):
             return ""
         return "This portal checks only registries that have a connection."
 
     def _is_reusable(self, result: RegistryImage, max_age: timedelta) -> bool:
-        if not result.state:
+        """Return True if a stored result is fresh enough. With `refresh`, it must come from the current pass."""
+        if not result.state:  # never looked up
             return False
         if self.refresh:
             return result.checked_at >= self.started_at
-        return result.expires_at > self.started_at and abs(self.started_at - result.checked_at) < max_age
+        age = abs(self.started_at - result.checked_at)
+        return result.expires_at > self.started_at and age < max_age
 
     def _find_recent_failure(self, result: RegistryImage) -> RegistryImage | None:
         """Return a lookup of any image in the same registry after which the portal is still backing off."""
@@ -150,15 +160,16 @@ class ImageLookup:
             registry=result.registry,
             retry_at__gt=self.started_at,
         )
-        if self.refresh:
+        if self.refresh:  # retry after errors from earlier passes, but still honour rate limits
             failures = failures.exclude(state=ImageState.ERROR, checked_at__lt=self.started_at)
         return failures.first()
 
     def _query_registry(self, connection: Connection | None, image: ImageReference, result: RegistryImage) -> None:
+        """Query the registry and set the outcome, including any error, on `result`. Does not save."""
         known_manifest = Manifest(result.digest, tuple(result.children)) if result.digest else None
         try:
             client = self._get_client(connection, image.registry)
-            release_connection()
+            release_connection()  # do not hold a database connection during the request
             check = client.check_image(image, known_manifest)
         except (AccessDeniedError, AddressBlockedError, credentials.DecryptionError) as error:
             _set_state(result, ImageState.NO_ACCESS, str(error))
@@ -208,7 +219,9 @@ def _set_failure(result: RegistryImage, error: ProviderError) -> None:
 
 
 def _set_manifest(result: RegistryImage, manifest: Manifest) -> None:
+    """Set the current manifest, and add the previous one's digests to a history of limited length."""
     if result.digest:
-        result.former_digests = [*result.former_digests, result.digest, *result.children][-MAX_FORMER_DIGESTS:]
+        history = [*result.former_digests, result.digest, *result.children]
+        result.former_digests = history[-MAX_FORMER_DIGESTS:]
     result.digest = manifest.digest
     result.children = list(manifest.children)

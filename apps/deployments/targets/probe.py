@@ -64,7 +64,8 @@ def _probe_environments(environments: Sequence[Environment]) -> None:
         return environment
 
     def store_report(environment: Environment) -> None:
-        if host_report := reports_by_connection[poll_schedule.get_connection_id(environment)].result():
+        future = reports_by_connection[poll_schedule.get_connection_id(environment)]
+        if host_report := future.result():
             _store_results(environment, host_report)
         sync_variables(environment)
 
@@ -77,8 +78,9 @@ def _list_candidates(environment: Environment) -> set[Deployment]:
     """Return the latest deployments, and the default targets of proposals and automatic rollbacks if they are older."""
     deployments = environment.deployments.order_by("-deployed_at", "-pk")
     candidates = set(deployments[:MAX_RECENT_TARGETS])
-    if len(candidates) == MAX_RECENT_TARGETS:
-        for allow_unverified in (True, False):
+    may_have_older = len(candidates) == MAX_RECENT_TARGETS
+    if may_have_older:
+        for allow_unverified in (True, False):  # proposals accept unverified targets; automatic rollbacks do not
             targets = filter_default_targets(deployments, allow_unverified=allow_unverified)
             candidates.update(targets[:MAX_ELIGIBLE_TARGETS])
     return candidates
@@ -92,20 +94,33 @@ def _store_results(environment: Environment, host_report: HostReport) -> None:
     deployments = _list_candidates(environment)
     previous_images = {deployment.pk: deployment.images for deployment in deployments}
     store_images(deployments, host_report)  # first, so that no deployment appears available without its images
-    has_availability_changed = any(deployment.images != previous_images[deployment.pk] for deployment in deployments)
+    have_images_changed = any(deployment.images != previous_images[deployment.pk] for deployment in deployments)
+
+    previous_usable = {deployment.pk: deployment.usable for deployment in deployments}
     for deployment in deployments:
-        usable, reason = check_availability(deployment, host_report)
-        has_availability_changed |= usable != deployment.usable
-        hosted = host_report.find(deployment)
-        served_at = deployment.served_at
-        if served_at is None and hosted and hosted.served_production:
-            served_at = hosted.created_at or deployment.deployed_at
-        if (usable, reason, served_at) != (deployment.usable, deployment.usable_reason, deployment.served_at):  # rare
-            deployment.usable, deployment.usable_reason, deployment.served_at = usable, reason, served_at
-            deployment.save(update_fields=["usable", "usable_reason", "served_at"])
-    if has_availability_changed:
+        _store_availability(deployment, host_report)
+    has_usable_changed = any(deployment.usable != previous_usable[deployment.pk] for deployment in deployments)
+    if have_images_changed or has_usable_changed:
         notify_target_listeners([environment.pk])
+
     # Updated last, so that a stale result never appears fresh.
     Deployment.objects.filter(pk__in=[deployment.pk for deployment in deployments]).update(
         checked_at=host_report.fetched_at
     )
+
+
+def _store_availability(deployment: Deployment, host_report: HostReport) -> None:
+    """Save whether the provider can serve the deployment, and when it first served. Writes only if that changed."""
+    usable, reason = check_availability(deployment, host_report)
+    hosted = host_report.find(deployment)
+    served_at = deployment.served_at
+    if served_at is None and hosted and hosted.served_production:
+        served_at = hosted.created_at or deployment.deployed_at
+
+    has_same_availability = usable == deployment.usable and reason == deployment.usable_reason
+    if has_same_availability and served_at == deployment.served_at:
+        return
+    deployment.usable = usable
+    deployment.usable_reason = reason
+    deployment.served_at = served_at
+    deployment.save(update_fields=["usable", "usable_reason", "served_at"])

@@ -24,7 +24,8 @@ def count_releases_behind(deployment: Deployment) -> int:
     """Return how many releases a rollback to it reverts. One query, unless loaded with `annotate_releases_behind`."""
     if hasattr(deployment, "releases_behind"):
         return int(deployment.releases_behind)
-    return count_releases_behind(annotate_releases_behind(Deployment.objects.only("pk")).get(pk=deployment.pk))
+    annotated = annotate_releases_behind(Deployment.objects.only("pk")).get(pk=deployment.pk)
+    return count_releases_behind(annotated)
 
 
 def describe_staleness(deployment: Deployment) -> str:
@@ -46,5 +47,6 @@ def _build_releases_behind() -> Coalesce:
         deployed_at__gt=OuterRef("deployed_at"),
         deployed_at__lte=OuterRef("environment__live__deployed_at"),
     )
-    counts = reverted.values("environment").annotate(count=Count(Coalesce("release", "pk"), distinct=True))
+    release_key = Coalesce("release", "pk")  # an unlinked deployment counts as a release of its own
+    counts = reverted.values("environment").annotate(count=Count(release_key, distinct=True))
     return Coalesce(Subquery(counts.values("count")), 0)

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 
 from django.db.models import Case, F, Value, When
 from django.db.models.functions import Coalesce, Least
+from django.template.defaultfilters import pluralize
 
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.live_release import SOURCE_HOST
@@ -45,7 +46,7 @@ def get_go_live(deployment: Deployment, started_at: datetime) -> GoLive:
 
     Pages take every time that they show for a suspect from here, so that the times agree.
     """
-    if deployment.already_live_at:
+    if deployment.already_live_at:  # it was already live when first observed, so the time is an estimate
         label = DEPLOYED if deployment.deployed_at < deployment.already_live_at else FIRST_SEEN
         return GoLive(min(deployment.deployed_at, deployment.already_live_at), label)
     if deployment.went_live_at and deployment.went_live_at <= started_at + START_TIME_TOLERANCE:
@@ -55,6 +56,16 @@ def get_go_live(deployment: Deployment, started_at: datetime) -> GoLive:
     return GoLive(deployment.deployed_at, DEPLOYED)
 
 
+def _build_live_at(started_at: datetime, cutoff: datetime) -> Case:
+    """Return an expression for when a deployment went live, for an issue that began at `started_at`."""
+    return Case(
+        # It was already live when first observed and has no earlier date, so assume that it preceded the issue.
+        When(deployed_at__gte=F("already_live_at"), then=Least("already_live_at", Value(started_at))),
+        When(went_live_at__lte=cutoff, then="went_live_at"),
+        default=Coalesce("served_at", "deployed_at"),  # if it went live again after the cutoff, use its first time
+    )
+
+
 def list_suspects(environment: Environment, started_at: datetime) -> list[Suspect]:
     """Return the releases that may have caused an issue that began at `started_at`, the likeliest first.
 
@@ -62,21 +73,20 @@ def list_suspects(environment: Environment, started_at: datetime) -> list[Suspec
     comes first.
     """
     cutoff = started_at + START_TIME_TOLERANCE
-    first_live_at = Coalesce("served_at", "deployed_at")  # if it went live again later, use its first time
-    when_live_by_cutoff = When(went_live_at__lte=cutoff, then="went_live_at")
-    when_unknown = When(deployed_at__gte=F("already_live_at"), then=Least("already_live_at", Value(started_at)))
-    live_at = Case(when_unknown, when_live_by_cutoff, default=first_live_at)
-    deployments = environment.deployments.exclude(confirmed=False).annotate(live_at=live_at)
+    deployments = environment.deployments.exclude(confirmed=False).annotate(live_at=_build_live_at(started_at, cutoff))
     if environment.live_source == SOURCE_HOST:
         deployments = deployments.exclude(served_at=None)  # a build that never served broke nothing
-    newest_first = list(deployments.filter(live_at__lte=cutoff).order_by("-live_at", "-pk")[: MAX_SUSPECTS * 2])
-    earlier = [deployment for deployment in newest_first if deployment.live_at <= started_at]
-    later = [deployment for deployment in reversed(newest_first) if deployment.live_at > started_at]
-    recent = [deployment for deployment in earlier[1:] if started_at - deployment.live_at < MAX_SUSPECT_AGE]
+    fetch_limit = MAX_SUSPECTS * 2  # allows for releases on both sides of the start time
+    newest_first = list(deployments.filter(live_at__lte=cutoff).order_by("-live_at", "-pk")[:fetch_limit])
+
+    before_issue = [deployment for deployment in newest_first if deployment.live_at <= started_at]
+    after_issue = [deployment for deployment in reversed(newest_first) if deployment.live_at > started_at]
+    recent = [deployment for deployment in before_issue if started_at - deployment.live_at < MAX_SUSPECT_AGE]
+    if not recent:
+        recent = before_issue[:1]  # the last release before the issue, however old
+
     stuck = suspected_rollout(environment, started_at)
-    ranked = [
-        _build_suspect(deployment, started_at) for deployment in (*earlier[:1], *recent, *later) if deployment != stuck
-    ]
+    ranked = [_build_suspect(deployment, started_at) for deployment in recent + after_issue if deployment != stuck]
     if stuck:
         reason = f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}"
         ranked.insert(0, Suspect(stuck, GoLive(stuck.deployed_at, DEPLOYED), reason))
@@ -86,7 +96,9 @@ def list_suspects(environment: Environment, started_at: datetime) -> list[Suspec
 def suspected_rollout(environment: Environment, started_at: datetime | None) -> Deployment | None:
     """Return the stuck upgrade, unless it began well after the issue: then it is an attempted fix, not the cause."""
     stuck = environment.stuck_upgrade
-    return stuck if stuck and (started_at is None or stuck.deployed_at <= started_at + START_TIME_TOLERANCE) else None
+    if stuck is None or started_at is None:
+        return stuck
+    return stuck if stuck.deployed_at <= started_at + START_TIME_TOLERANCE else None
 
 
 def describe_changes(deployment: Deployment) -> str:
@@ -96,14 +108,17 @@ def describe_changes(deployment: Deployment) -> str:
         (len(deployment.migrations), "migration"),
         (len(deployment.env_changes), "changed variable"),
     )
-    phrases = [f"{count} {noun}{'' if count == 1 else 's'}" for count, noun in counts if count]
-    if len(phrases) < 2:
-        return "".join(phrases)
-    return f"{', '.join(phrases[:-1])} and {phrases[-1]}"
+    phrases = [f"{count} {noun}{pluralize(count)}" for count, noun in counts if count]
+    if not phrases:
+        return ""
+    *leading, last = phrases
+    return f"{', '.join(leading)} and {last}" if leading else last
 
 
 def _build_suspect(deployment: Deployment, started_at: datetime) -> Suspect:
-    go_live, version = get_go_live(deployment, started_at), deployment.version
+    """Return the suspect, with a sentence that relates its go-live time to the start of the issue."""
+    go_live = get_go_live(deployment, started_at)
+    version = deployment.version
     seconds = (started_at - go_live.at).total_seconds()
     event = "went live" if go_live.label == LIVE else "was deployed"
     if not go_live.is_known:
@@ -115,5 +130,6 @@ def _build_suspect(deployment: Deployment, started_at: datetime) -> Suspect:
             f"{version} {event} {format_duration(abs(seconds))} after the issue started, "
             "so it can only be the cause if the start time is inaccurate."
         )
-    changes = describe_changes(deployment)
-    return Suspect(deployment, go_live, f"{reason} The release included {changes}." if changes else reason)
+    if changes := describe_changes(deployment):
+        reason += f" The release included {changes}."
+    return Suspect(deployment, go_live, reason)

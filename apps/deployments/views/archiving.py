@@ -48,7 +48,8 @@ def archive(request: Request, slug: str, name: str = "") -> HttpResponse:
     permissions.may_manage_services(request.person).raise_if_denied()
     environment = get_environment_or_404(request, slug, name) if name else None
     service = environment.service if environment else get_service_or_404(request, slug)
-    if (environment or service).archived_at:
+    subject = environment or service
+    if subject.archived_at:
         return redirect("deployments:service", service.slug)
     if request.method == "GET":
         return _render_confirmation(request, service, environment)
@@ -59,9 +60,9 @@ def archive(request: Request, slug: str, name: str = "") -> HttpResponse:
             archiving.archive_service(service, by=request.person)
     except ForbiddenError:
         raise
-    except ApplicationError as error:
+    except ApplicationError as error:  # the confirmation page lists what blocks archiving
         return _render_confirmation(request, service, environment, status=error.status)
-    messages.success(request, f"Archived {environment or service}.")
+    messages.success(request, f"Archived {subject}.")
     return redirect("deployments:service", service.slug)
 
 

@@ -114,7 +114,8 @@ class EditServiceForm(ServiceForm):
         self.person = person
         field_names = ("name", "slug", "rto_minutes", "audience", "description")
         initial = {name: getattr(service, name) for name in field_names}
-        initial["parts"] = service_description.list_components(service)
+        components = service_description.list_components(service)
+        initial["parts"] = components
         initial["dependencies"] = [
             service_description.DependencySpec(
                 dependency.purpose, dependency.name, dependency.internal_service, dependency.status_url
@@ -122,23 +123,25 @@ class EditServiceForm(ServiceForm):
             for dependency in service_description.list_dependencies(service, person)
         ]
         super().__init__(data, initial=initial)
-        self.fields["slug"].required = not self.is_bound or "slug" in self.data  # older clients omit it
-        cast(NamesField, self.fields["parts"]).known_names = {component.name for component in initial["parts"]}
+
+        is_slug_omitted = self.is_bound and "slug" not in self.data  # by an older client
+        self.fields["slug"].required = not is_slug_omitted
+        components_field = cast(NamesField, self.fields["parts"])
+        components_field.known_names = {component.name for component in components}
 
     def update(self, service: Service) -> Service | None:
         """Update the service, or add the errors to the form and return None."""
         other_services = Service.objects.visible_to(self.person).exclude(pk=service.pk)
-        services_by_name = {
-            name.casefold(): other_service
-            for other_service in other_services
-            for name in (*other_service.known_slugs, other_service.name)
-        }
+        services_by_name = {}
+        for other_service in other_services:
+            for name in (*other_service.known_slugs, other_service.name):
+                services_by_name[name.casefold()] = other_service
+
         values = dict(self.cleaned_data)
         values["slug"] = values["slug"] or None
         values["components"] = values.pop("parts")
-        dependencies = [
-            service_description.parse_dependency(line, services_by_name) for line in values.pop("dependencies")
-        ]
+        dependency_lines = values.pop("dependencies")
+        dependencies = [service_description.parse_dependency(line, services_by_name) for line in dependency_lines]
         return call_with_form_errors(
             self,
             lambda: service_description.change_service(service, by=self.person, dependencies=dependencies, **values),
@@ -180,6 +183,7 @@ class EnvironmentForm(forms.Form):
         connections = Connection.objects.active_in(organisation)
         roles_by_connection = {connection.pk: get_provider(connection.provider).roles for connection in connections}
         for role, title in ROLES.items():
+            # A provider that declares no roles supports all of them.
             eligible_ids = [pk for pk, roles in roles_by_connection.items() if not roles or role in roles]
             if eligible_ids:
                 choices = connections.filter(pk__in=eligible_ids)
@@ -238,12 +242,15 @@ class EditEnvironmentForm(EnvironmentForm):
     def __init__(self, environment: Environment, data: QueryDict | None = None) -> None:
         initial = {f"serving_{name}": value for name, value in environment.serving.items()}
         initial |= {f"connections_{binding.role}": binding.connection_id for binding in environment.connections.all()}
-        initial["name"], initial["public_url"] = environment.name, environment.public_url
+        initial["name"] = environment.name
+        initial["public_url"] = environment.public_url
         initial["verification_minutes"] = environment.verification_minutes
         initial["requires_rollback_readiness"] = environment.requires_rollback_readiness
         initial["kind"] = PRODUCTION if environment.is_production else environment.kind
         super().__init__(environment.organisation, data, initial=initial)
-        self.fields["name"].required = not self.is_bound or "name" in self.data  # older clients omit it
+
+        is_name_omitted = self.is_bound and "name" not in self.data  # by an older client
+        self.fields["name"].required = not is_name_omitted
         self._add_requirement_field(environment)
 
     def _add_requirement_field(self, environment: Environment) -> None:
@@ -290,11 +297,13 @@ class MigrationsField(LinesField):
         return [self._parse_migration(line.split()) for line in super().to_python(value)]
 
     def _parse_migration(self, tokens: list[str]) -> dict[str, str | bool]:
-        if len(tokens) != 3 or tokens[2] not in ("reversible", "irreversible"):
-            raise forms.ValidationError(
-                "Each line must contain an ID, “additive” or “destructive”, and “reversible” or “irreversible”."
-            )
-        return {"id": tokens[0], "kind": tokens[1], "reversible": tokens[2] == "reversible"}
+        if len(tokens) == 3:
+            migration_id, kind, reversibility = tokens
+            if reversibility in ("reversible", "irreversible"):
+                return {"id": migration_id, "kind": kind, "reversible": reversibility == "reversible"}
+        raise forms.ValidationError(
+            "Each line must contain an ID, “additive” or “destructive”, and “reversible” or “irreversible”."
+        )
 
 
 class DeploymentForm(forms.Form):
@@ -346,9 +355,10 @@ class DeploymentForm(forms.Form):
         """Register the deployment, or add the errors to the form and return None."""
         values = dict(self.cleaned_data)
         for name in ("good", "preview_reviewed"):
-            values[name] = {"yes": True, "no": False}.get(values[name])
-        if not values.pop("has_no_migrations") and not values["migrations"]:
-            values["migrations"] = None
+            values[name] = {"yes": True, "no": False}.get(values[name])  # None if the user chose "Unknown"
+        has_no_migrations = values.pop("has_no_migrations")
+        if not has_no_migrations and not values["migrations"]:
+            values["migrations"] = None  # unknown, whereas an empty list means that there are none
         return call_with_form_errors(self, lambda: poll_and_register(environment, by=by, **values))
 
 

@@ -48,6 +48,7 @@ def get_environment_or_404(request: Request, slug: str, name: str) -> Environmen
     """Return the visible environment. A view that handles GET needs `redirect_if_renamed`."""
     environments = Environment.objects.visible_to(request.person).select_related("service", "live", "organisation")
     environment: Environment = get_object_or_404(environments, service__slug__or_former=slug, name__or_former=name)
-    if request.method == "GET" and (environment.service.slug, environment.name) != (slug, name):
+    is_renamed = environment.service.slug != slug or environment.name != name
+    if request.method == "GET" and is_renamed:
         raise RenamedError({"slug": environment.service.slug, "name": environment.name})
     return environment

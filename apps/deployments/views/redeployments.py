@@ -46,8 +46,10 @@ def redeployment_list(request: Request, slug: str, name: str) -> HttpResponse:
     permissions.may_see_freezes(request.person).raise_if_denied()
     environment = get_environment_or_404(request, slug, name)
     form = RedeploymentForm(request.POST or None)
-    if form.is_valid() and form.request_approval(environment, request.person):
-        return redirect("deployments:redeployments", slug, name)
+    if form.is_valid():
+        new_request = form.request_approval(environment, request.person)
+        if new_request:
+            return redirect("deployments:redeployments", slug, name)
     context = {
         "environment": environment,
         "service": environment.service,

@@ -66,9 +66,9 @@ def window_list(request: Request, slug: str, name: str) -> HttpResponse:
     form = WindowForm(request.POST or None)
     if form.is_valid():
         call_with_form_errors(form, lambda: plan_window(environment, by=request.person, **form.cleaned_data))
-    if form.is_bound and not form.errors:
-        show_dst_notes(request, form)
-        return redirect("deployments:windows", slug, name)
+        if not form.errors:
+            show_dst_notes(request, form)
+            return redirect("deployments:windows", slug, name)
     context = {
         "service": environment.service,
         "environment": environment,
