@@ -76,7 +76,7 @@ def handle_failure(deployment: Deployment) -> None:
     notify = _notifier.get()
     notify(failure)
     watches = Watch.objects.filter(environment=deployment.environment_id, ended_at=None)
-    # A locked watch sees the verdict at its next regular poll.
+    # Skip locked watches rather than wait. They see the verdict at their next regular poll.
     unlocked_watches = watches.order_by().select_for_update(skip_locked=True, no_key=True)
     Watch.objects.filter(pk__in=unlocked_watches.values("pk")).update(next_check_at=Now())
 
@@ -99,9 +99,10 @@ def find_live_failure(environment: Environment) -> VerificationFailure | None:
 
 
 def resolve_failure_target(environment: Environment, incident: Incident, *, allow_unverified: bool) -> Deployment:
-    """Return the default target for a failed live release. Reads from the host and raises like `resolve_target`.
+    """Return the default rollback target for a live release that failed verification.
 
-    The incident may have been open for long. A release that was verified despite it is not skipped.
+    The target must predate the incident, unless it was deployed and verified while the incident was open. Queries the
+    hosting provider, and raises like `resolve_target`.
     """
     target = resolve_target(environment, None, allow_unverified=allow_unverified)
     is_verified = target.verification_state == VerificationState.VERIFIED

@@ -78,8 +78,14 @@ class AlertRuleForm(_EnvironmentScopedForm):
     def clean_labels(self) -> dict[str, str]:
         """Parse `name = value` lines into a dict."""
         lines = self.cleaned_data["labels"]
-        pairs = [line.partition("=") for line in ([lines] if isinstance(lines, str) else lines) if line]
-        return {name.strip(): value.strip() for name, _, value in pairs}
+        if isinstance(lines, str):
+            lines = [lines]
+        labels = {}
+        for line in lines:
+            if line:
+                name, _, value = line.partition("=")
+                labels[name.strip()] = value.strip()
+        return labels
 
     def build(self, person: Person) -> AlertRule | None:
         """Return the rule without saving it, or add the errors to the form and return None."""

@@ -48,17 +48,21 @@ def read_metric(environment: Environment, trigger: Trigger, history: MetricHisto
 def is_readable(environment: Environment, trigger: Trigger) -> bool:
     """Return True if the metric's source is connected in this environment, or the portal measures it."""
     if source := _resolve_source(environment, trigger):
-        return _find_binding(environment, source.partition(".")[0]) is not None
+        role, _, _ = source.partition(".")
+        return _find_binding(environment, role) is not None
     return trigger.signal in BUILTIN_METRICS and trigger.above is not None
 
 
 def _resolve_source(environment: Environment, trigger: Trigger) -> str:
-    """Return the metric's `<connection role>.<check>`: from the trigger, else from a suitable connection."""
-    check_name = CHECK_BY_SIGNAL.get(trigger.signal)
-    if trigger.use or check_name is None:
+    """Return the metric's source as `<connection role>.<check>`, or "" if no connection provides it."""
+    if trigger.use:  # the playbook names the source explicitly
         return trigger.use
+    check_name = CHECK_BY_SIGNAL.get(trigger.signal)
+    if check_name is None:
+        return ""
     for binding in environment.connections.select_related("connection").order_by("role"):
-        if any(check.name == check_name for check in registry.get_provider(binding.connection.provider).checks):
+        provider = registry.get_provider(binding.connection.provider)
+        if any(check.name == check_name for check in provider.checks):
             return f"{binding.role}.{check_name}"
     return ""
 
@@ -66,14 +70,15 @@ def _resolve_source(environment: Environment, trigger: Trigger) -> str:
 def _read_from_provider(
     environment: Environment, trigger: Trigger, source: str, history: MetricHistory | None
 ) -> MetricReading:
-    """Read the metric from `source` (`<role>.<check>`)."""
+    """Read the metric from `source` (`<role>.<check>`). On failure, the reading has a message but no value."""
     role, _, check_name = source.partition(".")
     binding = _find_binding(environment, role)
     if binding is None:
         return MetricReading(f"No {role} connection is configured for this environment.")
     provider = registry.get_provider(binding.connection.provider)
     try:
-        check, config = provider.get_check(check_name), credentials.load_config(binding.connection)
+        check = provider.get_check(check_name)
+        config = credentials.load_config(binding.connection)
     except KeyError:
         return MetricReading(f"{provider.name} does not provide this metric.")
     except (DecryptionError, EncryptionKeysError) as error:
@@ -82,6 +87,7 @@ def _read_from_provider(
         return _read_boolean_check(provider, config, ActionCall(check_name, trigger.parameters))
     if trigger.above is None and trigger.above_usual_percent is None:
         return MetricReading("This trigger has no threshold and cannot fire.")
+
     minutes = _get_window_minutes(trigger, check.resolution_seconds / 60)
     window = timedelta(minutes=minutes)
     # The check requires a threshold, but only its measured value is used.
@@ -92,8 +98,11 @@ def _read_from_provider(
     text = f"{check.title}: {result.value:.4g} {check.unit} over {minutes:g} min"
     if trigger.above is not None:
         return MetricReading(f"{text} (threshold: {trigger.above:.4g}).", result.value, trigger.above, window)
+
+    # The threshold is relative, so it needs a baseline.
     history = update_history(history, environment, f"{binding.connection_id}.{check_name}", result, window)
-    if history.baseline is None and not trigger.parameters:  # verification runs checks without parameters
+    # Release verification runs checks without parameters, so its baseline suits only a trigger that has none.
+    if history.baseline is None and not trigger.parameters:
         history = replace(history, baseline=find_verification_baseline(environment, role, check_name))
     if history.baseline is None:
         history = replace(history, baseline=find_established_baseline(history, environment))
@@ -125,14 +134,16 @@ def _add_relative_threshold(
 
 def _get_window_minutes(trigger: Trigger, resolution_minutes: float) -> float:
     """Return the measurement window: short for sustained triggers, but long enough for the source's resolution."""
-    sustained_window = min(
-        trigger.for_minutes or DEFAULT_WINDOW_MINUTES, max(MIN_WINDOW_MINUTES, 2 * resolution_minutes)
-    )
-    return max(
-        1,
-        ceil(resolution_minutes),
-        trigger.within_minutes or (sustained_window if trigger.for_minutes else DEFAULT_WINDOW_MINUTES),
-    )
+    minutes: float
+    if trigger.within_minutes:
+        minutes = trigger.within_minutes
+    elif trigger.for_minutes:
+        two_sample_minutes = max(MIN_WINDOW_MINUTES, 2 * resolution_minutes)
+        minutes = min(trigger.for_minutes, two_sample_minutes)
+    else:
+        minutes = DEFAULT_WINDOW_MINUTES
+    shortest_minutes = max(1, ceil(resolution_minutes))
+    return max(shortest_minutes, minutes)
 
 
 def _read_boolean_check(provider: Provider, config: ConnectionConfig, call: ActionCall) -> MetricReading:
@@ -140,7 +151,8 @@ def _read_boolean_check(provider: Provider, config: ConnectionConfig, call: Acti
     check_result = provider.run_check(config, call)
     if check_result.passed is None:
         return MetricReading(check_result.message)
-    return MetricReading(check_result.message, value=float(not check_result.passed), threshold=0)  # 1 means failed
+    failure_count = 0.0 if check_result.passed else 1.0
+    return MetricReading(check_result.message, value=failure_count, threshold=0)
 
 
 def _find_binding(environment: Environment, role: str) -> EnvironmentConnection | None:
@@ -168,14 +180,15 @@ def _read_health_check_failures(environment: Environment, trigger: Trigger) -> M
 
 
 def _read_error_rate(environment: Environment, trigger: Trigger) -> MetricReading:
-    minutes = trigger.within_minutes or (MIN_WINDOW_MINUTES if trigger.for_minutes else DEFAULT_WINDOW_MINUTES)
+    """Return the percentage of synthetic check requests that failed. A sustained trigger uses a short window."""
+    default_minutes = MIN_WINDOW_MINUTES if trigger.for_minutes else DEFAULT_WINDOW_MINUTES
+    minutes = trigger.within_minutes or default_minutes
     totals = _aggregate_probe_rounds(environment, minutes)
     if not totals["request_count"]:
         return MetricReading("No recent synthetic check results.")
     percent = 100.0 * totals["failure_count"] / totals["request_count"]
-    return _build_reading(
-        trigger, percent, f"{percent:.3g}% of synthetic check requests failed in the last {minutes:g} min", minutes
-    )
+    text = f"{percent:.3g}% of synthetic check requests failed in the last {minutes:g} min"
+    return _build_reading(trigger, percent, text, minutes)
 
 
 def get_counted_reports(environment: Environment, trigger: Trigger, counted_at: datetime) -> QuerySet[UserReport]:

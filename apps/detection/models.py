@@ -59,7 +59,9 @@ class AlertQuerySet(models.QuerySet["Alert"]):
         """Alerts in an `AlertState`."""
         if state == AlertState.RESOLVED:
             return self.exclude(ended_at=None)
-        return self.firing().filter(changed_at__isnull=state == AlertState.FIRING)
+        if state == AlertState.FIRING:
+            return self.firing().filter(changed_at__isnull=True)
+        return self.firing().filter(changed_at__isnull=False)
 
 
 class Alert(OrganisationRow):

@@ -76,46 +76,53 @@ def propose_rollback(deployment: Deployment, *, by: Person) -> ProposalResult:
     environment = host_polling.poll_now(deployment.environment)
     if environment.live_id != deployment.pk:
         raise ApplicationError(f"{deployment.version} is no longer live. Nothing was changed.", code="not_live")
+
     incident = _open_incident(failure, environment, by)
     try:
-        return ProposalResult(incident, _propose(incident, deployment, environment, by))
+        rollback = _propose(incident, deployment, environment, by)
     except ApplicationError as error:
         return ProposalResult(incident, problem=error.message)
+    return ProposalResult(incident, rollback)
 
 
 @transaction.atomic
 def _open_incident(failure: VerificationFailure, environment: Environment, by: Person) -> Incident:
     """Return the open incident or declare one. The deployment becomes its suspect, unless it already has one."""
     lock_environment(environment)
-    open_incident = _filter_open_incidents(by, environment).select_for_update(no_key=True).first()
-    incident = open_incident or lifecycle.declare(
-        environment.organisation,
-        by=by,
-        title=failure.title,
-        severity=Severity.P1 if environment.is_production else Severity.P3,
-        service=environment.service,
-        environment=environment,
-        summary=failure.summary,
-        started_at=environment.live_since,
-    )
+    incident = _filter_open_incidents(by, environment).select_for_update(no_key=True).first()
+    if incident is None:
+        incident = lifecycle.declare(
+            environment.organisation,
+            by=by,
+            title=failure.title,
+            severity=Severity.P1 if environment.is_production else Severity.P3,
+            service=environment.service,
+            environment=environment,
+            summary=failure.summary,
+            started_at=environment.live_since,
+        )
     if not may_lead(by, incident):
         return incident
+
     mark_affected_again(incident, environment, by=by)
     merged_causes = release_evidence.get_causes().filter(merged_into=incident, suspect__isnull=False)
-    if incident.suspect_id or merged_causes.exists():  # naming a cause would withdraw theirs
-        return incident
+    if incident.suspect_id or merged_causes.exists():
+        return incident  # naming a new cause would withdraw the one that it, or a merged duplicate, already has
     return lifecycle.identify(incident, by=by, suspect=failure.deployment, reason="It failed verification.")
 
 
 def _propose(incident: Incident, deployment: Deployment, environment: Environment, by: Person) -> Rollback:
+    """Plan and propose a rollback of the deployment, or return the one that a concurrent request has proposed."""
     if stuck_upgrade := environment.stuck_upgrade:
         raise ApplicationError(f"The rollout of {stuck_upgrade.version} is stuck. Select the release to restore.")
     revision = select_for_release(scope.focus_on(incident, environment), deployment)
-    keeps_release = get_definition(revision).keeps_release
+    keeps_release = get_definition(revision).keeps_release  # the playbook does not switch to another release
     target = deployment if keeps_release else resolve_failure_target(environment, incident, allow_unverified=True)
     proposal_input, draft = proposals.prepare(
         incident, by=by, revision=revision, target=target, inputs={}, environment=environment
     )
     with transaction.atomic():
         lock_environment(environment)  # a concurrent click may have finished planning first
-        return find_pending_rollback(deployment) or proposals.propose(proposal_input, draft, review_first=True)
+        if pending_rollback := find_pending_rollback(deployment):
+            return pending_rollback
+        return proposals.propose(proposal_input, draft, review_first=True)

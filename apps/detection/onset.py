@@ -15,23 +15,23 @@ MAX_LOOKBACK = timedelta(hours=1)  # older failures are a separate problem
 
 
 def estimate_onset(environment: Environment, trigger: Trigger, since: datetime) -> datetime:
-    """Estimate from probe failures and user reports when a problem began that breached its threshold at `since`."""
+    """Estimate when a problem began, from probe failures and user reports. It breached its threshold at `since`."""
     failed_rounds = ProbeRound.objects.filter(
         environment=environment, failures__gt=0, at__gt=since - MAX_LOOKBACK, at__lte=since
     )
-    report_times = (
-        get_counted_reports(environment, trigger, since).order_by("reported_at").values_list("reported_at", flat=True)
-    )
-    return min(
-        find_streak_start(failed_rounds.order_by("-at").values_list("at", flat=True), since),
-        report_times.first() or since,
-    )
+    failure_times = failed_rounds.order_by("-at").values_list("at", flat=True)
+    streak_start = find_streak_start(failure_times, since)
+
+    reports = get_counted_reports(environment, trigger, since)
+    first_reported_at = reports.order_by("reported_at").values_list("reported_at", flat=True).first()
+    return min(streak_start, first_reported_at or since)
 
 
 def find_streak_start(failure_times: Iterable[datetime], since: datetime) -> datetime:
     """Return the start of the unbroken failure streak leading up to `since`. Pass the latest failure first."""
+    streak_start = since
     for failed_at in failure_times:
-        if since - failed_at > MAX_READING_GAP:
+        if streak_start - failed_at > MAX_READING_GAP:
             break
-        since = failed_at
-    return since
+        streak_start = failed_at
+    return streak_start

@@ -63,6 +63,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
         .get(pk=watch.pk)
     )
     lock_rules_shared(watch.organisation_id)
+
     if not 1 <= days <= MAX_DAYS:
         raise InvalidInputError(f"Duration must be between 1 and {MAX_DAYS} days.", field="days")
     if not MIN_INTERVAL_MINUTES <= every_minutes <= MAX_INTERVAL_MINUTES:
@@ -77,6 +78,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
         raise ApplicationError(f"{reason} No approval was requested.", code="never_by_itself")
     if existing := find_current(watch):
         _close_stale_or_raise(existing, revision)
+
     until = database_now() + timedelta(days=days)
     approval_request = approval_requests.request_approval(
         organisation=watch.organisation,
@@ -149,12 +151,11 @@ def find_current_by_watch(watches: Sequence[Watch]) -> dict[UUID | None, PreAppr
 def find_in_force(watch: Watch) -> PreApproval | None:
     """Return the pre-approval under which the published revision may start now, if any."""
     pre_approval = find_current(watch)
-    is_valid = (
-        pre_approval and pre_approval.revision_id == watch.playbook.published_id and pre_approval.until > database_now()
-    )
-    if pre_approval and is_valid and pre_approval.approval_request.state == ApprovalState.GRANTED:
-        return pre_approval
-    return None
+    if pre_approval is None or pre_approval.revision_id != watch.playbook.published_id:
+        return None
+    if pre_approval.until <= database_now():
+        return None
+    return pre_approval if pre_approval.approval_request.state == ApprovalState.GRANTED else None
 
 
 def covers_failure(watch: Watch, failed_at: datetime) -> bool:
@@ -174,7 +175,8 @@ def explain_uncovered_verification(watch: Watch, pre_approval: PreApproval) -> s
         return "The playbook is retired."
     # Verification may measure the same signal as a trigger that someone has chosen not to act on automatically.
     triggers = get_definition(pre_approval.revision).triggers
-    if any(watch.modes.get(get_trigger_key(trigger), AUTO) != AUTO for trigger in triggers):
+    modes = [watch.modes.get(get_trigger_key(trigger), AUTO) for trigger in triggers]
+    if any(mode != AUTO for mode in modes):
         return "That requires every trigger to start automatically."
     return ""
 
@@ -199,7 +201,8 @@ def end(pre_approval: PreApproval, *, by: Person | System, reason: str) -> PreAp
 
 def start_rollback(proposal: Proposal) -> None:
     """Start a proposed rollback under its pre-approval. Raises `ApplicationError` if it is not covered."""
-    rollback, pre_approval = proposal.rollback, proposal.pre_approval
+    rollback = proposal.rollback
+    pre_approval = proposal.pre_approval
     assert pre_approval is not None
     if Rollback.objects.filter(incident=rollback.incident_id, approved_at__isnull=False).exists():
         raise ApplicationError("A rollback has already run for this incident.")

@@ -53,7 +53,8 @@ class AlertSummary:
     @property
     def explanation(self) -> str:
         """Which rule matched, or why none did."""
-        alert, sentences = self.alert, []
+        alert = self.alert
+        sentences = []
         if alert.outcome == AlertOutcome.MAINTENANCE:
             sentences.append(f"Maintenance: “{alert.suppressed_by}”.")
         elif alert.outcome == AlertOutcome.MONITORING_FAILURE:
@@ -129,26 +130,28 @@ def summarise(alerts: Sequence[Alert], viewer: Principal) -> list[AlertSummary]:
     visibility = get_internal_visibility(viewer)
     incident_ids = {alert.incident_id for alert in alerts if alert.incident_id}
     incidents = filter_by_visibility(Incident.objects.filter(pk__in=incident_ids), visibility).in_bulk()
-    return [
-        # The closest rule can belong to any service.
-        AlertSummary(
-            alert, incidents.get(alert.incident_id), alert.mismatch.get("labels", []) if visibility.unrestricted else []
-        )
-        for alert in alerts
-    ]
+    summaries = []
+    for alert in alerts:
+        # Mismatches reveal the closest rule, which can belong to any service, so they need unrestricted access.
+        mismatches = alert.mismatch.get("labels", []) if visibility.unrestricted else []
+        summaries.append(AlertSummary(alert, incidents.get(alert.incident_id), mismatches))
+    return summaries
 
 
 def list_history(alert: Alert) -> list[HistoryEntry]:
     """Return what happened during this firing, oldest first."""
-    has_repeat = abs(alert.last_received_at - alert.received_at).total_seconds() >= 1 and not alert.ended_at
-    entries = [
-        (alert.began_at, "started", "Started, according to the source"),
-        (alert.received_at, "received", f"Received from {alert.connection.name}"),
-        (None if alert.ended_at else alert.changed_at, "changed", "Labels last changed"),
-        (alert.last_received_at if has_repeat else None, "repeated", "Last notification received"),
-        (alert.ended_at, "resolved", "Resolved by the source"),
-    ]
-    return sorted(HistoryEntry(at, kind, text) for at, kind, text in entries if at)
+    entries = [HistoryEntry(alert.received_at, "received", f"Received from {alert.connection.name}")]
+    if alert.began_at:
+        entries.append(HistoryEntry(alert.began_at, "started", "Started, according to the source"))
+    if alert.ended_at:
+        entries.append(HistoryEntry(alert.ended_at, "resolved", "Resolved by the source"))
+    else:
+        if alert.changed_at:
+            entries.append(HistoryEntry(alert.changed_at, "changed", "Labels last changed"))
+        was_repeated = abs(alert.last_received_at - alert.received_at).total_seconds() >= 1
+        if was_repeated:
+            entries.append(HistoryEntry(alert.last_received_at, "repeated", "Last notification received"))
+    return sorted(entries)
 
 
 def list_other_firings(alert: Alert, viewer: Principal) -> list[AlertSummary]:
@@ -164,7 +167,8 @@ def evaluate_saved_rules(alert: Alert, viewer: Principal) -> list[RuleTest]:
     ).select_related("connection", "environment__service")
     visible_rules = filter_by_visibility(rules, get_internal_visibility(viewer))
     tests = _evaluate(alert, visible_rules, alert_rules.list_rules(alert.connection))
-    return sorted(tests, key=lambda test: (list(RuleResult).index(test.result), len(test.mismatches)))
+    results_best_first = list(RuleResult)
+    return sorted(tests, key=lambda test: (results_best_first.index(test.result), len(test.mismatches)))
 
 
 def evaluate_draft_rule(alert: Alert, draft: AlertRule) -> RuleTest:
@@ -180,25 +184,29 @@ def suggest_rule_labels(alert: Alert) -> dict[str, str]:
 
 def describe_mismatches(mismatches: Iterable[alert_rules.LabelMismatch]) -> str:
     """Return a sentence for each label from `compare_labels`."""
-    return " ".join(
-        f"Label “{label['name']}” must be “{label['expected']}”, but is "
-        + ("missing." if label["actual"] is None else f"“{label['actual']}”.")
-        for label in mismatches
-    )
+    sentences = []
+    for label in mismatches:
+        actual = "missing" if label["actual"] is None else f"“{label['actual']}”"
+        sentences.append(f"Label “{label['name']}” must be “{label['expected']}”, but is {actual}.")
+    return " ".join(sentences)
 
 
 def _evaluate(alert: Alert, rules: Iterable[AlertRule], competing_rules: Iterable[AlertRule]) -> list[RuleTest]:
+    """Test each of `rules` against the alert. A matching rule applies only if it is the best of `competing_rules`."""
     best_rule = alert_rules.match_alert(competing_rules, alert.connection_id, alert.labels).rule
     tests = []
     for rule in rules:
         mismatches = alert_rules.compare_labels(rule, alert.labels)
-        if rule.connection_id not in {None, alert.connection_id}:
+        if rule.connection_id is not None and rule.connection_id != alert.connection_id:
             result = RuleResult.OTHER_SOURCE
         elif mismatches:
             result = RuleResult.LABEL_MISMATCH
         elif alert_rules.match_alert([rule], alert.connection_id, alert.labels).rule is None:
+            # The source and labels match, so the alert must be a monitoring failure, which this rule does not accept.
             result = RuleResult.MONITORING_FAILURE
+        elif rule == best_rule:
+            result = RuleResult.APPLIES
         else:
-            result = RuleResult.APPLIES if rule == best_rule else RuleResult.OUTRANKED
+            result = RuleResult.OUTRANKED
         tests.append(RuleTest(rule, result, mismatches))
     return tests

@@ -102,7 +102,8 @@ def get_visible_watches(person: Principal) -> QuerySet[Watch]:
 def summarise_watches(watches: Iterable[Watch], person: Principal) -> list[WatchSummary]:
     """Build the summaries of watches for `person`. Three queries, regardless of their number."""
     watch_list = list(watches)
-    pre_approval_by_watch, now = pre_approvals.find_current_by_watch(watch_list), database_now()
+    pre_approval_by_watch = pre_approvals.find_current_by_watch(watch_list)
+    now = database_now()
     return [_build_summary(watch, pre_approval_by_watch.get(watch.pk), person, now) for watch in watch_list]
 
 
