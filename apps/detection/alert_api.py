@@ -58,8 +58,9 @@ def get_received_alert(request: Request, id: str) -> ReceivedAlertDetailResponse
     alert = _get_alert_or_404(request, id)
     summary = received_alerts.summarise([alert], request.actor)[0]
     other_firings = received_alerts.list_other_firings(alert, request.actor)
+    summary_fields = dict(ReceivedAlertResponse.from_summary(summary))
     return ReceivedAlertDetailResponse(
-        **dict(ReceivedAlertResponse.from_summary(summary)),
+        **summary_fields,
         history=[AlertHistoryEntry.model_validate(entry) for entry in received_alerts.list_history(alert)],
         other_firings=[ReceivedAlertResponse.from_summary(firing) for firing in other_firings],
     )
@@ -81,8 +82,10 @@ def create_rule_test(request: Request, id: str, body: NewAlertRule) -> RuleTestR
     """Saves nothing. To add the rule, send the same body to `POST /alert-rules`."""
     rest_api.require_scope(request, rest_api.ADMIN)
     alert = _get_alert_or_404(request, id)
-    draft = alert_rules.build_rule(request.organisation, by=request.actor, **resolve_rule_fields(request, body))
-    return RuleTestResponse.from_test(received_alerts.evaluate_draft_rule(alert, draft), is_saved=False)
+    rule_fields = resolve_rule_fields(request, body)
+    draft = alert_rules.build_rule(request.organisation, by=request.actor, **rule_fields)
+    rule_test = received_alerts.evaluate_draft_rule(alert, draft)
+    return RuleTestResponse.from_test(rule_test, is_saved=False)
 
 
 def _get_alert_or_404(request: Request, alert_id: str) -> Alert:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from django.db.models import Model, Q
@@ -45,11 +45,18 @@ def activate(connection: Connection, activations: Sequence[Activation], now: dat
     """Apply the alerts, with one timeline entry and one page per environment. The caller saves the alerts."""
     groups: dict[tuple[Environment, Incident | None], list[Activation]] = defaultdict(list)
     for activation in activations:
+        # An escalation stays with the incident that already tracks its alert.
         tracking_incident = activation.alert.incident if activation.is_escalation else None
         groups[activation.rule.environment, tracking_incident].append(activation)
     for (environment, tracking_incident), group in groups.items():
-        # The most severe, then the oldest, describes the group.
-        group.sort(key=lambda item: (item.rule.severity, not item.rule.externally_visible, item.alert.began_at or now))
+        # The first alert describes the group: the most severe, then one that customers can see, then the oldest.
+        group.sort(
+            key=lambda activation: (
+                activation.rule.severity,
+                not activation.rule.externally_visible,
+                activation.alert.began_at or now,
+            )
+        )
         _activate_group(connection, environment, tracking_incident, group, now)
 
 
@@ -63,8 +70,10 @@ def record_alert_event(
     **details: DetailValue,
 ) -> None:
     """Record one event for the alerts, titled after the first."""
-    details |= {"source": connection.name, "title": format_title(alerts[0].title, len(alerts)), "count": len(alerts)}
-    record_event(kind, subject or alerts[0], details, by=SYSTEM, incident=incident)
+    first_alert = alerts[0]
+    title = format_title(first_alert.title, len(alerts))
+    details |= {"source": connection.name, "title": title, "count": len(alerts)}
+    record_event(kind, subject or first_alert, details, by=SYSTEM, incident=incident)
 
 
 def format_title(title: str, count: int) -> str:
@@ -79,15 +88,22 @@ def _activate_group(
     group: Sequence[Activation],
     now: datetime,
 ) -> None:
-    """Attach the alerts to an open, reopened or new incident, and schedule their page. `group` has the worst first."""
-    alerts = [item.alert for item in group]
+    """Attach the alerts to an open, reopened or new incident, and schedule their page.
+
+    `group` has the most severe alert first. `tracking_incident` is the incident that already has the alerts, if any.
+    """
+    alerts = [activation.alert for activation in group]
     worst = group[0]
     description = f"{connection.name}: {worst.alert.title}"
     severity = worst.rule.severity
-    externally_visible = any(item.rule.externally_visible for item in group)
-    incident = _lock_if_open(tracking_incident) or detections.lock_open_incident(environment)
+    externally_visible = any(activation.rule.externally_visible for activation in group)
+
+    incident = _lock_if_open(tracking_incident)
+    if incident is None:
+        incident = detections.lock_open_incident(environment)
     was_open = incident is not None
-    incident = incident or _reopen(environment, group, description, now)
+    if incident is None:
+        incident = _reopen(environment, group, description, now)
     if incident is None:
         incident = detections.declare_incident(
             environment,
@@ -99,10 +115,12 @@ def _activate_group(
         )
     else:
         mark_affected_again(incident, environment, by=SYSTEM)
-    is_urgent = not was_open or severity < incident.severity
+    is_urgent = not was_open or severity < incident.severity  # P0 is most severe
     incident = detections.escalate(
         incident, description=description, severity=severity, externally_visible=externally_visible
     )
+
+    # Storing a new or more severe detection pages on-call. Otherwise the alerts need their own page.
     has_paged = detections.upsert_detection(incident, description, severity)
     page_time = now if has_paged or is_urgent else _get_page_time(incident, group, now)
     for alert in alerts:
@@ -116,16 +134,20 @@ def _activate_group(
 
 
 def _lock_if_open(incident: Incident | None) -> Incident | None:
-    return incident and Incident.objects.active().select_for_update(no_key=True).filter(pk=incident.pk).first()
+    if incident is None:
+        return None
+    return Incident.objects.active().select_for_update(no_key=True).filter(pk=incident.pk).first()
 
 
 def _reopen(environment: Environment, group: Sequence[Activation], description: str, now: datetime) -> Incident | None:
     """Reopen the incident that was recently resolved while one of the alerts kept firing, if there is one."""
-    incident_ids = {item.alert.incident_id for item in group if item.alert.incident_id and not item.is_restart}
+    still_firing = [activation.alert for activation in group if not activation.is_restart]
+    incident_ids = {alert.incident_id for alert in still_firing if alert.incident_id}
     candidates = Incident.objects.affecting(environment).filter(
         pk__in=incident_ids, closed_at=None, resolved_at__gt=now - REOPEN_WINDOW
     )
-    if (incident := candidates.order_by("-resolved_at").first()) is None:
+    incident = candidates.order_by("-resolved_at").first()
+    if incident is None:
         return None
     try:
         return lifecycle.reopen(incident, by=SYSTEM, reason=f"The alert is still firing. {description}")
@@ -135,10 +157,28 @@ def _reopen(environment: Environment, group: Sequence[Activation], description: 
 
 
 def _get_start_time(activation: Activation) -> datetime | None:
-    """Return None, meaning now, if the time since the alert began belongs to maintenance or to an earlier incident."""
+    """Return the start time for the incident that the alert declares.
+
+    Returns None, meaning now, if the time since the alert began belongs to maintenance or to an earlier incident.
+    """
     alert = activation.alert
-    is_accounted_for = alert.suppressed_by or (alert.incident_id and not activation.is_restart)
-    return None if is_accounted_for else alert.began_at
+    had_earlier_incident = alert.incident_id is not None and not activation.is_restart
+    if alert.suppressed_by or had_earlier_incident:
+        return None
+    return alert.began_at
+
+
+@dataclass
+class _RecentPages:
+    """An incident's pages in the current interval."""
+
+    sent_times: set[datetime] = field(default_factory=set)
+    deferred_times: set[datetime] = field(default_factory=set)
+    alert_identifiers: set[str] = field(default_factory=set)  # names and keys of the alerts paged in one environment
+
+    def includes(self, alert: Alert) -> bool:
+        """Return whether an alert with the same name or key was paged."""
+        return alert.name in self.alert_identifiers or alert.key in self.alert_identifiers
 
 
 def _get_page_time(incident: Incident, group: Sequence[Activation], now: datetime) -> datetime:
@@ -147,24 +187,35 @@ def _get_page_time(incident: Incident, group: Sequence[Activation], now: datetim
     A different alert pages at once. More instances of a recently paged alert, a flapping alert and anything over the
     rate limit share one page at the end of the interval. Pages for less severe alerts do not count.
     """
-    severity, environment_id = group[0].rule.severity, group[0].rule.environment_id
-    recent = Alert.objects.filter(
+    worst_rule = group[0].rule
+    pages = _load_recent_pages(incident, worst_rule, now)
+    worst_alerts = [activation.alert for activation in group if activation.rule.severity == worst_rule.severity]
+    has_new_alert = any(not pages.includes(alert) for alert in worst_alerts)
+    if has_new_alert and len(pages.sent_times) < MAX_PAGES_PER_INTERVAL:
+        return now
+    if pages.deferred_times:
+        return min(pages.deferred_times)
+    return max(pages.sent_times) + PAGE_INTERVAL
+
+
+def _load_recent_pages(incident: Incident, rule: AlertRule, now: datetime) -> _RecentPages:
+    """Return the incident's recent and scheduled pages for alerts that are at least as severe as `rule`."""
+    recent_alerts = Alert.objects.filter(
         Q(paged_at__gt=now - PAGE_INTERVAL) | Q(page_due_at__isnull=False),
         incident=incident,
-        rule__severity__lte=severity,
+        rule__severity__lte=rule.severity,
     )
     fields = ("paged_at", "page_due_at", "labels__alertname", "title", "key", "environment")
-    page_times, deferred_times, paged_names = set(), set(), set()
-    for paged_at, due_at, alert_name, title, key, paged_environment_id in recent.order_by().values_list(*fields):
+    pages = _RecentPages()
+    for paged_at, due_at, alert_name, title, key, environment_id in recent_alerts.order_by().values_list(*fields):
+        sent_at = paged_at
         if due_at and due_at > now:
-            deferred_times.add(due_at)
-        if page_time := due_at if due_at and due_at <= now else paged_at:
-            page_times.add(page_time)
-            if paged_environment_id == environment_id:
-                paged_names |= {str(alert_name or title), key}
-    has_new_alert = any(
-        paged_names.isdisjoint((item.alert.name, item.alert.key)) for item in group if item.rule.severity == severity
-    )
-    if has_new_alert and len(page_times) < MAX_PAGES_PER_INTERVAL:
-        return now
-    return min(deferred_times) if deferred_times else max(page_times) + PAGE_INTERVAL
+            pages.deferred_times.add(due_at)
+        elif due_at:  # a page that is already due counts as sent
+            sent_at = due_at
+        if sent_at:
+            pages.sent_times.add(sent_at)
+            if environment_id == rule.environment_id:
+                pages.alert_identifiers.add(str(alert_name or title))
+                pages.alert_identifiers.add(key)
+    return pages

@@ -73,7 +73,8 @@ def build_rule(
     require_active(environment)
     severity = parse_severity(organisation.pk, severity)
     clean_labels = {clean_text(name): clean_text(value) for name, value in (labels or {}).items()}
-    if len(clean_labels) > MAX_LABELS or not all(name and value for name, value in clean_labels.items()):
+    has_blank_label = any(not name or not value for name, value in clean_labels.items())
+    if len(clean_labels) > MAX_LABELS or has_blank_label:
         raise InvalidInputError(
             f"Enter at most {MAX_LABELS} labels, each with a value of at most {MAX_LABEL_LENGTH} characters.",
             field="labels",
@@ -107,10 +108,8 @@ def describe_rule(rule: AlertRule) -> str:
     """Return the rule as a sentence."""
     source = rule.connection.name if rule.connection else "any source"
     labels = " and ".join(f"{name} = {value}" for name, value in sorted(rule.labels.items()))
-    return (
-        f"alerts from {source}{f' with {labels}' if labels else ''} declare a {rule.severity} incident in "
-        f"{rule.environment}"
-    )
+    label_clause = f" with {labels}" if labels else ""
+    return f"alerts from {source}{label_clause} declare a {rule.severity} incident in {rule.environment}"
 
 
 def list_rules(connection: Connection) -> list[AlertRule]:
@@ -122,22 +121,26 @@ def list_rules(connection: Connection) -> list[AlertRule]:
 def match_alert(rules: Iterable[AlertRule], connection_id: UUID, labels: Mapping[str, str]) -> RuleMatch:
     """Return the most specific matching rule: a named source first, then most labels, then highest severity.
 
-    A monitoring failure matches only rules that name it. A rule of an archived environment is the last resort.
+    An alert that reports a failure of the monitoring itself matches only rules that name such a failure. A rule of an
+    archived environment is the last resort. If no rule matches, the result says why.
     """
-    candidates = [rule for rule in rules if rule.connection_id in {None, connection_id}]
-    is_failure = bool(get_monitoring_failure(labels))
-    if is_failure:
+    candidates = [rule for rule in rules if rule.connection_id is None or rule.connection_id == connection_id]
+    is_monitoring_failure = bool(get_monitoring_failure(labels))
+    if is_monitoring_failure:
         candidates = [rule for rule in candidates if get_monitoring_failure(rule.labels)]
-    if matches := [rule for rule in candidates if _has_labels(rule, labels)]:
-        rule = min(matches, key=_rank)
-        return RuleMatch(AlertOutcome.ARCHIVED if rule.environment.archived_at else AlertOutcome.INCIDENT, rule)
     if not candidates:
-        return RuleMatch(AlertOutcome.MONITORING_FAILURE if is_failure else AlertOutcome.NO_RULES)
+        return RuleMatch(AlertOutcome.MONITORING_FAILURE if is_monitoring_failure else AlertOutcome.NO_RULES)
+
+    matches = [rule for rule in candidates if _has_labels(rule, labels)]
+    if matches:
+        best_rule = min(matches, key=_rank)
+        outcome = AlertOutcome.ARCHIVED if best_rule.environment.archived_at else AlertOutcome.INCIDENT
+        return RuleMatch(outcome, best_rule)
+
+    # The closest rule has the fewest mismatched labels, and then the most labels.
     closest = min(candidates, key=lambda rule: (len(compare_labels(rule, labels)), -len(rule.labels)))
-    return RuleMatch(
-        AlertOutcome.MONITORING_FAILURE if is_failure else AlertOutcome.LABEL_MISMATCH,
-        mismatch={"rule": str(closest.pk), "labels": compare_labels(closest, labels)},
-    )
+    outcome = AlertOutcome.MONITORING_FAILURE if is_monitoring_failure else AlertOutcome.LABEL_MISMATCH
+    return RuleMatch(outcome, mismatch={"rule": str(closest.pk), "labels": compare_labels(closest, labels)})
 
 
 def compare_labels(rule: AlertRule, labels: Mapping[str, str]) -> list[LabelMismatch]:

@@ -45,20 +45,27 @@ def lock_and_load(connection: Connection, *, keys: Iterable[str]) -> dict[str, A
     incidents = Incident.objects.in_bulk({row.incident_id for row in alerts.values() if row.incident_id})
     rules = AlertRule.objects.in_bulk({row.rule_id for row in alerts.values() if row.rule_id})
     for row in alerts.values():
-        row.stored_values = _get_values(row)
+        row.stored_values = _get_values(row)  # lets `save` detect what changed
         row.rule = rules.get(row.rule_id)
-        if incident := incidents.get(row.incident_id):
-            row.incident = incident.merged_into or incident  # it may have been stored during the merge
+        incident = incidents.get(row.incident_id)
+        if incident:
+            # An alert that was stored during a merge can still point to the merged incident.
+            row.incident = incident.merged_into or incident
     return alerts
 
 
 def save(rows: Iterable[Alert], received_at: datetime) -> None:
     """Insert the new alerts and update the others. Most are plain repeats, which change only `last_received_at`."""
-    new_rows, repeated_ids, updates = [], [], []
+    new_rows = []
+    repeated_ids = []
+    updates = []
     for row in rows:
-        if row.stored_values is None:
+        if row.stored_values is None:  # not loaded from the database
             new_rows.append(row)
-        elif (values := _get_values(row)) == {**row.stored_values, "last_received_at": received_at}:
+            continue
+        values = _get_values(row)
+        values_if_repeated = {**row.stored_values, "last_received_at": received_at}
+        if values == values_if_repeated:
             repeated_ids.append(row.pk)
         else:
             updates.append(values)
@@ -81,7 +88,8 @@ def get_expired_without_incident(before: datetime) -> QuerySet[Alert]:
     counts = alerts.values_list("connection").annotate(count=Count("pk"))
     for connection_id, _ in counts.filter(count__gt=MAX_ALERTS_WITHOUT_INCIDENT):
         newest_first = alerts.filter(connection=connection_id).order_by("-last_received_at")
-        is_expired |= Q(pk__in=newest_first.values("pk")[MAX_ALERTS_WITHOUT_INCIDENT:])
+        excess_ids = newest_first.values("pk")[MAX_ALERTS_WITHOUT_INCIDENT:]
+        is_expired |= Q(pk__in=excess_ids)
     return alerts.filter(is_expired)
 
 

@@ -63,7 +63,8 @@ def create_rule_test(request: Request, pk: UUID) -> HttpResponse:
     alert = get_or_404(received_alerts.get_visible_alerts(request.person), request, pk=pk)
     form = AlertRuleForm(request.POST, person=request.person)
     draft = form.build(request.person) if form.is_valid() else None
-    return _render_alert(request, alert, form, received_alerts.evaluate_draft_rule(alert, draft) if draft else None)
+    draft_test = received_alerts.evaluate_draft_rule(alert, draft) if draft else None
+    return _render_alert(request, alert, form, draft_test)
 
 
 def _render_alert(

@@ -52,17 +52,19 @@ def ingest_alerts(
 ) -> list[Alert]:
     """Store the alerts, apply the organisation's rules, and return one row per key.
 
-    Idempotent. A duplicate delivery shows that a repeating alert still fires, but is never recorded as late.
+    Idempotent. `is_duplicate` marks a delivery that was received before. It still shows that a repeating alert is
+    firing, but never adds a late-alert entry to the timeline.
     """
     newest: dict[str, Notification] = {}
     for notification in notifications:
-        other = newest.get(notification.key)
-        if not (other and other.at and notification.at and notification.at < other.at):
+        previous = newest.get(notification.key)
+        if previous is None or not _is_older(notification.at, previous.at):
             newest[notification.key] = notification
     if not newest:
         return []
     with transaction.atomic():
-        batch = _Batch(connection, alert_storage.lock_and_load(connection, keys=newest), is_duplicate=is_duplicate)
+        stored_alerts = alert_storage.lock_and_load(connection, keys=newest)
+        batch = _Batch(connection, stored_alerts, is_duplicate=is_duplicate)
         for notification in newest.values():
             batch.add(notification)
         return batch.save()
@@ -77,18 +79,23 @@ def release_suppressed() -> int:
     """Apply the alerts that still fire after their maintenance ended or was cancelled. Return how many."""
     suppressed = get_suppressed_alerts().order_by()
     environment_ids = set(suppressed.values_list("environment", flat=True).distinct())
-    environment_ids -= find_maintenance(environment_ids, database_now()).keys()
-    due = suppressed.filter(environment__in=environment_ids)
-    connections = Connection.objects.filter(pk__in=due.values("connection"))
-    return sum(process_each(connections, partial(_release_alerts, due=due)))
+    ongoing_maintenance = find_maintenance(environment_ids, database_now())
+    environment_ids -= ongoing_maintenance.keys()
+    due_alerts = suppressed.filter(environment__in=environment_ids)
+    connections = Connection.objects.filter(pk__in=due_alerts.values("connection"))
+    released_counts = process_each(connections, partial(_release_alerts, due=due_alerts))
+    return sum(released_counts)
 
 
 @transaction.atomic
 def _release_alerts(connection: Connection, due: QuerySet[Alert]) -> int:
+    """Match the connection's alerts in `due` against the rules again, and return how many there were."""
     keys = due.filter(connection=connection).values_list("key", flat=True)
-    batch = _Batch(connection, alert_storage.lock_and_load(connection, keys=keys))
-    batch.firing = list(batch.rows.values())
-    return len(batch.save())
+    stored_alerts = alert_storage.lock_and_load(connection, keys=keys)
+    batch = _Batch(connection, stored_alerts)
+    batch.firing = list(stored_alerts.values())
+    saved_alerts = batch.save()
+    return len(saved_alerts)
 
 
 class _Batch:
@@ -102,6 +109,9 @@ class _Batch:
         self.rules = list_rules(connection)
         self.firing: list[Alert] = []  # to be matched against the rules
         self.restarted_keys: set[str] = set()
+        self.activations: list[Activation] = []
+        # Alerts that share a timeline entry. `ended` is keyed by incident and environment ID; `late` adds the reason.
+        self.suppressed: dict[Environment, list[Alert]] = defaultdict(list)
         self.ended: dict[tuple[Incident, UUID | None], list[Alert]] = defaultdict(list)
         self.late: dict[tuple[Incident, UUID | None, str], list[Alert]] = defaultdict(list)
 
@@ -122,35 +132,46 @@ class _Batch:
     def save(self) -> list[Alert]:
         """Declare, join or escalate incidents, write the alerts and record the timeline entries."""
         matches = self._match_rules()
-        maintenance = find_maintenance({match.rule.environment_id for _, match in matches if match.rule}, self.now)
-        activations: list[Activation] = []
-        suppressed: dict[Environment, list[Alert]] = defaultdict(list)
+        environment_ids = {match.rule.environment_id for _, match in matches if match.rule}
+        maintenance_titles = find_maintenance(environment_ids, self.now)
         for row, match in matches:
-            rule = match.rule if match.outcome == AlertOutcome.INCIDENT else None
-            is_tracked = self._is_tracked(row, rule)
-            if rule is None:
-                if not is_tracked:
-                    _set_match(row, match)
-            elif is_tracked or rule.environment_id not in maintenance:
-                if not is_tracked or _is_escalation(row.rule, rule):
-                    is_restart = row.key in self.restarted_keys
-                    activations.append(Activation(row, rule, is_escalation=is_tracked, is_restart=is_restart))
-                _set_match(row, match)
-            else:
-                if row.outcome != AlertOutcome.MAINTENANCE:
-                    suppressed[rule.environment].append(row)
-                _set_match(row, replace(match, outcome=AlertOutcome.MAINTENANCE))
-                row.suppressed_by = maintenance[rule.environment_id]
-        alert_incidents.activate(self.connection, activations, self.now)
+            self._apply_match(row, match, maintenance_titles)
+
+        alert_incidents.activate(self.connection, self.activations, self.now)
         alert_storage.save(self.rows.values(), self.now)
-        for environment, rows in suppressed.items():
-            title = maintenance[environment.pk]
+
+        for environment, rows in self.suppressed.items():
+            title = maintenance_titles[environment.pk]
             record_alert_event(events.ALERT_SUPPRESSED, self.connection, rows, subject=environment, maintenance=title)
         for (incident, _, reason), rows in self.late.items():
             record_alert_event(events.ALERT_LATE, self.connection, rows, incident=incident, because=reason)
         for (incident, _), rows in self.ended.items():
             record_alert_event(events.ALERT_RESOLVED, self.connection, rows, incident=incident)
         return list(self.rows.values())
+
+    def _apply_match(self, row: Alert, match: RuleMatch, maintenance_titles: Mapping[UUID, str]) -> None:
+        """Set the alert's outcome, and queue the alert to be applied to an incident or reported as suppressed.
+
+        An alert that an open incident already tracks stays with it, even during maintenance or if no rule matches now.
+        """
+        rule = match.rule if match.outcome == AlertOutcome.INCIDENT else None
+        is_tracked = self._is_tracked(row, rule)
+        if rule is None:
+            if not is_tracked:
+                _set_match(row, match)
+            return
+
+        if not is_tracked and rule.environment_id in maintenance_titles:
+            if row.outcome != AlertOutcome.MAINTENANCE:  # report the suppression only once
+                self.suppressed[rule.environment].append(row)
+            _set_match(row, replace(match, outcome=AlertOutcome.MAINTENANCE))
+            row.suppressed_by = maintenance_titles[rule.environment_id]
+            return
+
+        if not is_tracked or _is_escalation(row.rule, rule):
+            is_restart = row.key in self.restarted_keys
+            self.activations.append(Activation(row, rule, is_escalation=is_tracked, is_restart=is_restart))
+        _set_match(row, match)
 
     def _match_rules(self) -> list[tuple[Alert, RuleMatch]]:
         """Match the firing alerts, and lock their environments against other signals and archiving."""
@@ -159,35 +180,39 @@ class _Batch:
         archived_ids = set()
         for environment_id, environment in sorted(environments.items()):  # a fixed order prevents deadlocks
             lock_environment(environment)
-            if not lock_if_active(environment):
+            is_active = lock_if_active(environment)
+            if not is_active:
                 archived_ids.add(environment_id)
-        return [
-            (row, replace(match, outcome=AlertOutcome.ARCHIVED))
-            if match.rule and match.rule.environment_id in archived_ids
-            else (row, match)
-            for row, match in matches
-        ]
+
+        for index, (row, match) in enumerate(matches):
+            if match.rule and match.rule.environment_id in archived_ids:
+                matches[index] = (row, replace(match, outcome=AlertOutcome.ARCHIVED))
+        return matches
 
     def _is_tracked(self, row: Alert, rule: AlertRule | None) -> bool:
         """Return whether an open incident already covers this firing of the alert."""
-        if row.incident is None or row.incident.resolved_at or row.outcome != AlertOutcome.INCIDENT:
+        has_open_incident = row.incident is not None and row.incident.resolved_at is None
+        if not has_open_incident or row.outcome != AlertOutcome.INCIDENT:
             return False
-        if rule is None or row.rule is None:
+        if rule is None or row.rule is None:  # there are no environments to compare
             return True
         return row.rule.environment_id == rule.environment_id and row.key not in self.restarted_keys
 
     def _create(self, notification: Notification) -> Alert:
-        self.rows[notification.key] = row = Alert(
+        """Add an unsaved alert for the notification to the batch, and return it."""
+        fired_at = notification.at if notification.fires else None
+        row = Alert(
             organisation_id=self.connection.organisation_id,
             connection=self.connection,
             key=notification.key,
             title=notification.title,
             labels=dict(notification.labels),
             url=notification.url,
-            began_at=notification.began_at or (notification.at if notification.fires else None),
+            began_at=notification.began_at or fired_at,
             reported_at=notification.at,
             last_received_at=self.now,
         )
+        self.rows[notification.key] = row
         return row
 
     def _update(self, row: Alert, notification: Notification) -> None:
@@ -196,53 +221,76 @@ class _Batch:
         latest_known_time = row.reported_at or row.began_at
         # A source that repeats an alert sends its start time each time, which does not order its notifications.
         sent_at = None if notification.repeats else notification.at
-        is_redelivery = self.is_duplicate and sent_at == latest_known_time
-        if sent_at and latest_known_time and (is_redelivery or sent_at < latest_known_time):
+        has_same_time = sent_at is not None and sent_at == latest_known_time
+        is_redelivery = self.is_duplicate and has_same_time
+        if is_redelivery or _is_older(sent_at, latest_known_time):
             if row.incident is None:  # it reports nothing new, but the alert may have gained a rule since
                 self.firing.append(row)
             return
-        has_changed = row.labels != notification.labels
-        if has_changed:
-            row.labels, row.changed_at = dict(notification.labels), self.now
-        row.title, row.url = notification.title, notification.url or row.url
-        if notification.at and (latest_known_time is None or latest_known_time < notification.at):
-            row.reported_at = notification.at
-            if notification.repeats and row.began_at:  # a later start time: its resolution was never delivered
-                row.began_at = notification.at
-                self.restarted_keys.add(row.key)
-        if sent_at and not has_changed and _was_resolved_since(row.incident, sent_at):
+
+        labels_changed = row.labels != notification.labels
+        if labels_changed:
+            row.labels = dict(notification.labels)
+            row.changed_at = self.now
+        row.title = notification.title
+        row.url = notification.url or row.url
+        self._advance_timestamps(row, notification, latest_known_time)
+
+        if not labels_changed and _was_resolved_since(row.incident, sent_at):
             self._mark_late(row, "the alert was sent before the incident was resolved")
         else:
             self.firing.append(row)
 
+    def _advance_timestamps(self, row: Alert, notification: Notification, latest_known_time: datetime | None) -> None:
+        """Store the notification's time on the alert, if it is later than `latest_known_time`."""
+        if notification.at is None:
+            return
+        if latest_known_time and notification.at <= latest_known_time:
+            return
+        row.reported_at = notification.at
+        if notification.repeats and row.began_at:
+            # A source that repeats alerts sends their start time. A later start means that the alert has restarted
+            # and that its resolution was never delivered.
+            row.began_at = notification.at
+            self.restarted_keys.add(row.key)
+
     def _resolve(self, row: Alert | None, notification: Notification) -> None:
         """End the alert. Its incident stays open until someone resolves it."""
         reported_at = notification.at
-        if row is None:  # the resolution arrived first, and will mark its firing as stale
+        if row is None:
+            # The resolution arrived before the firing. Store it, so that the firing is recognised as stale.
             row = self._create(notification)
-            row.ended_at, row.changed_at = reported_at or self.now, self.now
+            row.ended_at = reported_at or self.now
+            row.changed_at = self.now
             match = match_alert(self.rules, self.connection.pk, row.labels)
             _set_match(row, RuleMatch(AlertOutcome.ALREADY_RESOLVED, match.rule))
             return
         row.last_received_at = self.now
         last_reported_at = row.reported_at or row.ended_at or row.began_at
-        if reported_at and last_reported_at and reported_at < last_reported_at:
+        if _is_older(reported_at, last_reported_at):
             return
-        if row.ended_at is None and row.incident:
+        was_firing = row.ended_at is None
+        if was_firing and row.incident:
             self.ended[row.incident, row.environment_id].append(row)
-        if row.ended_at is None or (reported_at and row.ended_at < reported_at):
-            row.ended_at, row.changed_at = reported_at or self.now, self.now
+        if was_firing or _is_older(row.ended_at, reported_at):
+            row.ended_at = reported_at or self.now
+            row.changed_at = self.now
         row.reported_at = reported_at or row.reported_at
 
     def _predates_resolution(self, row: Alert, notification: Notification) -> bool:
         """Return whether a firing is a delayed delivery for the resolved alert. Without a timestamp, it is not."""
-        fired_at, resolved_at = notification.at, row.reported_at or row.ended_at
+        fired_at = notification.at
+        resolved_at = row.reported_at or row.ended_at
         if fired_at is None or resolved_at is None:
             return False
         if not notification.repeats:
             return fired_at <= resolved_at
-        is_recent = self.now - (row.changed_at or row.last_received_at) < MAX_DELIVERY_DELAY
-        return is_recent and (fired_at < resolved_at or fired_at == row.began_at)
+        # A source that repeats alerts can resume one with its original start time, so an old start time indicates a
+        # delayed delivery only shortly after the resolution.
+        resolution_received_at = row.changed_at or row.last_received_at
+        if self.now - resolution_received_at >= MAX_DELIVERY_DELAY:
+            return False
+        return fired_at < resolved_at or fired_at == row.began_at
 
     def _mark_late(self, row: Alert, reason: str) -> None:
         row.last_received_at = self.now
@@ -255,20 +303,40 @@ def _parse_alerts(connection: Connection, payload: Mapping[str, Any]) -> Iterabl
     return hook.alerts(payload) if hook else ()
 
 
-def _was_resolved_since(incident: Incident | None, time: datetime) -> bool:
+def _is_older(time: datetime | None, other_time: datetime | None) -> bool:
+    """Return whether both times are known and `time` is the earlier."""
+    if time is None or other_time is None:
+        return False
+    return time < other_time
+
+
+def _was_resolved_since(incident: Incident | None, time: datetime | None) -> bool:
+    if time is None:
+        return False
     if incident is None or incident.resolved_at is None:
         return False
     return time <= (incident.marked_resolved_at or incident.resolved_at)
 
 
 def _set_match(row: Alert, match: RuleMatch) -> None:
-    row.outcome, row.mismatch = match.outcome, match.mismatch
-    if match.rule or row.incident_id is None:  # an alert that had an incident keeps its scope
-        row.rule, row.environment_id = match.rule, match.rule.environment_id if match.rule else None
+    """Copy the result of rule matching to the alert, without saving it."""
+    row.outcome = match.outcome
+    row.mismatch = match.mismatch
+    if match.rule:
+        row.rule = match.rule
+        row.environment_id = match.rule.environment_id
+    elif row.incident_id is None:  # an alert that had an incident keeps its rule and environment
+        row.rule = None
+        row.environment_id = None
 
 
 def _is_escalation(previous: AlertRule | None, rule: AlertRule) -> bool:
-    """Compare with the alert's previous rule, not with the incident, so that a repeat never undoes a user's change."""
+    """Return whether `rule` makes an alert more severe than its previous rule did, or newly visible to customers.
+
+    The incident is not compared, so that a repeated alert never undoes a user's change to it.
+    """
     if previous is None:
         return True
-    return rule.severity < previous.severity or (rule.externally_visible and not previous.externally_visible)
+    is_more_severe = rule.severity < previous.severity  # P0 is most severe
+    becomes_visible = rule.externally_visible and not previous.externally_visible
+    return is_more_severe or becomes_visible

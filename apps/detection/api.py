@@ -91,7 +91,9 @@ class AlertClassification(rest_api.Body):
 def list_monitors(request: Request, listing: Query[rest_api.Listing]) -> rest_api.Page[MonitorResponse]:
     """Each monitor includes its latest readings and any pre-approval, with its approvers and expiry."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
-    page = rest_api.paginate_list(request, signals_page.get_visible_watches(request.actor), render=lambda watch: watch)
+    visible_watches = signals_page.get_visible_watches(request.actor)
+    # Paginate the watches unrendered, so that the whole page is summarised in one call.
+    page = rest_api.paginate_list(request, visible_watches, render=lambda watch: watch)
     summaries = signals_page.summarise_watches(page.items, request.actor)
     return rest_api.Page(items=[MonitorResponse.from_summary(summary) for summary in summaries], next=page.next)
 
@@ -122,8 +124,10 @@ def update_monitor_trigger(request: Request, id: str, key: str, body: MonitorTri
     """`off`: do nothing. `suggest`: request approval. `auto`: start automatically if pre-approved."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
-    watches.set_mode(_get_watch_or_404(request, id), by=person, key=key, mode=body.mode)
-    return MonitorResponse.from_summary(signals_page.summarise_watch(_get_watch_or_404(request, id), person))
+    watch = _get_watch_or_404(request, id)
+    watches.set_mode(watch, by=person, key=key, mode=body.mode)
+    updated_watch = _get_watch_or_404(request, id)
+    return MonitorResponse.from_summary(signals_page.summarise_watch(updated_watch, person))
 
 
 @router.post(
@@ -135,7 +139,8 @@ def update_monitor_trigger(request: Request, id: str, key: str, body: MonitorTri
 def create_pre_approval(request: Request, id: str, body: NewPreApproval) -> Status[MonitorResponse]:
     """Sent to the required approvers for the environment. Takes effect once all of them have approved."""
     rest_api.require_scope(request, rest_api.WRITE)
-    person, watch = rest_api.require_person(request), _get_watch_or_404(request, id)
+    person = rest_api.require_person(request)
+    watch = _get_watch_or_404(request, id)
     pre_approvals.request_approval(watch, by=person, days=body.days, every_minutes=body.every_minutes)
     return Status(201, MonitorResponse.from_summary(signals_page.summarise_watch(watch, person)))
 
@@ -145,7 +150,9 @@ def delete_pre_approval(request: Request, id: str) -> Status:
     """Takes effect immediately. A run that has already started continues."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
-    if (pre_approval := pre_approvals.find_current(_get_watch_or_404(request, id))) is None:
+    watch = _get_watch_or_404(request, id)
+    pre_approval = pre_approvals.find_current(watch)
+    if pre_approval is None:
         raise NotFoundError("Pre-approval not found.")
     pre_approvals.end(pre_approval, by=person, reason="revoked manually")
     return Status(204, None)
@@ -191,13 +198,17 @@ def create_user_report(request: Request, body: NewUserReport) -> Status[UserRepo
     """A playbook can trigger on the number of reports within an hour."""
     rest_api.require_scope(request, rest_api.WRITE)
     incident = rest_api.resolve_reference(Incident, request, "incident", pk=body.incident) if body.incident else None
+    environment = _resolve_environment(request, body)
+    if incident:
+        incident = follow_merge(incident, request.actor)
+    accountable_person_id = conflict_of_interest.get_token_owner_id(request.token)
     report = user_reports.create_report(
-        _resolve_environment(request, body),
+        environment,
         by=request.actor,
         text=body.text,
         critical=body.critical,
-        incident=follow_merge(incident, request.actor) if incident else None,
-        answers=conflict_of_interest.get_token_owner_id(request.token),
+        incident=incident,
+        answers=accountable_person_id,
     )
     return Status(201, UserReportResponse.from_model(report))
 
@@ -222,7 +233,8 @@ def list_alerts(request: Request, listing: Query[rest_api.Listing]) -> rest_api.
 def classify_alert(request: Request, id: str, body: AlertClassification) -> Status[DetectionResponse]:
     """Replaces any earlier review."""
     rest_api.require_scope(request, rest_api.WRITE)
-    person, incident = rest_api.require_person(request), get_unmerged_or_404(request, id)
+    person = rest_api.require_person(request)
+    incident = get_unmerged_or_404(request, id)
     may(person, SEE_INTERNAL, incident).raise_if_denied()
     detection = verdicts.set_verdict(incident, by=person, is_real=body.true_positive)
     return Status(201, DetectionResponse.from_model(detection))
@@ -230,9 +242,9 @@ def classify_alert(request: Request, id: str, body: AlertClassification) -> Stat
 
 def resolve_rule_fields(request: Request, body: NewAlertRule) -> dict[str, Any]:
     """Return the body as arguments for `alert_rules.build_rule`. Raises InvalidInputError for an unknown reference."""
-    connection = (
-        rest_api.resolve_reference(Connection, request, "connection", pk=body.connection) if body.connection else None
-    )
+    connection = None
+    if body.connection:
+        connection = rest_api.resolve_reference(Connection, request, "connection", pk=body.connection)
     return {
         "environment": _resolve_environment(request, body),
         "connection": connection,

@@ -35,15 +35,12 @@ EDITOR_ACTION = "changed the monitored environment or connection"
 
 def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerState) -> dict[str, str]:
     """Return the people who could have caused a trigger to be met: person id → action, such as “filed a report”."""
+    first_breach_at = trigger_state.since or trigger_state.at
     # Allow for the reading being taken shortly before it is stored.
-    breach_start = (trigger_state.since or trigger_state.at) - MAX_READING_GAP
+    breach_start = first_breach_at - MAX_READING_GAP
     reporter_ids = get_counted_reports(watch.environment, trigger, breach_start).values_list("entered_by", flat=True)
-    involved = _first_action_by_person(
-        {
-            "filed a user report": reporter_ids,
-            EDITOR_ACTION: _list_trigger_editors(watch.environment, trigger),
-        }
-    )
+    editor_ids = _list_trigger_editors(watch.environment, trigger)
+    involved = _first_action_by_person({"filed a user report": reporter_ids, EDITOR_ACTION: editor_ids})
     return {**find_watch_authors(watch), **involved}
 
 
@@ -54,7 +51,7 @@ def find_involved_in_verification(watch: Watch) -> dict[str, str]:
 
 
 def find_watch_authors(watch: Watch) -> dict[str, str]:
-    """Return the people who decided on their own what is watched and which rollback follows."""
+    """Return who enabled the watch or published its playbook without review, as person ID → action."""
     revision = watch.playbook.published
     return _first_action_by_person(
         {
@@ -66,8 +63,9 @@ def find_watch_authors(watch: Watch) -> dict[str, str]:
 
 def get_token_owner_id(token: Token) -> UUID | None:
     """Return the id of the person accountable for a token: its owner, or the creator of a service token."""
-    token_events = get_events_about(token)
-    return token.person_id or token_events.filter(kind="token.created").values_list("actor_id", flat=True).first()
+    if token.person_id:
+        return token.person_id
+    return get_events_about(token).filter(kind="token.created").values_list("actor_id", flat=True).first()
 
 
 def _first_action_by_person(people_by_action: dict[str, Iterable[UUID | None]]) -> dict[str, str]:
@@ -87,7 +85,8 @@ def _list_trigger_editors(environment: Environment, trigger: Trigger) -> Iterabl
     """
     if trigger.signal in {"critical_reports", "user_reports"}:
         return []
-    return _list_recent_editors(environment, [trigger.use.partition(".")[0]])
+    connection_role, _, _operation = trigger.use.partition(".")
+    return _list_recent_editors(environment, [connection_role])
 
 
 def _list_recent_editors(environment: Environment, roles: Iterable[str]) -> Iterable[UUID | None]:

@@ -18,6 +18,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 
 USER_REPORT_LOOKBACK = timedelta(hours=1)  # user reports this recent are linked to the incident
 MAX_BACKDATING = timedelta(days=1)  # an earlier start time is replaced with the current time
+MAX_DESCRIPTION_LENGTH = 500
 
 
 def lock_environment(environment: Environment) -> None:
@@ -71,6 +72,9 @@ def declare_incident(
 ) -> Incident:
     """Declare an incident for a signal, and link the recent user reports. The caller holds the environment's lock."""
     now = database_now()
+    started_at = now
+    if began_at and now - MAX_BACKDATING < began_at < now:
+        started_at = began_at
     incident = lifecycle.declare(
         environment.organisation,
         by=SYSTEM,
@@ -81,7 +85,7 @@ def declare_incident(
         summary=description,
         externally_visible=externally_visible,
         detected=True,
-        started_at=began_at if began_at and now - MAX_BACKDATING < began_at < now else now,
+        started_at=started_at,
     )
     earlier_reports = UserReport.objects.filter(
         environment=environment, incident=None, reported_at__gt=now - USER_REPORT_LOOKBACK
@@ -104,13 +108,13 @@ def upsert_detection(incident: Incident, description: str, severity: str) -> boo
     detection, created = IncidentDetection.objects.get_or_create(
         organisation_id=incident.organisation_id,
         incident=incident,
-        defaults={"description": description[:500], "severity": severity},
+        defaults={"description": description[:MAX_DESCRIPTION_LENGTH], "severity": severity},
     )
     if not created:
-        if severity >= detection.severity:
+        if severity >= detection.severity:  # not more severe, since P0 sorts first
             return False
         detection.severity = severity
-        detection.description = description[:500]
+        detection.description = description[:MAX_DESCRIPTION_LENGTH]
         detection.raised_at = database_now()  # only recently raised alarms page on-call
         detection.save(update_fields=["severity", "description", "raised_at"])
     record_event(events.ALARM_RAISED, detection, by=SYSTEM, incident=incident, told=description)

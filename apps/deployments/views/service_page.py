@@ -93,32 +93,31 @@ def build_environment_panels(
         .select_related("service", "environment__service", "created_by")
         .order_by("created_at")
     )
-    environments, now = list(queryset), timezone.now()
+    environments = list(queryset)
+    now = timezone.now()
     upcoming_windows = ReleaseWindow.objects.filter(environment__in=environments, cancelled_at=None, ends_at__gt=now)
-    windows = {window.environment_id: window for window in upcoming_windows}  # latest first, so the earliest wins
+    # Windows are ordered latest first, so each environment ends up with its earliest window.
+    windows = {window.environment_id: window for window in upcoming_windows}
     reservations = get_active_reservations(environments, now)
-    panels = [
-        _build_panel(
-            environment,
-            freezes,
-            reservations.get(environment.pk),
-            windows.get(environment.pk),
-            release_visibility,
-            internal_visibility,
-        )
-        if release_visibility.includes(get_scope(environment))
-        else _build_restricted_panel(environment, freezes)
-        for environment in environments
-    ]
+
+    panels = []
+    for environment in environments:
+        if release_visibility.includes(get_scope(environment)):
+            reservation = reservations.get(environment.pk)
+            window = windows.get(environment.pk)
+            panel = _build_panel(environment, freezes, reservation, window, release_visibility, internal_visibility)
+        else:
+            panel = _build_restricted_panel(environment, freezes)
+        panels.append(panel)
     return _add_shared_accounts(panels, service.organisation_id, freezes)
 
 
 def _add_shared_accounts(
     panels: list[EnvironmentPanel], organisation_id: UUID, freezes: Sequence[Freeze]
 ) -> list[EnvironmentPanel]:
-    """Add the production links and freeze holds that arise from shared provider accounts.
+    """Return the panels with the production environments and freezes that they reach through shared provider accounts.
 
-    Two queries if any environment is not production, three with a freeze.
+    Runs two queries if any environment is not production, and three if there is also a freeze.
     """
     holds = find_shared_blocks(freezes)
     has_non_production = any(not panel.environment.is_production for panel in panels)
@@ -142,11 +141,13 @@ def _list_production_links(
     bindings = environment.connections.all()
     connections = {binding.role: binding.connection for binding in bindings}
     uses_by_role = match_production_uses(production_uses, bindings)
-    uses_by_connection = {connections[role]: use for role, use in uses_by_role.items()}  # one may fill several roles
+    # A connection that fills several roles is listed once.
+    uses_by_connection = {connections[role]: use for role, use in uses_by_role.items()}
     return list(uses_by_connection.items())
 
 
 def _filter_shared_holds(panel: EnvironmentPanel, holds: Sequence[SharedAccountBlock]) -> list[SharedAccountBlock]:
+    """Return the blocks that freezes of other environments place on this environment's connections."""
     connection_ids = {binding.connection_id for binding in panel.environment.connections.all()}
     return [
         hold for hold in holds if hold.connection.pk in connection_ids and not hold.freeze.covers(panel.environment)
@@ -204,7 +205,9 @@ def get_current_host_report(environment: Environment) -> Mapping[str, Any]:
     `environment.open_pins` must be prefetched.
     """
     report = environment.host_report
-    reported_at = parse_datetime(report["at"]) if report else None
+    if not report:
+        return {}
+    reported_at = parse_datetime(report["at"])
     if reported_at is None or report["problem"]:
         return {}
     change_times = [environment.live_since, *(pin.since for pin in environment.open_pins)]

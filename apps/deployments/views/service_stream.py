@@ -25,7 +25,9 @@ SUBJECT_KINDS = {"environment", "deployment", "release"}
 @require_GET
 def service_stream(request: Request, slug: str) -> StreamingHttpResponse:
     """Stream the page's fragments. The stream closes when the viewer's visibility changes."""
-    service, person_id, audience = _get_service(request, slug), request.person.pk, _get_audience(request.person)
+    service = _get_service(request, slug)
+    person_id = request.person.pk
+    audience = _get_audience(request.person)
 
     def is_allowed() -> bool:
         person = Person.objects.filter(pk=person_id, active=True).select_related("user").first()
@@ -38,14 +40,16 @@ def service_stream(request: Request, slug: str) -> StreamingHttpResponse:
 @require_GET
 def service_poll(request: Request, slug: str) -> HttpResponse:
     """Polling fallback for `service_stream`."""
-    return HttpResponse(render_fragments(str(_get_service(request, slug).pk), _get_audience(request.person)))
+    service = _get_service(request, slug)
+    return HttpResponse(render_fragments(str(service.pk), _get_audience(request.person)))
 
 
 @require_GET
 def matrix_fragment(request: Request, slug: str) -> HttpResponse:
-    """Render only the matrix. The page polls it, because a confirmation or its absence records no event."""
-    visibilities = get_visibility(request.person), permissions.get_release_visibility(request.person)
-    matrix = build_matrix(_get_service(request, slug), *visibilities)
+    """Render the release matrix. The page polls it, because release confirmations record no event to stream."""
+    visibility = get_visibility(request.person)
+    release_visibility = permissions.get_release_visibility(request.person)
+    matrix = build_matrix(_get_service(request, slug), visibility, release_visibility)
     return render(request, "deployments/_matrix.html", {"matrix": matrix})
 
 
@@ -55,7 +59,10 @@ def is_relevant_event(event: Event, key: str) -> bool:
 
 
 def render_fragments(key: str, audience: str) -> str:
-    """Render the partials of the service whose id is `key`."""
+    """Render the partials of the service whose id is `key`.
+
+    `audience` holds the keys of the viewers' environment visibility and release visibility, joined by "|".
+    """
     service = Service.objects.get(pk=key)
     visibilities = [parse_visibility_key(visibility_key) for visibility_key in audience.split("|")]
     context = {

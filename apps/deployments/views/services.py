@@ -48,25 +48,25 @@ from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 SERVICE_SEARCH_FIELDS = ("name", "slug")
 ENVIRONMENT_SEARCH_FIELDS = ("service__name", "service__slug", "name", "public_url", "live__version")
 MANUAL_SYNC_TIMEOUT_SECONDS = 5.0  # the user is waiting for the page
+MAX_SUGGESTED_RELEASES = 10
 
 
 @require_GET
 def list_services(request: Request) -> HttpResponse:
     """List the production environments, and the services that have none."""
     release_visibility = permissions.get_release_visibility(request.person)
-    environments = filter_by_visibility(
-        get_production_environments(request.organisation, get_visibility(request.person)), release_visibility
-    )
+    production_environments = get_production_environments(request.organisation, get_visibility(request.person))
+    environments = filter_by_visibility(production_environments, release_visibility)
     environment_page = search_queryset(
         request, environments, search_fields=ENVIRONMENT_SEARCH_FIELDS, singular="environment", plural="environments"
     )
-    other_services = (
-        Service.objects.visible_to(request.person).active().exclude(pk__in=environments.order_by().values("service"))
-    )
+    production_service_ids = environments.order_by().values("service")
+    other_services = Service.objects.visible_to(request.person).active().exclude(pk__in=production_service_ids)
+    page_ids = [environment.pk for environment in environment_page]
+    summaries = summarize_environments(environments.filter(pk__in=page_ids))
+
     context = {
-        "summaries": environment_page.with_rows(
-            summarize_environments(environments.filter(pk__in=[environment.pk for environment in environment_page]))
-        ),
+        "summaries": environment_page.with_rows(summaries),
         "may_see_releases": permissions.may_see_releases(request.person),
         "may_see_all_releases": release_visibility.unrestricted,
         "other_services": search_queryset(
@@ -88,8 +88,10 @@ def create_service(request: Request) -> HttpResponse:
     """Create a service, then redirect to the form for its first environment."""
     permissions.may_manage_services(request.person).raise_if_denied()
     form = ServiceForm(request.POST or None)
-    if form.is_valid() and (service := form.create(request.organisation, request.person)):
-        return redirect("deployments:create_environment", service.slug)
+    if form.is_valid():
+        service = form.create(request.organisation, request.person)
+        if service:
+            return redirect("deployments:create_environment", service.slug)
     return _render_form(request, "deployments/new_service.html", form)
 
 
@@ -98,15 +100,18 @@ def create_service(request: Request) -> HttpResponse:
 def service_detail(request: Request, slug: str) -> HttpResponse:
     """Show a service with its release matrix, and each environment's blockers and history."""
     service = get_service_or_404(request, slug)
-    visibilities = get_visibility(request.person), permissions.get_release_visibility(request.person)
+    visibility = get_visibility(request.person)
+    release_visibility = permissions.get_release_visibility(request.person)
     context = {
         "cursor": get_latest_seq(service.organisation_id),
-        "matrix": build_matrix(service, *visibilities),
+        "matrix": build_matrix(service, visibility, release_visibility),
         "service": service,
         "components": service_description.list_components(service),
         "dependencies": service_description.list_dependencies(service, request.person),
         "dependents": archiving.get_dependents(service, request.person),
-        "panels": build_environment_panels(service, *visibilities, get_internal_visibility(request.person)),
+        "panels": build_environment_panels(
+            service, visibility, release_visibility, get_internal_visibility(request.person)
+        ),
         "may_manage_services": permissions.may_manage_services(request.person),
         "may_register": permissions.may_register(request.person, service),
         "may_see_internal": permissions.may_see_freezes(request.person),
@@ -122,8 +127,10 @@ def edit_service(request: Request, slug: str) -> HttpResponse:
     permissions.may_manage_services(request.person).raise_if_denied()
     service = get_service_or_404(request, slug)
     form = EditServiceForm(service, request.person, request.POST or None)
-    if form.is_valid() and (updated_service := form.update(service)):
-        return redirect("deployments:service", updated_service.slug)
+    if form.is_valid():
+        updated_service = form.update(service)
+        if updated_service:
+            return redirect("deployments:service", updated_service.slug)
     return _render_form(request, "deployments/change_service.html", form, service=service)
 
 
@@ -135,10 +142,13 @@ def create_environment(request: Request, slug: str) -> HttpResponse:
     service = get_service_or_404(request, slug)
     require_active_service(service)
     form = EnvironmentForm(request.organisation, request.POST or None)
-    if form.is_valid() and (environment := form.create(service, request.person)):
-        for pending_change in list_pending_changes(environment, *list_assigned_runners(environment)):
-            messages.info(request, pending_change.message)
-        return redirect("deployments:service", service.slug)
+    if form.is_valid():
+        environment = form.create(service, request.person)
+        if environment:
+            runners = list_assigned_runners(environment)
+            for pending_change in list_pending_changes(environment, *runners):
+                messages.info(request, pending_change.message)
+            return redirect("deployments:service", service.slug)
     return _render_form(request, "deployments/new_environment.html", form, service=service)
 
 
@@ -149,10 +159,12 @@ def edit_environment(request: Request, slug: str, name: str) -> HttpResponse:
     permissions.may_manage_services(request.person).raise_if_denied()
     environment = get_environment_or_404(request, slug, name)
     form = EditEnvironmentForm(environment, request.POST or None)
-    if form.is_valid() and form.update(environment, request.person):
-        for pending_change in list_pending_changes(environment):
-            messages.info(request, pending_change.message)
-        return redirect("deployments:service", slug)
+    if form.is_valid():
+        was_updated = form.update(environment, request.person)
+        if was_updated:
+            for pending_change in list_pending_changes(environment):
+                messages.info(request, pending_change.message)
+            return redirect("deployments:service", slug)
     context = {"service": environment.service, "environment": environment}
     return _render_form(request, "deployments/change_environment.html", form, **context)
 
@@ -165,8 +177,10 @@ def create_deployment(request: Request, slug: str, name: str) -> HttpResponse:
     permissions.may_register(request.person, environment).raise_if_denied()
     require_active(environment)
     form = DeploymentForm(request.POST or None, initial=request.GET.dict())
-    if form.is_valid() and form.register(environment, request.person):
-        return redirect("deployments:service", slug)
+    if form.is_valid():
+        was_registered = form.register(environment, request.person)
+        if was_registered:
+            return redirect("deployments:service", slug)
     context = {
         "service": environment.service,
         "environment": environment,
@@ -196,20 +210,22 @@ def release_production_accounts(request: Request, connection_id: UUID) -> HttpRe
     connection = get_or_404(Connection, request, pk=connection_id)
     released = account_history.release_accounts(connection, by=request.person)
     pending_messages = [pending_change.message for pending_change in list_pending_changes(connection)]
-    messages.success(
-        request, f"“{connection.name}” no longer counts as production." if released else " ".join(pending_messages)
-    )
+    if released:
+        messages.success(request, f"“{connection.name}” no longer counts as production.")
+    else:
+        messages.success(request, " ".join(pending_messages))
     return redirect("deployments:services")
 
 
 @require_POST
 def mark_separate(request: Request, connection_id: UUID) -> HttpResponse:
-    """Stop treating a connection as production because of a credential that they share."""
+    """Mark a connection as separate from production, although it shares a credential with a production connection."""
     permissions.may_manage_services(request.person).raise_if_denied()
     connection = get_or_404(Connection.objects.filter(removed_at=None), request, pk=connection_id)
     connection_url = reverse("providers:connection", args=[connection.pk])
     require_recent_sign_in(request, next_url=connection_url)
-    if separation.mark_separate(connection, by=request.person):
+    was_marked = separation.mark_separate(connection, by=request.person)
+    if was_marked:
         messages.success(request, f"“{connection.name}” is marked as separate from production.")
     for pending_change in list_pending_changes(connection):
         messages.info(request, pending_change.message)
@@ -235,8 +251,9 @@ def _list_unregistered_releases(environment: Environment) -> list[HostedDeployme
     if host_report is None:
         return []
     registered_references = set(environment.deployments.filter(discovered=False).values_list("reference", flat=True))
-    releases = dict.fromkeys(host_report.deployments.values())
-    return [release for release in releases if registered_references.isdisjoint(release.references)][:10]
+    unique_releases = dict.fromkeys(host_report.deployments.values())
+    unregistered = [release for release in unique_releases if registered_references.isdisjoint(release.references)]
+    return unregistered[:MAX_SUGGESTED_RELEASES]
 
 
 def _render_form(request: Request, template: str, form: BaseForm, **context: object) -> HttpResponse:
