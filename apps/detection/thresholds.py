@@ -33,9 +33,13 @@ def iter_measurements(environments: Collection[Environment], now: datetime) -> I
             if stored_state is None or trigger.above is None or not _reflects_current_health(trigger):
                 continue
             trigger_state = TriggerState.from_json(stored_state)
-            live_since = watch.environment.live_since
-            if trigger_state.value is None or (live_since and trigger_state.at - _get_max_window(trigger) < live_since):
+            if trigger_state.value is None:
                 continue
+            live_since = watch.environment.live_since
+            window_start = trigger_state.at - _get_max_window(trigger)
+            if live_since and window_start < live_since:
+                continue
+
             text = trigger_state.text.rstrip(".")
             stale = not is_recent(trigger_state.at, now, MAX_READING_GAP)
             metric = ERROR_RATE if trigger.signal == "error_rate_percent" else ""

@@ -45,14 +45,14 @@ class TriggerState:
 
     @classmethod
     def from_json(cls, stored: Mapping[str, Any]) -> TriggerState:
-        """Deserialize an entry of `Watch.seen`."""
-        timestamps = {
-            name: datetime.fromisoformat(stored[name]) if stored[name] else None for name in ("at", "since", "high_at")
-        }
-        return cls(**{**stored, **timestamps})
+        """Deserialize an entry of `Watch.trigger_states`."""
+        fields = dict(stored)
+        for name in ("at", "since", "high_at"):
+            fields[name] = datetime.fromisoformat(stored[name]) if stored[name] else None
+        return cls(**fields)
 
     def as_json(self) -> dict[str, object]:
-        """Serialize the state for `Watch.seen`."""
+        """Serialize the state for `Watch.trigger_states`."""
         return {
             name: value.isoformat() if isinstance(value, datetime) else value for name, value in asdict(self).items()
         }
@@ -66,22 +66,30 @@ def evaluate_trigger(
     It is met when the value exceeds the threshold now and has done so at every reading for `for_minutes`, counting the
     window of the first such reading. An unreadable value never meets the trigger, and resets the breach if it persists.
     """
-    breach_start = last_breach_at = None
+    # Carry over the previous breach, unless its last reading above the threshold is too old.
+    breach_start = None
+    last_breach_at = None
     if previous and previous.high_at and now - previous.high_at <= MAX_READING_GAP:
-        breach_start, last_breach_at = previous.since, previous.high_at
+        breach_start = previous.since
+        last_breach_at = previous.high_at
+
     if reading.value is None or reading.threshold is None:
         return TriggerState(reading.text, now, value=None, since=breach_start, high_at=last_breach_at)
     if reading.value <= reading.threshold:
         return TriggerState(reading.text, now, reading.value)
     since = breach_start or now
-    is_sustained = now - since + reading.window >= timedelta(minutes=trigger.for_minutes or 0)
+    breach_duration = now - since + reading.window
+    is_sustained = breach_duration >= timedelta(minutes=trigger.for_minutes or 0)
     return TriggerState(reading.text, now, reading.value, since=since, high_at=now, met=is_sustained)
 
 
 def get_trigger_key(trigger: Trigger) -> str:
     """Return a hash that identifies a trigger across edits to the rest of its playbook."""
-    attributes = {name: value for name, value in asdict(trigger).items() if name != "parameters" or value}
-    canonical = json.dumps({**attributes, "text": ""}, sort_keys=True, default=str)
+    attributes = asdict(trigger)
+    attributes["text"] = ""  # rewording a trigger must not change its key
+    if not trigger.parameters:
+        del attributes["parameters"]
+    canonical = json.dumps(attributes, sort_keys=True, default=str)
     return hashlib.sha256(canonical.encode()).hexdigest()[:16]
 
 

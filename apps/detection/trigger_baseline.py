@@ -79,7 +79,8 @@ def find_verification_baseline(environment: Environment, role: str, check_name: 
     if observation is None:
         return None
     samples = observation.samples.filter(is_baseline=True, source=role, problem="")
-    values = [value for sample in samples if (value := _get_sample_value(sample, check_name)) is not None]
+    readings = [_get_sample_value(sample, check_name) for sample in samples]
+    values = [reading for reading in readings if reading is not None]
     if len(values) < MIN_READINGS:
         return None
     return Baseline(median(values), observation.baseline_version or "the previous release")
@@ -87,7 +88,8 @@ def find_verification_baseline(environment: Environment, role: str, check_name: 
 
 def find_established_baseline(history: MetricHistory, environment: Environment) -> Baseline | None:
     """Return the live release's own median, if it has outlasted its verification window without failing."""
-    live, live_since = environment.live, environment.live_since
+    live = environment.live
+    live_since = environment.live_since
     if live is None or live_since is None or len(history.values) < MIN_READINGS:
         return None
     is_under_test = timezone.now() - live_since < timedelta(minutes=environment.verification_minutes)
@@ -104,20 +106,26 @@ def compute_threshold(
     Error metrics are mostly zero, so their threshold is raised until only `MIN_FAILURES` errors exceed it.
     """
     threshold = baseline * (1 + increase_percent / 100)
-    tolerated_errors = MIN_FAILURES - 0.5  # providers extrapolate, so counts are not exact
+    # Allow half an error of slack, because providers extrapolate and their counts are not exact.
+    tolerated_errors = MIN_FAILURES - 0.5
     if unit == EVENTS_UNIT:
         return max(threshold, tolerated_errors)
     if unit != PERCENT_UNIT:
         return threshold if baseline else None
-    if not baseline:
-        threshold = MIN_ERROR_INCREASE_PERCENT if sample_count else error_limit_percent
-    if sample_count:
-        return max(threshold, 100 * tolerated_errors / sample_count)
-    return threshold
+
+    if not sample_count:
+        return threshold if baseline else error_limit_percent
+    if not baseline:  # any relative increase over 0% is still 0%
+        threshold = MIN_ERROR_INCREASE_PERCENT
+    tolerated_percent = 100 * tolerated_errors / sample_count
+    return max(threshold, tolerated_percent)
 
 
 def _compute_baseline(history: MetricHistory, environment: Environment) -> Baseline | None:
-    """Return the baseline for the next release. One that failed or was barely measured passes on its own baseline."""
+    """Return the previous release's median as the new baseline.
+
+    If that release failed or has too few readings, the existing baseline is kept.
+    """
     if len(history.values) < MIN_READINGS:
         return history.baseline
     previous = environment.deployments.filter(pk=history.deployment_id).first()
@@ -135,9 +143,12 @@ def _get_sample_value(sample: VerificationSample, check_name: str) -> float | No
 
 
 def _was_failing(deployment: Deployment) -> bool:
-    if deployment.good is not None and not deployment.rolled_back_by:
+    """Return True if the deployment was rolled back, is known bad, or failed verification without a known-good mark."""
+    if deployment.rolled_back_by:
+        return True
+    if deployment.good is not None:
         return not deployment.good
-    return bool(deployment.rolled_back_by) or deployment.verification_state == VerificationState.FAILED
+    return deployment.verification_state == VerificationState.FAILED
 
 
 def _covers_only_live_release(environment: Environment, result: CheckResult, window: timedelta) -> bool:

@@ -47,33 +47,32 @@ def handle_met_trigger(
 
     If `allow_auto_start` is False, approval is requested even when there is a pre-approval.
     """
-    environment, since = watch.environment, trigger_state.since or trigger_state.at
-    if _is_already_handled(watch, since):
+    environment = watch.environment
+    breached_since = trigger_state.since or trigger_state.at
+    if _is_already_handled(watch, breached_since):
         return None
+
     duration_note = f" Sustained for {trigger.for_minutes} min." if trigger.for_minutes else ""
-    description = f"{trigger.text or describe_trigger(trigger)}. {trigger_state.text}{duration_note}"
+    trigger_text = trigger.text or describe_trigger(trigger)
+    description = f"{trigger_text}. {trigger_state.text}{duration_note}"
     incident = record_detection(
         environment,
         title=trigger.text or trigger_state.text,
         description=description,
         severity=watch.severity,
-        began_at=estimate_onset(environment, trigger, since),
+        began_at=estimate_onset(environment, trigger, breached_since),
     )
+
     if _has_pending_rollback(environment):
         return None
-    if reason := _get_skip_reason(environment, since):
+    if reason := _get_skip_reason(environment, breached_since):
         _record_failure(watch, reason)
         return None
     try:
         watch.environment = host_polling.poll_now(environment)
-        return _propose_rollback(
-            watch,
-            incident,
-            resolve_target(watch.environment, None, before=incident.started_at, allow_unverified=False),
-            description,
-            conflict_of_interest.find_involved_people(watch, trigger, trigger_state),
-            allow_auto_start,
-        )
+        target = resolve_target(watch.environment, None, before=incident.started_at, allow_unverified=False)
+        involved_people = conflict_of_interest.find_involved_people(watch, trigger, trigger_state)
+        return _propose_rollback(watch, incident, target, description, involved_people, allow_auto_start)
     except ApplicationError as error:
         _record_failure(watch, error.message, incident)
         return None
@@ -89,16 +88,22 @@ def find_pre_approved_failure(watch: Watch) -> VerificationFailure | None:
     if failure is None or database_now() - failure.failed_at > MAX_FAILURE_AGE:
         return None
     was_redeployed = environment.live_since is not None and environment.live_since > failure.failed_at
-    is_being_replaced = environment.desired_id not in (None, environment.live_id)
-    if was_redeployed or is_being_replaced or not pre_approvals.covers_failure(watch, failure.failed_at):
+    is_being_replaced = environment.desired_id is not None and environment.desired_id != environment.live_id
+    if was_redeployed or is_being_replaced:
         return None
+    if not pre_approvals.covers_failure(watch, failure.failed_at):
+        return None
+
     # A proposal that was rejected or cancelled is a person's decision, which the pre-approval must not override.
     was_proposed = Rollback.objects.filter(previous=failure.deployment, proposed_at__gte=failure.failed_at).exists()
     return None if was_proposed or _is_already_handled(watch, failure.failed_at) else failure
 
 
 def handle_failed_verification(watch: Watch, failure: VerificationFailure) -> Proposal | None:
-    """Raise the alarm and start the pre-approved rollback, or request approval if a limit applies. Reads providers."""
+    """Record the failure on an incident and start the pre-approved rollback. Queries providers.
+
+    Approval is requested instead if a limit applies, or if it is doubtful that the release caused the failure.
+    """
     watch.environment = host_polling.poll_now(watch.environment)
     if find_pre_approved_failure(watch) != failure:  # the host may have moved on since the last poll
         return None
@@ -112,6 +117,7 @@ def handle_failed_verification(watch: Watch, failure: VerificationFailure) -> Pr
     )
     if _has_pending_rollback(watch.environment):
         return None
+
     causes = conflict_of_interest.find_involved_in_verification(watch)
     doubt = _describe_doubt(watch.environment, failure)
     try:
@@ -149,7 +155,8 @@ def _is_already_handled(watch: Watch, since: datetime) -> bool:
 def _has_pending_rollback(environment: Environment) -> bool:
     """Return True if a rollback is active or awaiting approval. Runs that are only monitoring do not count."""
     states = [*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]
-    return not all(map(is_only_monitoring, Rollback.objects.filter(environment=environment, state__in=states)))
+    runs = Rollback.objects.filter(environment=environment, state__in=states)
+    return any(not is_only_monitoring(run) for run in runs)
 
 
 def _get_skip_reason(environment: Environment, since: datetime) -> str:
@@ -175,7 +182,7 @@ def _propose_rollback(
     """
     pre_approval = pre_approvals.find_in_force(watch) if allow_auto_start else None
     revision = watch.playbook.published
-    assert revision is not None  # it has triggers
+    assert revision is not None  # only a published playbook has triggers
     proposal_input, draft = proposals.prepare(
         incident,
         by=pre_approval.approval_request.requester if pre_approval else watch.person,
@@ -186,13 +193,16 @@ def _propose_rollback(
         automatic=True,
     )
     finding: Finding = {"level": "ok", "text": f"Proposed automatically. {description}"}
+    draft = replace(draft, findings=[finding, *draft.findings])
+
     try:
         with transaction.atomic():
-            rollback = proposals.propose(
-                proposal_input, replace(draft, findings=[finding, *draft.findings]), causes=causes
-            )
-            started_proposal = _try_auto_start(watch, rollback, description, pre_approval) if pre_approval else None
-            return started_proposal or _create_proposal(watch, rollback, description)
+            rollback = proposals.propose(proposal_input, draft, causes=causes)
+            if pre_approval:
+                started_proposal = _try_auto_start(watch, rollback, description, pre_approval)
+                if started_proposal:
+                    return started_proposal
+            return _create_proposal(watch, rollback, description)
     except IntegrityError:  # another worker proposed it first
         return None
 

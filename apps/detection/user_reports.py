@@ -48,6 +48,10 @@ def create_report(
         critical=critical,
         entered_by_id=by.pk or answers,
     )
-    suffixes = {"critical": " (critical)" if critical else "", "text": f": {report.text}" if report.text else ""}
+    # The audit event's message appends these fragments as they are.
+    suffixes = {
+        "critical": " (critical)" if critical else "",
+        "text": f": {report.text}" if report.text else "",
+    }
     record_event(events.USER_REPORTED, report, suffixes, by=by, incident=incident)
     return report

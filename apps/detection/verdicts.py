@@ -23,8 +23,10 @@ def set_verdict(incident: Incident, *, by: Person, is_real: bool) -> IncidentDet
     detection = IncidentDetection.objects.select_for_update().filter(incident=incident).first()
     if detection is None:
         raise NotFoundError("No alert found for this incident.")
-    if detection.confirmed is not is_real:
-        detection.confirmed, detection.reviewed_by_id, detection.reviewed_at = is_real, by.pk, timezone.now()
+    if detection.confirmed != is_real:
+        detection.confirmed = is_real
+        detection.reviewed_by_id = by.pk
+        detection.reviewed_at = timezone.now()
         detection.save(update_fields=["confirmed", "reviewed_by", "reviewed_at"])
         record_event(events.ALARM_REVIEWED, detection, by=by, incident=incident, verdict=VERDICT_LABELS[is_real])
     return detection

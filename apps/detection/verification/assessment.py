@@ -54,12 +54,16 @@ class Assessment:
 
 
 def count_errors(samples: Sequence[VerificationSample]) -> ErrorCounts:
-    """Sum the samples of one source. The requests in a sample of the public URL tend to fail together."""
+    """Sum the samples of one source.
+
+    For the public URL, also count the probe rounds with a failure, because a round's requests tend to fail together.
+    """
+    failed_samples = [sample for sample in samples if sample.failures > 0]
     is_public_url = all(sample.source == PUBLIC_URL_SOURCE for sample in samples)
     return ErrorCounts(
         requests=sum(sample.requests for sample in samples),
         failures=sum(sample.failures for sample in samples),
-        failed_rounds=sum(sample.failures > 0 for sample in samples) if is_public_url else None,
+        failed_rounds=len(failed_samples) if is_public_url else None,
     )
 
 
@@ -81,20 +85,24 @@ class SourceSamples:
         finding = self._find_status()
         figures = " ".join(filter(None, self._describe_figures(finding.status)))
         text = f"{figures} {finding.explanation}".strip()
-        return Assessment(finding.status, f"{label}: {figures}" if figures else "", f"{label}: {text}")
+        labelled_figures = f"{label}: {figures}" if figures else ""
+        return Assessment(finding.status, figures=labelled_figures, text=f"{label}: {text}")
 
     def _find_status(self) -> Finding:
-        if 2 * self._count_problems(SampleProblem.OTHER_VERSION) >= len(self.samples):
+        """Return the first finding that applies: unusable samples, a regression, doubt, too little data, or a pass."""
+        if self._count_problems(SampleProblem.OTHER_VERSION) >= len(self.samples) / 2:
             return Finding(Status.OTHER_VERSION, self._describe_problem(SampleProblem.OTHER_VERSION))
         if self._may_reject_every_release() and self.errors.percent > self.threshold_percent:
             advice = "No earlier release is known to have accepted these requests, so check the URL."
             return Finding(Status.IN_DOUBT, f"{self._describe_last_failure()} {advice}")
+
         if self._has_error_regression():
             return Finding(Status.FAILED, self._describe_last_failure())
         if self.latency.outcome is Outcome.REGRESSION:
             return Finding(Status.FAILED, f"Latency is significantly higher than with {self.baseline_version}.")
         if self.error_events.outcome is Outcome.REGRESSION:
             return Finding(Status.FAILED, f"Errors are far more frequent than with {self.baseline_version}.")
+
         if self.errors.percent > self.threshold_percent:
             return Finding(Status.IN_DOUBT, "That is above the threshold, but too few failures to be sure.")
         if self._may_be_slower():
@@ -106,6 +114,7 @@ class SourceSamples:
         return Finding(Status.PASSED)
 
     def _assess_gaps(self) -> Finding:
+        """Explain why the usable samples do not cover the window."""
         if self._count_problems(SampleProblem.SOURCE_ERROR):
             # A connection sees real traffic, so requests to the public URL cannot stand in for it.
             status = Status.NO_EVIDENCE if self.source == PUBLIC_URL_SOURCE else Status.IN_DOUBT
@@ -146,8 +155,10 @@ class SourceSamples:
 
     @cached_property
     def error_events(self) -> SeriesComparison:
+        """The comparison of error events per minute with the baseline."""
         baseline_rates = _list_error_event_rates(self.baseline)
         usual_rate = median(baseline_rates) if baseline_rates else 0.0
+        # A regression must reach MIN_ERROR_EVENT_RATIO times the usual rate, and add a minimum number of events.
         min_increase = max(MIN_ERROR_EVENT_INCREASE, (MIN_ERROR_EVENT_RATIO - 1) * usual_rate)
         observed_rates = _list_error_event_rates(self.measurements)
         return statistics.compare_series(
@@ -158,23 +169,29 @@ class SourceSamples:
         return bool(self.baseline) and self.window.start - self.baseline[-1].measured_at <= MAX_RECENT_BASELINE_AGE
 
     def _has_error_regression(self) -> bool:
-        """An early failure also needs errors that have lasted for a while and have not stopped."""
+        """Return True if the error rate has regressed. Before the window ends, errors must be lasting and ongoing."""
         if self.error_comparison.outcome is not Outcome.REGRESSION:
             return False
         if self.progress >= statistics.FINAL:
             return True
         failing = [sample for sample in self.measurements if count_errors([sample]).percent > self.threshold_percent]
-        if not failing or failing[-1] is not self.measurements[-1]:
+        is_still_failing = bool(failing) and failing[-1] is self.measurements[-1]
+        if not is_still_failing:
             return False
         return failing[-1].measured_at - failing[0].measured_at >= MIN_FAILURE_DURATION
 
     def _may_reject_every_release(self) -> bool:
-        """A URL that needs a sign-in, or has no page at its root, fails with every release."""
+        """Return True if most failures are 4xx responses and there is no baseline.
+
+        A URL that needs a sign-in, or has no page at its root, fails like this with every release.
+        """
         client_errors = sum(sample.client_errors for sample in self.measurements)
-        return self.baseline_errors is None and 2 * client_errors > self.errors.failures
+        return self.baseline_errors is None and client_errors > self.errors.failures / 2
 
     def _may_be_slower(self) -> bool:
-        observed, baseline = self.latency.observed_median, self.latency.baseline_median
+        """Return True if latency looks much higher than the baseline, but there are too few samples to confirm it."""
+        observed = self.latency.observed_median
+        baseline = self.latency.baseline_median
         if self.latency.outcome is not Outcome.INSUFFICIENT_DATA or observed is None or baseline is None:
             return False
         is_large_ratio = observed > baseline * statistics.FINAL_SERIES_CRITERIA.min_ratio

@@ -55,13 +55,18 @@ def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:
     observations = ReleaseObservation.objects.filter(
         live_period__environment=period.environment_id, started_at__gte=now - MAX_OBSERVATION_AGE
     ).order_by("-started_at")
+
     if not was_failing and not _is_discredited(previous.deployment):
         samples = _load_observed_samples(observations.filter(live_period=previous).first(), period, now)
-        url_sample_count = sum(sample.source == PUBLIC_URL_SOURCE for sample in samples)
+        connection_samples = [sample for sample in samples if sample.source != PUBLIC_URL_SOURCE]
+        url_sample_count = len(samples) - len(connection_samples)
+        # For the public URL, prefer the latest probe rounds to the observation if there are enough of them.
         if len(probe_samples) >= min(MIN_PROBE_ROUNDS, url_sample_count):
-            samples = probe_samples + [sample for sample in samples if sample.source != PUBLIC_URL_SOURCE]
+            samples = probe_samples + connection_samples
         if samples:
             return Baseline(_copy_as_baseline(samples), previous.deployment.version, was_failing)
+
+    # Fall back to the latest verified release that has not been found faulty since.
     verified = observations.filter(state=VerificationState.VERIFIED, live_period__deployment__rolled_back_by="")
     verified = verified.exclude(live_period__deployment__good=False).exclude(live_period__deployment=period.deployment)
     for observation in verified.select_related("live_period__deployment")[:MAX_VERIFIED_CANDIDATES]:
@@ -95,6 +100,7 @@ def began_during_outage(period: LivePeriod) -> bool:
 
 
 def _was_failing(deployment: Deployment, probe_samples: list[VerificationSample], threshold: float) -> bool | None:
+    """Return whether the release failed verification or exceeded the error threshold, or None if that is unknown."""
     if deployment.verification_state == VerificationState.FAILED and _is_discredited(deployment):
         return True
     if not probe_samples:
@@ -103,14 +109,19 @@ def _was_failing(deployment: Deployment, probe_samples: list[VerificationSample]
 
 
 def _exceeds_threshold(samples: Sequence[VerificationSample], threshold: float) -> bool:
-    """With too few rounds for the test, a majority of failed requests is enough."""
+    """Return True if the error rate is significantly above `threshold`, which is a percentage."""
     errors = count_errors(samples)
     comparison = statistics.compare_errors(errors, None, threshold_percent=threshold)
-    return comparison.exceeds_threshold or errors.percent > max(threshold, 50)
+    # This decides when there are too few rounds for the significance test.
+    most_requests_failed = errors.percent > 50 and errors.percent > threshold
+    return comparison.exceeds_threshold or most_requests_failed
 
 
 def _is_discredited(deployment: Deployment) -> bool:
-    """Use the rule for rollback targets, in which `good` in a registration overrides no evidence."""
+    """Return True if the deployment was rolled back, or other evidence excludes it as a rollback target.
+
+    As for rollback targets, `good` in a registration overrides no evidence.
+    """
     return bool(deployment.rolled_back_by) or get_eligibility(deployment).is_excluded
 
 
@@ -124,9 +135,9 @@ def _drop_outdated(samples: list[VerificationSample], period: LivePeriod, now: d
 
 def _load_probe_samples(previous: LivePeriod, period: LivePeriod) -> list[VerificationSample]:
     """Return the previous release's last probe rounds, without any that the new release may have answered."""
-    until = period.started_at
-    if until - MAX_ROLLOUT_DURATION < period.deployment.deployed_at < until:
-        until = period.deployment.deployed_at
+    deployed_at = period.deployment.deployed_at
+    may_have_served_early = period.started_at - MAX_ROLLOUT_DURATION < deployed_at < period.started_at
+    until = deployed_at if may_have_served_early else period.started_at
     since = max(previous.started_at, until - PROBE_HISTORY)
     rounds = ProbeRound.objects.filter(environment=period.environment_id, at__gte=since, at__lt=until, requests__gt=0)
     return [
@@ -150,12 +161,12 @@ def _load_observed_samples(
     measurements = observation.samples.filter(is_baseline=False, problem="").order_by("measured_at")
     if observation.public_url != period.environment.public_url:
         measurements = measurements.exclude(source=PUBLIC_URL_SOURCE)
-    return [
-        sample
-        for samples in _group_by_source(_drop_outdated(list(measurements), period, now))
-        if not _exceeds_threshold(samples, period.environment.error_limit_percent)
-        for sample in samples
-    ]
+    current_samples = _drop_outdated(list(measurements), period, now)
+    healthy_samples = []
+    for source_samples in _group_by_source(current_samples):
+        if not _exceeds_threshold(source_samples, period.environment.error_limit_percent):
+            healthy_samples.extend(source_samples)
+    return healthy_samples
 
 
 def _group_by_source(samples: Sequence[VerificationSample]) -> list[list[VerificationSample]]:

@@ -99,6 +99,7 @@ ERROR_EVENTS = Metric(
 def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> dict[UUID, list[Chart]]:
     """Map deployment ids to the charts of the observation behind their verdict. At most two queries."""
     observed_ids = [deployment.pk for deployment in deployments if deployment.verification_state]
+    # Select each deployment's latest observation whose result matches its current verification state.
     observations = list(
         ReleaseObservation.objects.filter(live_period__deployment__in=observed_ids)
         .filter(state=F("live_period__deployment__verification_state"))
@@ -108,7 +109,8 @@ def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> 
     )
     rows = VerificationSample.objects.filter(observation__in=observations, problem="").order_by("measured_at")
     samples_by_observation = defaultdict(list)
-    for sample in map(Sample._make, rows.values_list(*Sample._fields)):
+    for values in rows.values_list(*Sample._fields):
+        sample = Sample(*values)
         samples_by_observation[sample.observation_id].append(sample)
     return {
         observation.deployment_id: _build_charts(observation, samples_by_observation[observation.pk], environment)
@@ -117,6 +119,7 @@ def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> 
 
 
 def _build_charts(observation: ReleaseObservation, samples: Sequence[Sample], environment: Environment) -> list[Chart]:
+    """Return a chart for each metric that each source has measured."""
     if observation.window is None:
         return []
     charts = []
@@ -135,15 +138,19 @@ def _build_charts(observation: ReleaseObservation, samples: Sequence[Sample], en
 def _build_chart(
     metric: Metric, samples: Sequence[Sample], window: Window, baseline_version: str, threshold: float | None
 ) -> Chart:
+    """Chart one source's samples, with the baseline to the left of RELEASE_X and the release to its right."""
     before = [sample for sample in samples if sample.is_baseline]
     after = [sample for sample in samples if not sample.is_baseline]
-    # The baseline can be from any earlier time, so its samples are spaced evenly.
+    # The baseline can be from any earlier time, so its samples are centred in slots of equal width.
     before_xs = [RELEASE_X * (index + 0.5) / len(before) for index in range(len(before))]
-    after_xs = [RELEASE_X + (WIDTH - RELEASE_X) * window.get_progress(sample.measured_at) for sample in after]
+    after_width = WIDTH - RELEASE_X
+    after_xs = [RELEASE_X + after_width * window.get_progress(sample.measured_at) for sample in after]
     before_points = _aggregate_buckets(metric, before, before_xs)
     after_points = _aggregate_buckets(metric, after, after_xs)
+
     maximum = max(point.value for point in (*before_points, *after_points))
-    scale = HEADROOM * max(maximum, threshold or 0) or 1
+    highest_value = max(maximum, threshold or 0)
+    scale = HEADROOM * highest_value if highest_value else 1  # values are divided by it, so it must not be zero
     source = samples[0].source
     return Chart(
         title=metric.title,
@@ -158,6 +165,7 @@ def _build_chart(
 
 
 def _aggregate_buckets(metric: Metric, samples: Sequence[Sample], xs: Sequence[float]) -> list[Point]:
+    """Return one point per BUCKET_WIDTH of the x axis, placed at its last sample. `xs` are the samples' positions."""
     points = []
     for _, bucket in groupby(range(len(samples)), key=lambda index: xs[index] // BUCKET_WIDTH):
         indexes = list(bucket)

@@ -18,6 +18,7 @@ EXPLAINED_STATES = (VerificationState.FAILED, VerificationState.INCONCLUSIVE)
 def load_connection_errors(deployments: Iterable[Deployment]) -> dict[UUID, list[VerificationSample]]:
     """Map the IDs of deployments that did not pass to each connection's last unusable sample. At most one query."""
     deployment_ids = [deployment.pk for deployment in deployments if deployment.verification_state in EXPLAINED_STATES]
+    # Select each deployment's latest observation whose result matches its current verification state.
     observations = (
         ReleaseObservation.objects.filter(live_period__deployment__in=deployment_ids)
         .filter(state=F("live_period__deployment__verification_state"))
@@ -29,7 +30,7 @@ def load_connection_errors(deployments: Iterable[Deployment]) -> dict[UUID, list
         .exclude(source=PUBLIC_URL_SOURCE)
         .exclude(detail="")
         .annotate(deployment_id=F("observation__live_period__deployment"))
-        .order_by("observation_id", "source", "-problem", "-measured_at")  # errors before missing data
+        .order_by("observation_id", "source", "-problem", "-measured_at")  # puts "source_error" before "no_data"
         .distinct("observation_id", "source")
     )
     samples_by_deployment = defaultdict(list)

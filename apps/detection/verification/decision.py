@@ -32,7 +32,7 @@ class IncidentContext:
         """Whether a failure may come from an outage that the release did not cause."""
         if not self.has_earlier_incident or self.follows_failed_release:
             return False
-        return self.previous_was_failing is not False
+        return self.previous_was_failing is None or self.previous_was_failing
 
     @property
     def has_unmeasured_incident(self) -> bool:
@@ -53,22 +53,27 @@ class Evidence:
 
 def decide(evidence: Evidence, now: datetime) -> Verification:
     """Return the verdict at `now`, ignoring later samples. Before the window ends, only a clear failure is final."""
-    window, incidents = evidence.window, evidence.incidents
+    window = evidence.window
+    incidents = evidence.incidents
     assessments = assess_sources(evidence, now)
     statuses = {assessment.status for assessment in assessments}
     figures = " ".join(assessment.text for assessment in assessments)
     elapsed = format_duration(min(now, window.end) - window.start)
-    if Status.FAILED in statuses and Status.OTHER_VERSION not in statuses:
+    measured_other_release = Status.OTHER_VERSION in statuses
+
+    if Status.FAILED in statuses and not measured_other_release:
         if incidents.may_explain_failure:
             cause = "An incident began before this release, so the release may not be the cause."
             return Verification(VerificationState.INCONCLUSIVE, f"{cause} {figures}")
         return Verification(VerificationState.FAILED, f"Regression found after {elapsed}. {figures}")
     if now < window.end:
         return Verification(VerificationState.PENDING, f"Observing for {format_duration(window.length)}.")
+
     if not assessments:
         reason = f"No samples were taken in {elapsed}. Check that a worker is running."
         return Verification(VerificationState.INCONCLUSIVE, reason)
-    if Status.PASSED not in statuses or statuses & {Status.IN_DOUBT, Status.OTHER_VERSION}:
+    is_in_doubt = Status.IN_DOUBT in statuses or measured_other_release
+    if Status.PASSED not in statuses or is_in_doubt:
         return Verification(VerificationState.INCONCLUSIVE, f"Not enough evidence after {elapsed}. {figures}")
     if incidents.has_unmeasured_incident:
         cause = "An incident was open during the window. Resolve it to observe the release again."
@@ -88,9 +93,12 @@ def assess_sources(evidence: Evidence, now: datetime) -> list[Assessment]:
     """Assess each source that has samples, the public URL first."""
     observed = [sample for sample in evidence.samples if not sample.is_baseline and sample.measured_at <= now]
     baseline = [sample for sample in evidence.samples if sample.is_baseline]
-    sources = sorted({sample.source for sample in observed}, key=lambda source: (source != PUBLIC_URL_SOURCE, source))
-    return [
-        SourceSamples(
+    sources = sorted({sample.source for sample in observed})
+    sources.sort(key=lambda source: source != PUBLIC_URL_SOURCE)  # move the public URL to the front
+
+    assessments = []
+    for source in sources:
+        source_samples = SourceSamples(
             source=source,
             samples=[sample for sample in observed if sample.source == source],
             baseline=[sample for sample in baseline if sample.source == source],
@@ -98,6 +106,6 @@ def assess_sources(evidence: Evidence, now: datetime) -> list[Assessment]:
             threshold_percent=evidence.threshold_percent,
             window=evidence.window,
             progress=evidence.window.get_progress(now),
-        ).assess()
-        for source in sources
-    ]
+        )
+        assessments.append(source_samples.assess())
+    return assessments

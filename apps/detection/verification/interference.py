@@ -43,9 +43,12 @@ def find_blocker(environment: Environment, now: datetime) -> str:
 
 
 def _has_traffic_split(environment: Environment) -> bool:
+    """Return True if the hosting provider serves several releases, split by percentage or by URL."""
     shares = environment.host_report.get("shares") or {}
     references_by_url = environment.host_report.get("addresses") or {}
-    serving = {reference for reference, percent in shares.items() if percent} or set(references_by_url.values())
+    serving = {reference for reference, percent in shares.items() if percent}
+    if not serving:
+        serving = set(references_by_url.values())
     return len(serving) > 1 and get_hosting_connection(environment) is not None
 
 
@@ -71,7 +74,10 @@ def _filter_incidents(environment_id: UUID) -> QuerySet[Any]:
 
 
 def load_incident_context(observation: ReleaseObservation, window: Window) -> IncidentContext:
-    """Return the incidents that overlap the window. One that a verified release has outlasted no longer counts."""
+    """Summarise the incidents that overlap the window.
+
+    An incident that began before this release is ignored if a release has been verified since it began.
+    """
     period = observation.live_period
     incidents = _filter_incidents(period.environment_id).filter(started_at__lte=window.end)
     overlapping = list(incidents.filter(Q(impact_end=None) | Q(impact_end__gt=window.start)).order_by("-started_at"))
@@ -80,7 +86,8 @@ def load_incident_context(observation: ReleaseObservation, window: Window) -> In
     verified = ReleaseObservation.objects.filter(
         live_period__environment=period.environment_id, state=VerificationState.VERIFIED, started_at__lt=window.start
     )
-    has_new_incident = has_earlier_incident = False
+    has_new_incident = False
+    has_earlier_incident = False
     for incident in overlapping:
         if incident.started_at >= period.started_at:
             has_new_incident = True

@@ -57,7 +57,8 @@ def start(deployment: Deployment, now: datetime) -> bool:
     observation = ReleaseObservation.objects.create(
         organisation_id=environment.organisation_id, live_period=period, created_at=now
     )
-    _apply(observation, _evaluate(observation, now), now)
+    verdict = _evaluate(observation, now)
+    _apply(observation, verdict, now)
     return True
 
 
@@ -74,7 +75,8 @@ def advance(
         return None
     _save_samples(observation, samples)
     verdict = _evaluate(observation, now)
-    if not (defer_failure and verdict.state == VerificationState.FAILED):
+    is_deferred = defer_failure and verdict.state == VerificationState.FAILED
+    if not is_deferred:
         _apply(observation, verdict, now)
     return verdict
 
@@ -112,19 +114,23 @@ def replay(period: LivePeriod, samples: Sequence[VerificationSample], *, now: da
         baseline_version=previous.deployment.version if previous else "",
         next_check_at=now,
     )
+
     decided_at = min(now, window.end, period.ended_at or now)
     _save_samples(observation, [sample for sample in samples if _is_replayed(sample, window, decided_at)])
     evidence = _load_evidence(observation, window)
     verdict = decision.decide(evidence, decided_at)
     if verdict.state == VerificationState.FAILED or any(sample.failures for sample in evidence.samples):
+        # A live observation could have failed early, so find the first moment at which there was a verdict.
         decided_at = _find_first_verdict_time(evidence) or decided_at
         verdict = decision.decide(evidence, decided_at)
     if verdict.state == VerificationState.PENDING and period.ended_at:
         verdict = decision.decide_after_replacement(evidence, decided_at)
+
     if verdict.state == VerificationState.PENDING:
         _store_on_deployment(period.deployment, verdict)
     else:
-        observation.samples.filter(is_baseline=False, measured_at__gt=decided_at).delete()  # sampling would have ended
+        # A live observation would have stopped sampling at the verdict.
+        observation.samples.filter(is_baseline=False, measured_at__gt=decided_at).delete()
         _finish(observation, verdict, decided_at)
     return verdict
 
@@ -168,8 +174,10 @@ def _evaluate(observation: ReleaseObservation, now: datetime) -> Verification:
         return _evaluate_replaced(observation, period.ended_at)
     if environment.archived_at:
         return _build_inconclusive("The environment was archived before the observation ended.")
-    if environment.live_id != period.deployment_id:  # a worker of the previous version does not end periods
+    if environment.live_id != period.deployment_id:
+        # During a portal upgrade, an older worker can replace the release without ending its live period.
         return _build_inconclusive("Replaced before the observation ended.")
+
     window = _resize_window(observation, environment, now)
     if window and now >= window.end:
         return _evaluate_complete(observation, window, now)
@@ -178,6 +186,7 @@ def _evaluate(observation: ReleaseObservation, now: datetime) -> Verification:
         if now - observation.created_at > MAX_WAIT:
             return _build_inconclusive(f"Not observed, because {blocker} did not end within {MAX_WAIT.days} days.")
         return Verification(VerificationState.PENDING, f"Waiting for {blocker} to end.")
+
     if window is None or _must_restart(observation, window, now):
         _discard_window(observation)
         if not environment.public_url and not has_metric_source(environment):
@@ -197,6 +206,7 @@ def _evaluate_replaced(observation: ReleaseObservation, replaced_at: datetime) -
 
 
 def _evaluate_complete(observation: ReleaseObservation, window: Window, now: datetime) -> Verification:
+    """Return the verdict on a window that has ended. A fault that the hosting provider reports prevents a pass."""
     if observation.next_metrics_at and now < window.end + MAX_METRICS_DELAY:
         return Verification(VerificationState.PENDING, "Waiting for the last metrics.")
     verdict = decision.decide(_load_evidence(observation, window), now)
@@ -233,7 +243,8 @@ def _resize_window(observation: ReleaseObservation, environment: Environment, no
         return window
     end = max(window.start + environment.verification_minutes * MINUTE, now)
     resized = Window(window.start, end)
-    if resized.length < window.length / 2 and not _is_conclusive(observation, resized, now):
+    is_much_shorter = resized.length < window.length / 2
+    if is_much_shorter and not _is_conclusive(observation, resized, now):
         _discard_window(observation)
     elif resized != window:
         _set_window(observation, resized, now)
@@ -246,7 +257,8 @@ def _is_conclusive(observation: ReleaseObservation, window: Window, now: datetim
 
 
 def _set_window(observation: ReleaseObservation, window: Window, now: datetime) -> None:
-    observation.started_at, observation.ends_at = window.start, window.end
+    observation.started_at = window.start
+    observation.ends_at = window.end
     has_metrics = has_metric_source(observation.live_period.environment)
     observation.next_metrics_at = window.get_next_reading_at(now) if has_metrics else None
 
@@ -288,25 +300,33 @@ def _apply(observation: ReleaseObservation, verdict: Verification, now: datetime
 
 
 def _get_next_check_at(observation: ReleaseObservation, now: datetime) -> datetime:
+    """Return when to check next. Checks are due slightly early, so that they do not just miss a worker's poll."""
     window = observation.window
     if window is None:
         return now + BLOCKED_CHECK_INTERVAL - SCHEDULING_SLACK
     if now < window.first_sample_at:
         return window.first_sample_at - SCHEDULING_SLACK
+    if now >= window.end:  # only the last metrics are outstanding
+        return now + SCHEDULING_SLACK
     next_sample_at = now + window.sample_interval - SCHEDULING_SLACK
-    return min(next_sample_at, window.end) if now < window.end else now + SCHEDULING_SLACK
+    return min(next_sample_at, window.end)
 
 
 def _finish(observation: ReleaseObservation, verdict: Verification, now: datetime) -> None:
-    observation.state, observation.reason = verdict.state, verdict.reason
+    """End the observation, store its verdict on the deployment and write the audit event."""
+    observation.state = verdict.state
+    observation.reason = verdict.reason
     observation.finished_at = now
-    observation.next_check_at = observation.next_metrics_at = None
+    observation.next_check_at = None
+    observation.next_metrics_at = None
     observation.save()
+
     period = observation.live_period
     deployment = period.deployment
     deployment.environment = period.environment
+    # A deployment that went live again is queued for a new observation, which only a pass makes unnecessary.
     is_live_again = period.ended_at is not None and period.environment.live_id == deployment.pk
-    if verdict.state == VerificationState.VERIFIED or not is_live_again:  # otherwise its next observation is queued
+    if verdict.state == VerificationState.VERIFIED or not is_live_again:
         _store_on_deployment(deployment, verdict)
     details = get_deployment_names(deployment)
     record_event(
@@ -318,8 +338,9 @@ def _store_on_deployment(deployment: Deployment, verdict: Verification) -> None:
     """Store the verdict. Only a pass overrides an earlier failure; missing data does not."""
     if verdict.state == VerificationState.INCONCLUSIVE:
         verdict = _find_standing_failure(deployment) or verdict
-    if (deployment.verification_state, deployment.verification_reason) != (verdict.state, verdict.reason):
-        deployment.verification_state, deployment.verification_reason = verdict.state, verdict.reason
+    if deployment.verification_state != verdict.state or deployment.verification_reason != verdict.reason:
+        deployment.verification_state = verdict.state
+        deployment.verification_reason = verdict.reason
         deployment.save(update_fields=["verification_state", "verification_reason"])
 
 
