@@ -44,6 +44,7 @@ def get_log_queryset(rollbacks: RollbackQuerySet, visibility: Visibility = FULL_
 
     `visibility` limits the incidents whose titles are shown.
     """
+    # Each row carries the viewer's visibility, so that `serialize_log_row` can redact its incident's title.
     approved = rollbacks.filter(approved_at__isnull=False).annotate(viewer_key=Value(visibility.key))
     members = _with_log_data(approved).order_by("group_stage", "number")
     return _with_log_data(approved.first_per_group()).prefetch_related(
@@ -52,53 +53,65 @@ def get_log_queryset(rollbacks: RollbackQuerySet, visibility: Visibility = FULL_
 
 
 def _with_log_data(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
+    """Load the fields of a log row, and annotate each run with the names of its `approvers`."""
     rollbacks = rollbacks.only(*LOG_FIELDS).select_related(
         "service", "environment", "incident", "requester", "approval_request", "group__joint_approval"
     )
     # A pre-approved run has its approvals on the earlier request.
-    # Not Coalesce: Postgres does not treat it as leakproof under row-level security, so it would not use an index.
-    rollbacks = rollbacks.alias(
-        deciding_request=Case(
-            When(approval_request__pre_approval=None, then="approval_request"), default="approval_request__pre_approval"
-        )
+    # Use Case because Coalesce is not leakproof under row-level security, so Postgres would not use an index.
+    deciding_request = Case(
+        When(approval_request__pre_approval=None, then="approval_request"), default="approval_request__pre_approval"
     )
+    rollbacks = rollbacks.alias(deciding_request=deciding_request)
     votes = Vote.objects.filter(approval_request=OuterRef("deciding_request"), decision="approve").order_by("cast_at")
     return prefetch_loss_data(rollbacks).annotate(approvers=ArraySubquery(votes.values("person__name")))
 
 
 def serialize_log_row(rollback: Any) -> RollbackLogRow:
-    """Return one log row. `rollback` must come from `get_log_queryset`."""
+    """Return the log row of a run from `get_log_queryset`. A coordinated rollback's row combines all its members."""
     row = _serialize_run_row(rollback)
     if (group := rollback.group) is None:
         return row
-    environments, losses = [], []
+
+    environments = []
+    losses = []
+    approver_names = []
     for member in group.log_members:
         member_row = _serialize_run_row(member)
-        if member.finished_at and member.state != group.state:
+        if member.finished_at and member.state != group.state:  # it ended differently from the group
             environments.append(f"{member_row.environment} ({member.get_state_display().lower()})")
         else:
             environments.append(member_row.environment)
         if member.approval_request.losses:
             losses.append(f"{member_row.environment}: {member_row.data_loss}")
+        approver_names.extend(member.approvers)
+
     row.environment = ", ".join(environments)
     row.method = f"{group.reference} {group.title} ({group.get_state_display().lower()})"
     row.data_loss = "; ".join(losses) or row.data_loss
-    row.approved_by = ", ".join(dict.fromkeys(name for member in group.log_members for name in member.approvers))
+    row.approved_by = ", ".join(dict.fromkeys(approver_names))  # each name once
     return row
 
 
 def _serialize_run_row(rollback: Any) -> RollbackLogRow:
     duration = ""
-    finished_at, approved_at = rollback.group_or_self.finished_at, rollback.group_or_self.approved_at
+    finished_at = rollback.group_or_self.finished_at
+    approved_at = rollback.group_or_self.approved_at
     if finished_at and approved_at and approved_at <= finished_at:  # unless the clock was set back
         duration = str(round((finished_at - approved_at).total_seconds()))
+
+    incident_label = get_label(rollback.incident, parse_visibility_key(rollback.viewer_key))
+    data_loss = "; ".join(get_losses(rollback))
+    if not data_loss:
+        # "none" means that the plan warned of data loss, but the run caused none.
+        data_loss = "none" if rollback.approval_request.losses else "none declared"
     return RollbackLogRow(
         date=rollback.proposed_at.isoformat(),
         environment=f"{rollback.service.slug} {rollback.environment.name}",
-        reason=get_label(rollback.incident, parse_visibility_key(rollback.viewer_key)).title,
+        reason=incident_label.title,
         method=f"{rollback.approval_request.title} ({rollback.get_state_display().lower()})",
         duration=duration,
-        data_loss="; ".join(get_losses(rollback)) or ("none" if rollback.approval_request.losses else "none declared"),
+        data_loss=data_loss,
         deployed_by=rollback.requester.name,
         approved_by=", ".join(rollback.approvers),
     )

@@ -136,6 +136,7 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
     revision = require_published_revision(playbook)
     environment = resolve_selected_environment(request, incident, body.service, body.environment)
     may_propose(person, environment).raise_if_denied()
+
     environment = host_polling.poll_now(environment)
     target = proposals.select_target(scope.focus_on(incident, environment), revision, body.target)
     proposal_input, draft = proposals.prepare(
@@ -149,6 +150,7 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
     )
 
     def commit() -> Status[RollbackResponse]:
+        """Store the proposal. `idempotent_after_reading` calls this once the provider reads above are done."""
         rollback = proposals.propose(proposal_input, draft)
         if draft.policy_decision.needs_no_approval and rollback.state == RollbackState.AWAITING_APPROVAL:
             _start_self_approved(request, rollback, body)
@@ -164,7 +166,8 @@ def get_backups(request: Request, id: str, query: Query[BackupQuery]) -> Backups
     environment = resolve_selected_environment(request, incident, query.service, query.environment)
     may_propose(request.actor, environment).raise_if_denied()
     playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=query.playbook)
-    backups_by_input = backup_choices.fetch_backups(environment, get_definition(require_published_revision(playbook)))
+    definition = get_definition(require_published_revision(playbook))
+    backups_by_input = backup_choices.fetch_backups(environment, definition)
     return BackupsResponse.model_validate({"inputs": backups_by_input})
 
 
@@ -208,7 +211,12 @@ def create_plan(request: Request, id: str) -> Callable[[], Status[RollbackRespon
     person = rest_api.require_person(request)
     rollback = find_rollback(request, id)
     proposal_input, draft = proposals.prepare_replan(rollback, by=person)
-    return lambda: Status(201, build_response(request, proposals.replan(rollback, proposal_input, draft)))
+
+    def commit() -> Status[RollbackResponse]:
+        replanned = proposals.replan(rollback, proposal_input, draft)
+        return Status(201, build_response(request, replanned))
+
+    return commit
 
 
 @router.post("/rollbacks/{id}/approvals", response={201: RollbackResponse}, summary="Approve or reject a plan")
@@ -237,11 +245,11 @@ def create_resumption(request: Request, id: str, body: RollbackAction) -> Status
     If the approval expired while the run was waiting, it stays paused and `approval` is a request that one
     more user must approve. If nothing had been sent by then, the response is 409 `agreement_over`: update the plan.
     """
-    rollback = commands.resume(
-        find_rollback_for_write(request, id), by=rest_api.require_person(request), reason=body.reason
-    )
+    rollback = find_rollback_for_write(request, id)
+    rollback = commands.resume(rollback, by=rest_api.require_person(request), reason=body.reason)
     approval_request = paused_runs.get_open_resume_requests(rollback).first()
-    return Status(201, build_response(request, rollback, approval=approval_request.pk if approval_request else None))
+    approval_id = approval_request.pk if approval_request else None
+    return Status(201, build_response(request, rollback, approval=approval_id))
 
 
 @router.post("/rollbacks/{id}/cancellation", response={201: RollbackResponse}, summary="Cancel a rollback")
@@ -262,10 +270,8 @@ def get_rollback_log(
 ) -> rest_api.Page[RollbackLogRow] | HttpResponse:
     """Latest first. CSV cells that a spreadsheet would evaluate as a formula are escaped."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
-    rollbacks = get_log_queryset(
-        filter_by_visibility(Rollback.objects.visible_to(request.actor), get_internal_visibility(request.actor)),
-        get_visibility(request.actor),
-    )
+    visible = filter_by_visibility(Rollback.objects.visible_to(request.actor), get_internal_visibility(request.actor))
+    rollbacks = get_log_queryset(visible, get_visibility(request.actor))
     if listing.format == "csv":
         return build_log_csv_response(rollbacks)
     if listing.format != "json":
@@ -315,7 +321,8 @@ def _start_self_approved(request: Request, rollback: Rollback, body: NewRollback
 
     Raises the same errors as an approval, listing everything that is missing. The proposal is then not saved.
     """
-    explanation = f"{rollback.approval_request.rule['because']} Proposing this plan also starts the run"
+    rule_explanation = rollback.approval_request.rule["because"]
+    explanation = f"{rule_explanation} Proposing this plan also starts the run"
     if rest_api.APPROVE not in request.token.scopes:
         raise ForbiddenError(
             f"{explanation}, which requires the approve scope. No proposal was created. Use a token with that "
@@ -323,14 +330,16 @@ def _start_self_approved(request: Request, rollback: Rollback, body: NewRollback
             code="scope_missing",
             needed=rest_api.APPROVE,
         )
+
     ballot = Ballot("approve", rollback.plan_hash, accepts=body.accepts, confirm=body.confirm)
     try:
         commands.submit_ballot(rollback, ballot, by=rest_api.require_person(request))
     except InvalidInputError as error:
         details = dict(error.extra)
-        if "required" in details:
+        if "required" in details:  # the texts of the data losses and risks that must be accepted
             losses = [text for text in details["required"] if text not in details["risks"]]
-            details |= {"code": "loss_not_accepted" if losses else "risk_not_accepted", "losses": losses}
+            details["code"] = "loss_not_accepted" if losses else "risk_not_accepted"
+            details["losses"] = losses
         raise InvalidInputError(f"{explanation}. {error.message} No proposal was created.", **details) from error
 
 

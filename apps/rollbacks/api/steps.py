@@ -82,11 +82,10 @@ def create_retry(request: Request, id: str, position: str, body: StepAction) -> 
     Continuing with credentials that were replaced after planning requires the `approve` scope.
     """
     rollback = find_rollback_for_write(request, id)
-    if find_replacement(rollback, _parse_position(position)):
+    step_position = _parse_position(position)
+    if find_replacement(rollback, step_position):  # the step's credentials were replaced
         rest_api.require_scope(request, rest_api.APPROVE)
-    outcome = requests.retry(
-        rollback, _parse_position(position), by=rest_api.require_person(request), reason=body.reason
-    )
+    outcome = requests.retry(rollback, step_position, by=rest_api.require_person(request), reason=body.reason)
     return _build_accepted_response(request, rollback, outcome)
 
 
@@ -132,7 +131,8 @@ def mark_step_done(
     permissions.may_operate(person, rollback).raise_if_denied()
     observations = diagnosis.capture_evidence(rollback, _get_step(rollback, position))
 
-    def adopt() -> Status[RollbackResponse]:
+    def commit() -> Status[RollbackResponse]:
+        """Request that the step be marked as done. `idempotent_after_reading` calls this after the provider read."""
         outcome = requests.request_adoption(
             rollback,
             _parse_position(position),
@@ -143,7 +143,7 @@ def mark_step_done(
         )
         return _build_accepted_response(request, rollback, outcome)
 
-    return adopt
+    return commit
 
 
 def _build_accepted_response(

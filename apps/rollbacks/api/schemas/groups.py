@@ -117,17 +117,27 @@ class RollbackGroupApprovals(AliasedSchema):
 
     @classmethod
     def from_requests(cls, requests: Sequence[ApprovalRequest], expires_at: datetime) -> Self:
-        vote_by_person = {vote.person_id: vote for request in requests for vote in request.votes.all()}
+        """Combine the approval requests of a group's members, listing each voter and each missing role once."""
+        vote_by_person = {}
+        for request in requests:
+            for vote in request.votes.all():
+                vote_by_person[vote.person_id] = vote
         votes = [
             RollbackGroupVote(person=vote.person.email, name=vote.person.name, decision=vote.decision, at=vote.cast_at)
             for vote in vote_by_person.values()
         ]
+
         pending = [request for request in requests if request.state == "open" and not is_satisfied(request)]
-        missing_roles = ("|".join(slot.roles) or "anybody" for request in pending for slot in list_open_slots(request))
+        missing_roles = []
+        for request in pending:
+            for slot in list_open_slots(request):
+                missing_roles.append("|".join(slot.roles) or "anybody")
+        # A request without approver slots needs only a confirmation.
+        needs_confirmation = any(not request.slots.all() for request in pending)
         return cls(
             votes=sorted(votes, key=lambda vote: vote.at),
             missing=list(dict.fromkeys(missing_roles)),
-            needs_confirmation=any(not request.slots.all() for request in pending),
+            needs_confirmation=needs_confirmation,
             expires_at=expires_at,
         )
 
@@ -181,18 +191,22 @@ class RollbackGroupResponse(RollbackGroupSummaryResponse):
 
     @classmethod
     def for_viewer(cls, group: RollbackGroup, viewer: Principal) -> Self:
+        """Serialize the group with the members that `viewer` may see, listing their losses and risks once each."""
         status = coordinator.load_status(group.pk)
         visible_members = filter_by_visibility(group.members.order_by("number"), get_internal_visibility(viewer))
         members = list(visible_members.select_related(*MEMBER_RELATIONS).prefetch_related(*MEMBER_PREFETCHES))
         requests = [member.approval_request for member in members]
+        losses = [loss for request in requests for loss in request.losses]
+        risks = [risk for request in requests for risk in request.risks]
+        confirmation_texts = {request.confirm for request in requests if request.confirm}
         return cls(
             **dict(RollbackGroupSummaryResponse.from_model(status.group)),
             requester=status.group.requester.email,
             pause_requested=status.group.pause_requested,
             can_continue=bool(permissions.can_continue(status)),
-            losses=list(dict.fromkeys(loss for request in requests for loss in request.losses)),
-            risks=list(dict.fromkeys(risk for request in requests for risk in request.risks)),
-            confirm=", ".join(sorted({request.confirm for request in requests} - {""})),
+            losses=list(dict.fromkeys(losses)),
+            risks=list(dict.fromkeys(risks)),
+            confirm=", ".join(sorted(confirmation_texts)),
             approvals=RollbackGroupApprovals.from_requests(requests, status.expires_at),
             stages=[RollbackGroupStage.from_members(number, members) for number in range(1, status.stage_count + 1)],
             hidden_members=len(status.members) - len(members),

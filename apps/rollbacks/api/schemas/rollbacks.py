@@ -201,12 +201,12 @@ class RollbackResponse(RollbackBase):
 
     @classmethod
     def from_model(cls, rollback: Rollback, viewer: Principal | None = None, *, approval: UUID | None = None) -> Self:
-        """Code changes and dependent services are included only as `viewer` may see them."""
+        """Serialize a rollback. Code changes and dependent services are included only if `viewer` may see them."""
         steps = list(rollback.steps.prefetch_related(ORDERED_ATTEMPTS).order_by("position"))
         plan = load_plan(rollback)
         jobs = load_step_jobs(plan, steps)
         dependents = list_dependents(rollback.service, viewer) if viewer else []
-        may_see_code = viewer and may(viewer, SEE_INTERNAL, rollback)
+        may_see_code = viewer is not None and may(viewer, SEE_INTERNAL, rollback)
         failure = build_summary(rollback, plan, steps)
         awaited_runners = list_awaited_runners(rollback, plan, steps)
         toggles = list_active_toggles(rollback, plan, steps)
