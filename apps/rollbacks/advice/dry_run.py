@@ -86,7 +86,9 @@ class DryRun:
     def actual_duration(self) -> timedelta | None:
         """The duration of the actual rollback, from approval to end."""
         run = self.actual_run
-        return run.finished_at - run.approved_at if run and run.finished_at and run.approved_at else None
+        if run is None or run.approved_at is None or run.finished_at is None:
+            return None
+        return run.finished_at - run.approved_at
 
     @property
     def time_to_approval(self) -> timedelta | None:
@@ -107,10 +109,14 @@ def list_recent_incidents(person: Person) -> list[Incident]:
 
 def list_likely_environments(definition: Definition | None, person: Person) -> list[Environment]:
     """Return the environments to suggest: those of the playbook's services, then production, then recently released."""
-    is_production_last = bool(definition and definition.only_practice)
+    service_slugs = definition.fits.services if definition else ()
+    playbook_services_first = Case(When(service__slug__in=service_slugs, then=0), default=1)
+    # A drill-only playbook cannot run in production, so production comes last for it.
+    is_drill_only = definition is not None and definition.only_practice
+    production_order = PRODUCTION_FIRST.desc() if is_drill_only else PRODUCTION_FIRST
     environments = build_environment_picker(person, SEE_INTERNAL).rows.order_by(
-        Case(When(service__slug__in=definition.fits.services if definition else (), then=0), default=1),
-        PRODUCTION_FIRST.desc() if is_production_last else PRODUCTION_FIRST,
+        playbook_services_first,
+        production_order,
         F("live__deployed_at").desc(nulls_last=True),
         "service__name",
         "name",
@@ -171,33 +177,40 @@ def simulate(
     if not (can_see(by, incident) and can_see(by, environment)):
         raise NotFoundError("Not found.")
     may(by, SEE_INTERNAL, environment).raise_if_denied()
-    incident, definition = scope.focus_on(incident, environment), get_definition(revision)
+
+    incident = scope.focus_on(incident, environment)
+    definition = get_definition(revision)
     actual_run = _find_actual_run(incident, str(definition.kind))
     previous = actual_run.previous if actual_run else _get_live_deployment(incident)
     if inputs is None:
         inputs = _build_sample_inputs(definition, incident)
-    values, issues = _resolve_inputs(definition, inputs)
+    input_values, issues = _resolve_inputs(definition, inputs)
+    deployment: Deployment | None = None
     try:
-        deployment = (
-            actual_run.target if actual_run and not target else _get_target(definition, incident, previous, target)
-        )
+        if actual_run and not target:
+            deployment = actual_run.target
+        else:
+            deployment = _get_target(definition, incident, previous, target)
     except InvalidInputError as error:
-        deployment = None
         issues.insert(0, Issue(IssueLevel.BLOCKER, "no_target", error.message))
+
+    # Without a target, only a partial plan is built, and it never reads the placeholder.
+    target_or_placeholder = deployment or Deployment(environment=environment)
     proposal_input = ProposalInput(
         incident,
         environment,
-        deployment or Deployment(environment=environment),  # a partial plan does not read the stand-in
+        target_or_placeholder,
         previous,
         revision,
         definition,
-        values,
+        input_values,
         by,
         new_id(),
         is_dry_run=True,
         runs_custom_reads=runs_custom_reads,
     )
-    simulation = _plan(DryRun(incident, previous, deployment, actual_run=actual_run, issues=issues), proposal_input)
+    simulation = DryRun(incident, previous, deployment, actual_run=actual_run, issues=issues)
+    simulation = _plan(simulation, proposal_input)
     all_issues = [*simulation.issues, *dry_run_issues.iter_environment_issues(definition, environment)]
     return replace(simulation, issues=dry_run_issues.sort_issues(all_issues))
 
@@ -214,6 +227,7 @@ def _plan(simulation: DryRun, proposal_input: ProposalInput) -> DryRun:
 
 
 def _add_plan(simulation: DryRun, proposal_input: ProposalInput, draft: PlanDraft) -> DryRun:
+    """Return the dry run with the complete plan, its step predictions, its approvers and its issues."""
     simulation = _add_predictions(simulation, proposal_input, draft.steps, draft.observations)
     plan = parse_plan(draft.canonical)
     role_labels = get_role_names(proposal_input.environment.organisation_id)
@@ -230,8 +244,11 @@ def _add_plan(simulation: DryRun, proposal_input: ProposalInput, draft: PlanDraf
 
 
 def _add_partial_plan(simulation: DryRun, proposal_input: ProposalInput, planning_error: str = "") -> DryRun:
+    """Return the dry run with the steps that can be planned individually, and the reasons why the others cannot."""
     partial_plan = build_partial_plan(proposal_input, has_target=simulation.target is not None)
-    issues = [*simulation.issues, *partial_plan.issues] or [Issue(IssueLevel.BLOCKER, "plan_rejected", planning_error)]
+    issues = [*simulation.issues, *partial_plan.issues]
+    if not issues:  # no single step explains why planning failed
+        issues = [Issue(IssueLevel.BLOCKER, "plan_rejected", planning_error)]
     simulation = replace(
         simulation,
         error=planning_error or issues[0].message,
@@ -249,20 +266,27 @@ def _add_predictions(
     environment = proposal_input.environment
     role_labels = get_role_names(environment.organisation_id)
     predictions = predict_steps(environment, steps, observations, read_policy=proposal_input.read_policy)
-    rows = [{**build_plan_row(spec, role_labels), "foreseen": predictions[spec["position"]]} for spec in steps]
+    rows = list(simulation.rows)
+    for spec in steps:
+        row = build_plan_row(spec, role_labels)
+        prediction = predictions[spec["position"]]
+        rows.append({**row, "foreseen": prediction})
+    rows.sort(key=itemgetter("position"))
+
     issues = [
         *simulation.issues,
         *dry_run_issues.iter_step_issues(steps, predictions),
         *dry_run_issues.iter_message_issues(environment, steps, by=proposal_input.requester),
     ]
-    return replace(simulation, rows=sorted([*simulation.rows, *rows], key=itemgetter("position")), issues=issues)
+    return replace(simulation, rows=rows, issues=issues)
 
 
 def _build_unresolved_row(step: UnresolvedStep) -> dict[str, object]:
-    mark, expected_action = (
-        ("failed", "This step cannot run.") if step.is_blocked else ("unknown", "What this step would do is unknown.")
-    )
-    prediction = StepPrediction(((mark, step.reason),), expected_action)
+    """Return the plan table row of a step that could not be planned."""
+    mark = "failed" if step.is_blocked else "unknown"
+    expected_action = "This step cannot run." if step.is_blocked else "What this step would do is unknown."
+    observation = (mark, step.reason)
+    prediction = StepPrediction(observations=(observation,), expected_action=expected_action)
     empty_cells = dict.fromkeys(("detail", "by", "risk", "undo", "usual"), "")
     return {**empty_cells, "position": step.position, "name": step.name, "is_unresolved": True, "foreseen": prediction}
 
@@ -278,11 +302,15 @@ def _resolve_inputs(definition: Definition, submitted: Mapping[str, object]) -> 
     issues = []
     for spec in definition.inputs:
         value = submitted.get(spec.name)
+        # Resolve each input separately, so that an invalid one does not discard the others.
+        single_input_definition = replace(definition, inputs=(spec,))
         try:
-            values |= resolve_inputs(replace(definition, inputs=(spec,)), {spec.name: value})
+            values |= resolve_inputs(single_input_definition, {spec.name: value})
         except InvalidPlaybookError as error:
-            if value or (value is None and spec.default):
-                issues.append(Issue(IssueLevel.BLOCKER, "input_invalid", f"{spec.title}: {error.problems[0].message}"))
+            effective_value = spec.default if value is None else value
+            if effective_value:
+                message = f"{spec.title}: {error.problems[0].message}"
+                issues.append(Issue(IssueLevel.BLOCKER, "input_invalid", message))
             else:
                 message = f"The input “{spec.title}” is required. Enter a value to complete the dry run."
                 issues.append(Issue(IssueLevel.BLOCKER, "input_required", message))
@@ -305,19 +333,26 @@ def _get_live_deployment(incident: Incident) -> Deployment | None:
 
 
 def _get_target(definition: Definition, incident: Incident, previous: Deployment | None, identifier: str) -> Deployment:
-    """Return the release that a proposal would target. Raises `InvalidInputError` if there is none."""
+    """Return the release that a proposal would target. Raises `InvalidInputError` if there is none.
+
+    `previous` is the deployment to roll back from. `identifier` is the user's choice, or empty for the default.
+    """
     if definition.keeps_release and previous:
         return previous
-    if identifier or incident.resolved_at is None or previous is None:
+    is_open = incident.resolved_at is None
+    if identifier or is_open or previous is None:
         kind = str(definition.kind)
         deployment = candidates.resolve_target(incident.environment, identifier, incident.started_at, kind=kind)
         if deployment == previous:
             raise InvalidInputError(f"{deployment.version} is already live. Select another target.")
         return deployment
+
+    # For a past incident, default to the last eligible release before the one that was live at the time.
     eligible = filter_eligible(incident.environment.deployments.filter(deployed_at__lt=previous.deployed_at))
     if previous.release_id:
         eligible = eligible.exclude(release=previous.release_id)
-    if (target := eligible.order_by("-deployed_at").first()) is None:
+    target = eligible.order_by("-deployed_at").first()
+    if target is None:
         raise InvalidInputError("No rollback target found. No earlier release is known good. Select a target.")
     return target
 
@@ -337,4 +372,6 @@ def get_sample_value(input_spec: Input, incident: Incident) -> str | list[str]:
         return [input_spec.title]
     if input_spec.kind is InputKind.TIME:
         return incident.started_at.isoformat()
-    return input_spec.choices[0] if input_spec.choices else SAMPLE_INPUTS.get(input_spec.kind, input_spec.title)
+    if input_spec.choices:
+        return input_spec.choices[0]
+    return SAMPLE_INPUTS.get(input_spec.kind, input_spec.title)

@@ -57,9 +57,13 @@ class Issue:
 
 def sort_issues(issues: Sequence[Issue]) -> list[Issue]:
     """Return the issues by level and step, keeping the first of those with the same message."""
-    by_message = {issue.message: issue for issue in reversed(issues)}
-    unique = [issue for issue in dict.fromkeys(issues) if by_message[issue.message] == issue]
-    return sorted(unique, key=lambda issue: (list(IssueLevel).index(issue.level), issue.position or 0))
+    first_by_message: dict[str, Issue] = {}
+    for issue in issues:
+        first_by_message.setdefault(issue.message, issue)
+    most_serious_first = list(IssueLevel)
+    return sorted(
+        first_by_message.values(), key=lambda issue: (most_serious_first.index(issue.level), issue.position or 0)
+    )
 
 
 def iter_environment_issues(definition: Definition, environment: Environment) -> Iterator[Issue]:
@@ -79,23 +83,27 @@ def iter_environment_issues(definition: Definition, environment: Environment) ->
 
 def iter_plan_issues(proposal_input: ProposalInput, draft: PlanDraft) -> Iterator[Issue]:
     """Yield the warnings of a complete plan, and the reasons why proposing it would be rejected."""
-    environment, target = proposal_input.environment, proposal_input.target
-    if proposal_input.definition.kind == "rollback" and any(spec.get("serves_traffic") for spec in draft.steps):
+    environment = proposal_input.environment
+    target = proposal_input.target
+    switches_traffic = any(spec.get("serves_traffic") for spec in draft.steps)
+    if proposal_input.definition.kind == "rollback" and switches_traffic:
         is_available, reason = candidates.check_availability(target, fetch_host_report(environment))
         if target.has_missing_image and target.image_report:
-            is_available, reason = False, target.image_report.summary
-        if is_available is False:
+            is_available = False
+            reason = target.image_report.summary
+        if is_available is False:  # None means unknown
             yield Issue(IssueLevel.BLOCKER, "target_gone", f"{target.version} is no longer available. {reason}")
     blockers = get_approval_blockers(environment, proposal_input.requester, draft.policy_decision, draft.steps)
-    for reason in filter(None, blockers):  # only a warning, because the result depends on who proposes
-        yield Issue(IssueLevel.WARNING, "nobody_can_approve", f"No one could approve your proposal. {reason}")
+    for blocker in blockers:
+        if blocker:  # only a warning, because the result depends on who proposes
+            yield Issue(IssueLevel.WARNING, "nobody_can_approve", f"No one could approve your proposal. {blocker}")
     yield from iter_finding_issues(draft.findings)
 
 
 def iter_finding_issues(findings: Sequence[Finding]) -> Iterator[Issue]:
-    """Convert the planner's warnings. Without its runner, a step cannot start.
+    """Yield an issue for each planner warning. An unavailable runner is a blocker, because its step cannot start.
 
-    Unknown migrations and the target's status are no issue, since they do not depend on the playbook.
+    Findings about migrations and the target's status are skipped, since they do not depend on the playbook.
     """
     for finding in findings:
         if finding["level"] != "ok" and not is_about_releases(finding.get("code", "")):
@@ -108,24 +116,30 @@ def iter_step_issues(steps: Sequence[StepSpec], predictions: Mapping[int, StepPr
     """Yield an issue for each read that failed, and for each precondition that currently fails."""
     precondition_positions = {spec["position"] for spec in list_preconditions(steps)}
     for spec in steps:
-        position, prediction = spec["position"], predictions[spec["position"]]
+        position = spec["position"]
+        prediction = predictions[position]
         for read_error in prediction.read_errors:
             message = f"Step {position}: {read_error.message}"
-            if read_error.cause and (code := CODE_BY_ERROR_CATEGORY.get(read_error.cause.category)):
+            code = CODE_BY_ERROR_CATEGORY.get(read_error.cause.category) if read_error.cause else None
+            if code:
                 level = IssueLevel.WARNING if spec["on_failure"] == "continue" else IssueLevel.BLOCKER
                 yield Issue(level, code, message, position)
             else:
                 yield Issue(IssueLevel.UNKNOWN, "state_unknown", message, position)
-        if position in precondition_positions and any(mark == "failed" for mark, _ in prediction.observations):
+
+        is_failing = any(mark == "failed" for mark, _ in prediction.observations)
+        if position in precondition_positions and is_failing:
             message = f"Step {position} is a precondition that currently fails."
             yield Issue(IssueLevel.WARNING, "precondition_failed", message, position)
 
 
 def iter_message_issues(environment: Environment, steps: Sequence[StepSpec], *, by: Person) -> Iterator[Issue]:
     """Check the connections of message steps, whose credentials are not used until a message is sent."""
-    positions = {spec["connection"]["id"]: spec["position"] for spec in steps[::-1] if spec.get("rendered_when_sent")}
-    for connection in Connection.objects.filter(pk__in=positions, organisation_id=environment.organisation_id):
-        position = positions[str(connection.pk)]
+    message_steps = [spec for spec in steps if spec.get("rendered_when_sent")]
+    # Iterate in reverse, so that each connection is reported at the first step that uses it.
+    first_positions = {spec["connection"]["id"]: spec["position"] for spec in reversed(message_steps)}
+    for connection in Connection.objects.filter(pk__in=first_positions, organisation_id=environment.organisation_id):
+        position = first_positions[str(connection.pk)]
         if provider_permissions.may_check(by, connection):
             for finding in run_provider_check(connection):
                 if finding.level == "error":

@@ -39,33 +39,35 @@ class Fallback:
 
 def find_fallback(rollback: Rollback, plan: PlanDocument, steps: Iterable[Step]) -> Fallback | None:
     """Return the plan's fallback playbook for this failure, or None. Runs no query if nothing failed."""
-    failed_steps = [
-        step
-        for step in steps
-        if step.state in FAILED_STEP_STATES
-        and not is_fixable(step.cause)
-        and not _awaits_new_credentials(rollback, step)
-    ]
+    failed_steps = [step for step in steps if _needs_fallback(rollback, step)]
     fallback_slugs = {spec["position"]: spec.get("if_it_fails", "") for spec in plan["steps"]}
-    step = next((step for step in failed_steps if fallback_slugs[step.position]), None)
-    run_stopped = rollback.state == RollbackState.FAILED or any(step.on_failure != "continue" for step in failed_steps)
-    if step:
-        slug = fallback_slugs[step.position]
+    positions_with_fallback = [step.position for step in failed_steps if fallback_slugs[step.position]]
+    has_blocking_failure = any(step.on_failure != "continue" for step in failed_steps)
+
+    if positions_with_fallback:  # a step's own fallback takes precedence over the plan's
+        first_position = positions_with_fallback[0]
+        slug = fallback_slugs[first_position]
+        reason = f"Step {first_position} failed"
+    elif rollback.state == RollbackState.FAILED or has_blocking_failure:
+        slug = plan.get("if_it_fails", "")
+        reason = "This run failed"
     else:
-        slug = plan.get("if_it_fails", "") if run_stopped else ""
+        return None
     if not slug:
         return None
     playbook = get_available(rollback.organisation_id).filter(slug=slug).first()
     if playbook is None:
         return None
-    reason = f"Step {step.position} failed" if step else "This run failed"
-    return Fallback(
-        slug,
-        playbook.name,
-        reason,
-        _build_proposal_url(rollback, playbook),
-        _is_called_for(rollback, playbook, failed_steps),
-    )
+    url = _build_proposal_url(rollback, playbook)
+    is_recommended = _is_called_for(rollback, playbook, failed_steps)
+    return Fallback(slug, playbook.name, reason, url, is_recommended)
+
+
+def _needs_fallback(rollback: Rollback, step: Step) -> bool:
+    """Return whether the step failed for a reason other than a fixable error or replaced credentials."""
+    if step.state not in FAILED_STEP_STATES or is_fixable(step.cause):
+        return False
+    return not _awaits_new_credentials(rollback, step)
 
 
 def _build_proposal_url(rollback: Rollback, playbook: Playbook) -> str:
@@ -74,27 +76,31 @@ def _build_proposal_url(rollback: Rollback, playbook: Playbook) -> str:
     run_inputs = {name: format_input(value) for name, value in rollback.inputs.items()}
     prefill = {"reason": rollback.reason[:MAX_URL_INPUT_LENGTH], **run_inputs}
     input_names = {input_spec.name for input_spec in get_definition(playbook.published).inputs}
-    input_params = {
-        f"input-{name}": text
-        for name, text in prefill.items()
-        if name in input_names and 0 < len(text) <= MAX_URL_INPUT_LENGTH
-    }
-    base_params = {"incident": rollback.incident_id, "kind": playbook.kind, "playbook": playbook.slug}
+
+    params = {"incident": rollback.incident_id, "kind": playbook.kind, "playbook": playbook.slug}
     if rollback.environment_id != rollback.incident.environment_id:
-        base_params["environment"] = rollback.environment_id
-    return f"{reverse('rollbacks:new')}?{urlencode({**base_params, **input_params})}"
+        params["environment"] = rollback.environment_id
+    for name, text in prefill.items():
+        if name in input_names and 0 < len(text) <= MAX_URL_INPUT_LENGTH:
+            params[f"input-{name}"] = text
+    return f"{reverse('rollbacks:new')}?{urlencode(params)}"
 
 
 def _is_called_for(rollback: Rollback, playbook: Playbook, failed_steps: Sequence[Step]) -> bool:
-    """Return True if proposing the same playbook again is unlikely to help.
+    """Return whether to recommend the fallback `playbook` over proposing the run's own playbook again.
 
-    That is so if its changes were made and did not work. A rejected request says nothing about the approach, so then
-    the playbook must have failed before, and the fallback must not touch data.
+    It is recommended if the run's changes were applied and did not work. A provider error says nothing about the
+    approach, so then the run's playbook must have failed before, and the fallback must not touch data.
     """
-    steps = [step for step in failed_steps if step.on_failure != "continue"]
-    was_tried = rollback.steps.filter(applied_at__isnull=False).exclude(role__in=MESSAGE_ROLES).exists()
-    if any(step.cause is None and (step.applied_at or (step.kind == "check" and was_tried)) for step in steps):
-        return True
+    run_applied_changes = rollback.steps.filter(applied_at__isnull=False).exclude(role__in=MESSAGE_ROLES).exists()
+    for step in failed_steps:
+        has_provider_error = step.cause is not None
+        if step.on_failure == "continue" or has_provider_error:
+            continue
+        is_check_of_changes = step.kind == "check" and run_applied_changes
+        if step.applied_at or is_check_of_changes:
+            return True
+
     assert playbook.published is not None
     recovery = get_definition(playbook.published).recovery
     if recovery is None or recovery.reach == RollbackScope.DATA:
@@ -107,5 +113,6 @@ def _is_called_for(rollback: Rollback, playbook: Playbook, failed_steps: Sequenc
 
 def _awaits_new_credentials(rollback: Rollback, step: Step) -> bool:
     """Return True if the step has sent nothing because its replaced credentials must be accepted first."""
-    sent = step.state != StepState.UNKNOWN or bool(step.attempts.all())
-    return not sent and find_replacement(rollback, step.position) is not None
+    if step.state != StepState.UNKNOWN or step.attempts.all():
+        return False
+    return find_replacement(rollback, step.position) is not None

@@ -65,22 +65,27 @@ class PartialPlan:
 def build_partial_plan(proposal_input: ProposalInput, *, has_target: bool) -> PartialPlan:
     """Plan and observe every step that can be planned.
 
-    Declared inputs that are absent from the proposal are unknown, and so is its target unless `has_target`.
+    A step stays unresolved if it needs an input that the proposal lacks, or the target while `has_target` is False.
     """
-    environment, plan = proposal_input.environment, PartialPlan()
+    environment = proposal_input.environment
     unknown_names = _get_unknown_names(proposal_input, has_target=has_target)
-    definition, plan.omitted = select_possible_steps(proposal_input, has_target=has_target)
+    definition, omitted_steps = select_possible_steps(proposal_input, has_target=has_target)
+    plan = PartialPlan(omitted=omitted_steps)
     try:
         definition, skipped_checks = skip_url_checks(definition, environment)
         plan.omitted += skipped_checks
     except InvalidInputError as error:
         plan.reject(error, error.code)
+
     values = build_placeholder_values(proposal_input)
     for position, step in enumerate(definition.steps, start=1):
         _add_step(plan, environment, step, position, values, unknown_names)
     for follow_up_error in _iter_follow_up_errors(definition, environment):
         plan.reject(follow_up_error, "connection_missing")
-    add_identity_parameters(plan.readings, (proposal_input.previous, proposal_input.target if has_target else None))
+
+    # Read the current state of the planned steps from the providers, which may reject some of them.
+    target = proposal_input.target if has_target else None
+    add_identity_parameters(plan.readings, (proposal_input.previous, target))
     proposal_input.read_policy.authorise_readings(plan.readings)
     observe_all(plan.readings)
     for reading in plan.readings:
@@ -94,14 +99,16 @@ def _get_unknown_names(proposal_input: ProposalInput, *, has_target: bool) -> se
     """Return the placeholders that have no value yet."""
     declared_inputs = {input_spec.name for input_spec in proposal_input.definition.inputs}
     unknown_names = {f"inputs.{name}" for name in declared_inputs - proposal_input.inputs.keys()}
-    unknown_names.update(() if has_target else TARGET_PLACEHOLDERS)
+    if not has_target:
+        unknown_names.update(TARGET_PLACEHOLDERS)
     return unknown_names
 
 
 def select_possible_steps(proposal_input: ProposalInput, *, has_target: bool) -> StepSelection:
     """Return the playbook with the steps that may apply. A condition on an unknown input omits no step."""
     unknown_names = _get_unknown_names(proposal_input, has_target=has_target)
-    definition, previous = proposal_input.definition, proposal_input.previous
+    definition = proposal_input.definition
+    previous = proposal_input.previous
     target = proposal_input.target if has_target else None
     migrations = None
     if target and definition.kind == "rollback":
@@ -110,11 +117,12 @@ def select_possible_steps(proposal_input: ProposalInput, *, has_target: bool) ->
     facts = applicable_steps.build_condition_facts(
         proposal_input.incident, previous, proposal_input.inputs, migrations, reverted
     )
-    steps = tuple(
-        replace(step, only_if=tuple(condition for condition in step.only_if if condition.fact not in unknown_names))
-        for step in definition.steps
-    )
-    return applicable_steps.select_steps(replace(definition, steps=steps), facts)
+
+    steps = []
+    for step in definition.steps:
+        decidable_conditions = tuple(condition for condition in step.only_if if condition.fact not in unknown_names)
+        steps.append(replace(step, only_if=decidable_conditions))
+    return applicable_steps.select_steps(replace(definition, steps=tuple(steps)), facts)
 
 
 def _add_step(
@@ -125,15 +133,21 @@ def _add_step(
     values: Mapping[str, object],
     unknown_names: Collection[str],
 ) -> None:
+    """Add the step to `plan`, or record why it cannot be planned. `unknown_names` are placeholders without a value."""
     if role := _get_missing_role(step, environment):
         message = f"Step {position} requires a connection with the {role} role, but {environment} has none."
         plan.block_step(position, step, "connection_missing", InvalidInputError(message))
         return
-    if missing_names := sorted({name for name in iter_nested_names(asdict(step)) if name in unknown_names}):
-        reason = f"The step needs a value for {', '.join(f'{{{name}}}' for name in missing_names)}."
+
+    placeholder_names = iter_nested_names(asdict(step))
+    missing_names = {name for name in placeholder_names if name in unknown_names}
+    if missing_names:
+        placeholders = ", ".join("{" + name + "}" for name in sorted(missing_names))
+        reason = f"The step needs a value for {placeholders}."
         plan.unresolved.append(UnresolvedStep(position, step.name, reason, is_blocked=False))
         return
-    readings: list[PartReading] = []
+
+    readings: list[PartReading] = []  # filled by `plan_step`, and discarded if it fails
     try:
         plan.steps.append(plan_step(environment, step, position, values, readings))
     except InvalidInputError as error:
@@ -152,7 +166,9 @@ def _get_missing_role(step: Step, environment: Environment) -> str:
 
 
 def _iter_follow_up_errors(definition: Definition, environment: Environment) -> Iterator[InvalidInputError]:
-    for check in (check for stage in definition.verification for check in stage.checks):
+    """Yield an error for each follow-up check that needs a connection role that the environment lacks."""
+    follow_up_checks = [check for stage in definition.verification for check in stage.checks]
+    for check in follow_up_checks:
         if role := _get_missing_role(check, environment):
             message = (
                 f"Follow-up check “{check.name}” requires a connection with the {role} role, but {environment} "

@@ -79,13 +79,18 @@ def preview_plan(
         return PlanPreview(get_definition(revision), refusal=error)
     definition = proposal_input.definition
     proposal_input = replace(proposal_input, inputs=_get_default_inputs(definition, incident))
-    possible_steps = select_possible_steps(proposal_input, has_target=True).definition
-    backup_parameters = backup_choices.list_backup_parameters(possible_steps)
+    applicable_definition = select_possible_steps(proposal_input, has_target=True).definition
+
+    backup_parameters = backup_choices.list_backup_parameters(applicable_definition)
     backups = backup_choices.fetch_listings(incident.environment, backup_parameters)
-    known_inputs = _get_default_inputs(possible_steps, incident)  # a skipped step needs no real value
-    proposal_input = replace(proposal_input, inputs={**_select_backups(backups), **known_inputs})
-    preview = PlanPreview(possible_steps, proposal_input.inputs, backups=backups)
-    if plans_target and len(proposal_input.inputs) == len(definition.inputs):
+    # Compute the defaults again, because an input that only skipped steps use can now take a sample value.
+    default_inputs = _get_default_inputs(applicable_definition, incident)
+    inputs = {**_select_backups(backups), **default_inputs}
+    proposal_input = replace(proposal_input, inputs=inputs)
+
+    preview = PlanPreview(applicable_definition, inputs, backups=backups)
+    has_all_inputs = len(inputs) == len(definition.inputs)
+    if plans_target and has_all_inputs:
         return _add_plan(preview, proposal_input)
     return _add_partial_plan(preview, proposal_input, has_target=plans_target)
 
@@ -101,12 +106,9 @@ def _add_plan(preview: PlanPreview, proposal_input: ProposalInput) -> PlanPrevie
 
 def _add_partial_plan(preview: PlanPreview, proposal_input: ProposalInput, *, has_target: bool) -> PlanPreview:
     partial_plan = build_partial_plan(proposal_input, has_target=has_target)
-    return replace(
-        preview,
-        refusal=next(iter(partial_plan.errors), None),
-        steps=partial_plan.steps,
-        failed_reads=_list_failed_reads(partial_plan.steps, group_observations(partial_plan.readings)),
-    )
+    first_error = partial_plan.errors[0] if partial_plan.errors else None
+    failed_reads = _list_failed_reads(partial_plan.steps, group_observations(partial_plan.readings))
+    return replace(preview, refusal=first_error, steps=partial_plan.steps, failed_reads=failed_reads)
 
 
 def _get_default_inputs(definition: Definition, incident: Incident) -> Mapping[str, object]:
@@ -137,6 +139,7 @@ def _needs_real_value(spec: Input, decisive_names: set[str]) -> bool:
 
 
 def _select_backups(listings: Sequence[BackupListing]) -> dict[str, str]:
+    """Return the reference of the newest backup for each playbook input that selects a backup."""
     return {
         listing.input_name: listing.newest.reference if listing.newest else MISSING_BACKUP_REFERENCE
         for listing in listings
@@ -149,21 +152,22 @@ def _list_failed_reads(steps: Sequence[StepSpec], observations: StepObservations
 
     An unreadable observation without a cause is no failure, because the effect of some actions cannot be observed.
     """
-    failed_reads = [
-        FailedRead(spec, observation.summary, observation.cause)
-        for spec in steps
-        for _, observation in observations.get(spec["position"], ())
-        if observation.state is ObservedState.UNREADABLE and observation.cause
-    ]
+    failed_reads = []
+    for spec in steps:
+        for _, observation in observations.get(spec["position"], ()):
+            if observation.state is ObservedState.UNREADABLE and observation.cause:
+                failed_reads.append(FailedRead(spec, observation.summary, observation.cause))
     return [failed_read for failed_read in failed_reads if not _is_harmless(failed_read, steps)]
 
 
 def _is_harmless(failed_read: FailedRead, steps: Sequence[StepSpec]) -> bool:
+    """Return whether the run could proceed although this read failed during planning."""
     step = failed_read.step
     if step.get("rendered_when_sent"):  # a message is sent even if earlier messages cannot be read
         return True
     if is_access_failure(failed_read.cause):
         return False
     earlier_actions = [spec for spec in steps if spec["kind"] == "action" and spec["position"] < step["position"]]
+    # An earlier action on the same connection may create the resource that cannot be read yet.
     may_be_created_first = any(spec["connection"] == step["connection"] for spec in earlier_actions)
     return may_be_created_first or step["on_failure"] == "continue"

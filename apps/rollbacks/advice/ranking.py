@@ -103,30 +103,39 @@ def rank_options(
 ) -> Advice:
     """Rank the offers against `deadline`, the end of the RTO. `offers` must include a hotfix."""
     options = sorted((_evaluate_offer(offer, judgement, now, deadline) for offer in offers), key=_sort_key)
-    rollback = next((option for option in options if option.offer.strategy == RecoveryStrategy.ROLLBACK), None)
+    rollback = _find_first(options, RecoveryStrategy.ROLLBACK)
+    deferral = _find_first(options, RecoveryStrategy.LATER)
     hotfix = next(option for option in options if option.offer.strategy == RecoveryStrategy.HOTFIX)
-    deferral = next((option for option in options if option.offer.strategy == RecoveryStrategy.LATER), None)
-    recommended = (
-        deferral
-        if deferral and judgement.recommendations == {Recommendation.LATER}
-        else _choose_rollback_or_hotfix(judgement, rollback, hotfix)
-    )
+
+    if deferral and judgement.recommendations == {Recommendation.LATER}:
+        recommended = deferral
+    else:
+        recommended = _choose_rollback_or_hotfix(judgement, rollback, hotfix)
+
     other_options = [option for option in options if option is not recommended]
-    return Advice(
-        (recommended, *other_options),
-        _explain_recommendation(recommended, rollback, hotfix, judgement, round((deadline - now).total_seconds() / 60)),
-    )
+    minutes_left = round((deadline - now).total_seconds() / 60)
+    reason = _explain_recommendation(recommended, rollback, hotfix, judgement, minutes_left)
+    return Advice(options=(recommended, *other_options), reason=reason)
+
+
+def _find_first(options: Sequence[RankedOption], strategy: str) -> RankedOption | None:
+    return next((option for option in options if option.offer.strategy == strategy), None)
 
 
 def _evaluate_offer(offer: RecoveryOffer, judgement: Assessment, now: datetime, deadline: datetime) -> RankedOption:
-    finish_at = None if offer.minutes is None else now + timedelta(minutes=offer.minutes)
+    """Determine whether the offer meets the deadline, and whether the decision matrix recommends it."""
+    finish_at = None
+    in_time = None
+    if offer.minutes is not None:
+        finish_at = now + timedelta(minutes=offer.minutes)
+        in_time = finish_at <= deadline
+
     if offer.strategy == RecoveryStrategy.ROLLBACK:
         matrix_selected = offer.playbook in judgement.playbooks
     else:
-        matrix_selected = offer.strategy in {
-            STRATEGY_BY_MATRIX_ACTION[matrix_action] for matrix_action in judgement.recommendations
-        }
-    return RankedOption(offer, finish_at, None if finish_at is None else finish_at <= deadline, matrix_selected)
+        matrix_strategies = {STRATEGY_BY_MATRIX_ACTION[action] for action in judgement.recommendations}
+        matrix_selected = offer.strategy in matrix_strategies
+    return RankedOption(offer, finish_at, in_time, matrix_selected)
 
 
 def _sort_key(option: RankedOption) -> tuple[object, ...]:
@@ -146,7 +155,7 @@ def _sort_key(option: RankedOption) -> tuple[object, ...]:
 def _choose_rollback_or_hotfix(
     judgement: Assessment, rollback: RankedOption | None, hotfix: RankedOption
 ) -> RankedOption:
-    """Follow the matrix if it names exactly one of the two, otherwise choose the faster.
+    """Follow the decision matrix if it recommends exactly one of the two options, otherwise choose the faster.
 
     If only one meets the deadline, it wins regardless of the matrix. A hotfix without an estimate never beats a
     rollback.
@@ -155,15 +164,17 @@ def _choose_rollback_or_hotfix(
         return hotfix
     if hotfix.offer.minutes is None:
         return rollback
-    if bool(rollback.in_time) != bool(hotfix.in_time):
-        return rollback if rollback.in_time else hotfix
-    if judgement.recommendations == {Recommendation.THIS}:
+    if rollback.in_time and not hotfix.in_time:
         return rollback
-    if (
-        judgement.recommendations == {Recommendation.HOTFIX}
-        or rollback.offer.data_loss == DataLoss.ALWAYS
-        or rollback.offer.minutes is None
-    ):
+    if hotfix.in_time and not rollback.in_time:
+        return hotfix
+
+    if judgement.recommendations == {Recommendation.THIS}:  # THIS is the rule's own rollback playbook
+        return rollback
+    if judgement.recommendations == {Recommendation.HOTFIX}:
+        return hotfix
+
+    if rollback.offer.data_loss == DataLoss.ALWAYS or rollback.offer.minutes is None:
         return hotfix
     return hotfix if hotfix.offer.minutes <= rollback.offer.minutes else rollback
 
@@ -176,18 +187,15 @@ def _explain_recommendation(
     minutes_left: int,
 ) -> str:
     """Return the deciding time estimates, preceded by the matrix's choice if they alone do not explain it."""
-    hotfix_text = (
-        "a fix has no ETA"
-        if hotfix.offer.minutes is None
-        else f"a fix takes {format_duration(hotfix.offer.minutes * 60)}"
-    )
-    deadline_text = (
-        f"expires in {format_duration(minutes_left * 60)}"
-        if minutes_left > 0
-        else f"expired {format_duration(-minutes_left * 60)} ago"
-    )
-    timing_text = f"{hotfix_text} and {_format_rollback_duration(rollback)}. The RTO {deadline_text}."
-    return _format_matrix_reason(recommended, rollback, hotfix, judgement) + timing_text[:1].upper() + timing_text[1:]
+    if hotfix.offer.minutes is None:
+        hotfix_text = "A fix has no ETA"
+    else:
+        hotfix_text = f"A fix takes {format_duration(hotfix.offer.minutes * 60)}"
+    duration = format_duration(abs(minutes_left) * 60)
+    deadline_text = f"expires in {duration}" if minutes_left > 0 else f"expired {duration} ago"
+    rollback_text = _format_rollback_duration(rollback)
+    matrix_reason = _format_matrix_reason(recommended, rollback, hotfix, judgement)
+    return f"{matrix_reason}{hotfix_text} and {rollback_text}. The RTO {deadline_text}."
 
 
 def _format_rollback_duration(rollback: RankedOption | None) -> str:
@@ -207,20 +215,17 @@ def _format_matrix_reason(
         return "Your decision matrix allows deferring this to a regular release. "
     if rollback is None or hotfix.offer.minutes is None or rollback.offer.minutes is None:
         return ""
-    faster_strategy = (
-        RecoveryStrategy.HOTFIX if hotfix.offer.minutes <= rollback.offer.minutes else RecoveryStrategy.ROLLBACK
-    )
-    if strategy == faster_strategy or not judgement.recommendations:
+    is_hotfix_faster = hotfix.offer.minutes <= rollback.offer.minutes
+    faster_strategy = RecoveryStrategy.HOTFIX if is_hotfix_faster else RecoveryStrategy.ROLLBACK
+    if strategy == faster_strategy:
         return ""
-    if recommended.matrix_selected:
+    if judgement.recommendations and recommended.matrix_selected:
         return f"Your decision matrix recommends a {strategy}. "
     return ""
 
 
 def find_option(options: Sequence[RankedOption], strategy: str, playbook: str = "") -> RankedOption | None:
     """Return the option with this strategy, or None. `playbook` is compared only for rollbacks."""
-    matches = (option for option in options if option.offer.strategy == strategy)
-    return next(
-        (option for option in matches if strategy != RecoveryStrategy.ROLLBACK or option.offer.playbook == playbook),
-        None,
-    )
+    if strategy == RecoveryStrategy.ROLLBACK:
+        options = [option for option in options if option.offer.playbook == playbook]
+    return _find_first(options, strategy)

@@ -31,15 +31,21 @@ class Reproposal:
 
 def find_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | None:
     """Return the proposal that repeats this run, or None if it could not be created."""
-    if rollback.state not in REPROPOSABLE_STATES or (rollback.kind == "rollback" and rollback.incident.resolved_at):
+    if rollback.state not in REPROPOSABLE_STATES:
+        return None
+    if rollback.kind == "rollback" and rollback.incident.resolved_at:
         return None
     slug = plan["playbook"]["slug"]
-    if _has_reached_target(rollback) or not get_available(rollback.organisation_id).filter(slug=slug).exists():
+    if _has_reached_target(rollback):
         return None
-    target, reason = str(rollback.target_id), plan.get("chosen_because", "")
+    if not get_available(rollback.organisation_id).filter(slug=slug).exists():
+        return None
+
+    reason = plan.get("chosen_because", "")
     # The form loads the other fields from the run, because inputs may be too long for a URL.
     query = {"incident": rollback.incident_id, "kind": rollback.kind, "playbook": slug, "again": rollback.pk}
-    return Reproposal(slug, target, rollback.inputs, reason, f"{reverse('rollbacks:new')}?{urlencode(query)}")
+    url = f"{reverse('rollbacks:new')}?{urlencode(query)}"
+    return Reproposal(playbook=slug, target=str(rollback.target_id), inputs=rollback.inputs, reason=reason, url=url)
 
 
 def get_form_values(rollback: Rollback) -> dict[str, str]:

@@ -30,16 +30,23 @@ class SchemaReport:
 def build_report(environment: Environment, target: Deployment | None) -> SchemaReport:
     """Assess `target`, or else the default target, or else the latest earlier release. Calls no provider."""
     candidates = list_targets(environment, query_host=False)
-    others = [candidate.deployment for candidate in candidates if not candidate.is_live]
+    targets = [candidate.deployment for candidate in candidates if not candidate.is_live]
     default = select_default(candidates)
-    target = target or (default.deployment if default else next(iter(others), None))
-    if target and target not in others:
-        others.append(target)
+    if target is None and default:
+        target = default.deployment
+    if target is None and targets:
+        target = targets[0]
+
+    verdict = None
+    if target:
+        if target not in targets:
+            targets.append(target)
+        verdict = assess_target(target, environment.rollback_source(target))
     exemptions = environment.schema_exemptions.select_related("deployment", "created_by").order_by("created_at")
     return SchemaReport(
-        targets=others,
+        targets=targets,
         target=target,
-        verdict=assess_target(target, environment.rollback_source(target)) if target else None,
+        verdict=verdict,
         databases=list_databases(environment.pk),
         exemptions=list(exemptions),
     )

@@ -65,19 +65,21 @@ def predict_steps(
     """
     checks = dict(_iter_checks(environment, steps, read_policy))
     with ThreadPoolExecutor(MAX_CONCURRENT_CHECKS, thread_name_prefix="foreseeing") as pool:
-        check_predictions = dict(zip(checks, pool.map(_run_in_thread, checks.values()), strict=True))
-    predictions = {
-        spec["position"]: check_predictions.get(spec["position"])
-        or _predict_action(spec, observations.get(spec["position"], ()))
-        for spec in steps
-    }
-    return {
-        position: replace(
-            prediction,
-            observations=tuple((mark, replace_references(text, environment)) for mark, text in prediction.observations),
-        )
-        for position, prediction in predictions.items()
-    }
+        results = pool.map(_run_in_thread, checks.values())
+        predictions = dict(zip(checks.keys(), results, strict=True))
+
+    for spec in steps:
+        position = spec["position"]
+        if position not in checks:
+            predictions[position] = _predict_action(spec, observations.get(position, ()))
+
+    positions = [spec["position"] for spec in steps]
+    return {position: _format_references(predictions[position], environment) for position in positions}
+
+
+def _format_references(prediction: StepPrediction, environment: Environment) -> StepPrediction:
+    observations = tuple((mark, replace_references(text, environment)) for mark, text in prediction.observations)
+    return replace(prediction, observations=observations)
 
 
 def _iter_checks(
@@ -116,8 +118,11 @@ def _prepare_provider_check(planned_step: PlannedStep, read_policy: ReadPolicy) 
 
 
 def _predict_check(passes: bool | None, message: str, cause: ErrorCause | None = None) -> StepPrediction:
+    """Return the prediction for a check's result. `passes` is None if the result could not be read."""
     mark, expected_action = CHECK_PREDICTIONS[passes]
-    return StepPrediction(((mark, message),), expected_action, (ReadError(message, cause),) if passes is None else ())
+    observation = (mark, message)
+    read_errors = (ReadError(message, cause),) if passes is None else ()
+    return StepPrediction(observations=(observation,), expected_action=expected_action, read_errors=read_errors)
 
 
 def _run_in_thread(check: Callable[[], StepPrediction]) -> StepPrediction:
@@ -129,34 +134,36 @@ def _run_in_thread(check: Callable[[], StepPrediction]) -> StepPrediction:
 
 
 def _predict_action(spec: StepSpec, observations: Sequence[PartObservation]) -> StepPrediction:
+    """Predict a step other than a check, from the observed state of each part that it would change."""
     if spec["kind"] == "human":
-        return StepPrediction((), "The run would wait for this manual step to be completed.")
+        return StepPrediction(expected_action="The run would wait for this manual step to be completed.")
     if spec["kind"] == "gate":
-        return StepPrediction((), "The run would wait for approval.")
-    lines = tuple(
-        (
-            OBSERVATION_MARKS[observation.state],
-            f"{part}: {observation.summary}" if part and part not in observation.summary else observation.summary,
-        )
-        for part, observation in observations
-    )
+        return StepPrediction(expected_action="The run would wait for approval.")
     if spec.get("rendered_when_sent"):
-        return StepPrediction((), f"The message above would be sent to {get_executor_name(spec)}.")
-    read_errors = tuple(
-        ReadError(observation.summary, observation.cause)
-        for _, observation in observations
-        if observation.state is ObservedState.UNREADABLE
-    )
+        return StepPrediction(expected_action=f"The message above would be sent to {get_executor_name(spec)}.")
+
+    lines = []
+    read_errors = []
+    for part_name, observation in observations:
+        text = observation.summary
+        if part_name and part_name not in text:
+            text = f"{part_name}: {text}"
+        lines.append((OBSERVATION_MARKS[observation.state], text))
+        if observation.state is ObservedState.UNREADABLE:
+            read_errors.append(ReadError(observation.summary, observation.cause))
     states = [observation.state for _, observation in observations]
-    return StepPrediction(lines, _describe_requests(spec, states), read_errors)
+    return StepPrediction(tuple(lines), _describe_requests(spec, states), tuple(read_errors))
 
 
 def _describe_requests(spec: StepSpec, states: Sequence[ObservedState]) -> str:
     """Describe the requests that would be sent. Parts already in the desired state need none."""
-    provider_name, pending_count = get_executor_name(spec), sum(state is not ObservedState.DESIRED for state in states)
+    provider_name = get_executor_name(spec)
+    pending_count = len(states) - states.count(ObservedState.DESIRED)
     if not pending_count:
-        return f"No request would be sent: {'already in the desired state' if states else 'nothing to change'}."
-    if ObservedState.UNREADABLE in states and spec["idempotency_class"] != "D":
+        reason = "already in the desired state" if states else "nothing to change"
+        return f"No request would be sent: {reason}."
+    is_repeatable = spec["idempotency_class"] != "D"  # class D calls are never retried automatically
+    if is_repeatable and ObservedState.UNREADABLE in states:
         return f"{provider_name} would be queried again first. No request is sent until the current state can be read."
     requests_label = "1 request" if pending_count == 1 else f"{pending_count} sequential requests"
     return f"{provider_name} would receive {requests_label} and be polled until the change is verified."

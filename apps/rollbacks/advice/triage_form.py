@@ -48,10 +48,11 @@ class TriageForm(forms.Form):
     )
 
     def __init__(self, params: Mapping[str, Any], *, matrix: Sequence[MatrixRow], defaults: Symptoms) -> None:
-        percent_thresholds, error_thresholds = get_percent_boundaries(matrix), get_error_rate_boundaries(matrix)
-        fix_thresholds = sorted(
-            {*DEFAULT_FIX_MINUTES, *(row.rule.fix_above_minutes for row in matrix if row.rule.fix_above_minutes)}
-        )
+        percent_thresholds = get_percent_boundaries(matrix)
+        error_thresholds = get_error_rate_boundaries(matrix)
+        rule_fix_minutes = [row.rule.fix_above_minutes for row in matrix if row.rule.fix_above_minutes]
+        fix_thresholds = sorted({*DEFAULT_FIX_MINUTES, *rule_fix_minutes})
+
         self.defaults = defaults
         initial = {
             "wrong": defaults.wrong or UNKNOWN,
@@ -60,15 +61,18 @@ class TriageForm(forms.Form):
             "fix": _select_threshold(fix_thresholds, defaults.fix_minutes),
             "workaround": "yes" if defaults.workaround else UNKNOWN,
         }
-        super().__init__(params if "wrong" in params else None, initial=initial, auto_id="advice_%s")
+        is_submitted = "wrong" in params  # "wrong" is the symptom field
+        super().__init__(params if is_submitted else None, initial=initial, auto_id="advice_%s")
+
+        symptom_choices = [(str(symptom), SYMPTOM_LABELS[symptom]) for symptom in Symptom]
+        percent_choices = reversed(_build_range_choices(percent_thresholds))
+        error_rate_choices = reversed(_build_range_choices(error_thresholds))
+        fix_choices = [(str(minutes), f"Within {format_duration(minutes * 60)}") for minutes in fix_thresholds]
         choices_by_field: dict[str, list[tuple[str, str]]] = {
-            "wrong": [*((str(symptom), SYMPTOM_LABELS[symptom]) for symptom in Symptom), (UNKNOWN, "Other")],
-            "percent": [*reversed(_build_range_choices(percent_thresholds)), (UNKNOWN, "Unknown")],
-            "error_rate": [*reversed(_build_range_choices(error_thresholds)), (UNKNOWN, "As measured")],
-            "fix": [
-                *((str(minutes), f"Within {format_duration(minutes * 60)}") for minutes in fix_thresholds),
-                (UNKNOWN, "No ETA"),
-            ],
+            "wrong": [*symptom_choices, (UNKNOWN, "Other")],
+            "percent": [*percent_choices, (UNKNOWN, "Unknown")],
+            "error_rate": [*error_rate_choices, (UNKNOWN, "As measured")],
+            "fix": [*fix_choices, (UNKNOWN, "No ETA")],
         }
         for name, choices in choices_by_field.items():
             self.fields[name].choices = choices  # type: ignore[attr-defined]
@@ -80,7 +84,7 @@ class TriageForm(forms.Form):
         """The submitted answers, or the defaults if the form is unbound. An invalid choice counts as unanswered."""
         if not self.is_bound:
             return self.defaults
-        self.is_valid()
+        self.is_valid()  # fills `cleaned_data` with the valid answers
         cleaned = self.cleaned_data
         return Symptoms(
             wrong=Symptom(cleaned["wrong"]) if cleaned.get("wrong") else None,
@@ -104,15 +108,22 @@ class TriageForm(forms.Form):
     def summary(self) -> str:
         """The answers in one line, such as "Errors · more than 50% · no ETA for a fix · no workaround"."""
         selected = dict(self.selected_values)
-        phrases = [
-            SYMPTOM_LABELS[Symptom(selected["wrong"])] if selected["wrong"] in list(Symptom) else "Unspecified symptom",
-            dict(self.fields["percent"].choices).get(selected["percent"] or None, "affected users unknown"),  # type: ignore[attr-defined]
-            f"fix within {format_duration(int(selected['fix']) * 60)}"
-            if selected["fix"].isdecimal()
-            else "no ETA for a fix",
-            "workaround available" if selected["workaround"] else "no workaround",
-        ]
-        return " · ".join([phrases[0], *(phrase[:1].lower() + phrase[1:] for phrase in phrases[1:])])
+        symptom = selected["wrong"]
+        symptom_text = SYMPTOM_LABELS[Symptom(symptom)] if symptom in list(Symptom) else "Unspecified symptom"
+
+        percent = selected["percent"]
+        percent_labels = dict(self.fields["percent"].choices)  # type: ignore[attr-defined]
+        users_text = "affected users unknown"
+        if percent != UNKNOWN and percent in percent_labels:
+            users_text = percent_labels[percent].lower()
+
+        fix_text = "no ETA for a fix"
+        if selected["fix"].isdecimal():
+            fix_seconds = int(selected["fix"]) * 60
+            fix_text = f"fix within {format_duration(fix_seconds)}"
+
+        workaround_text = "workaround available" if selected["workaround"] else "no workaround"
+        return f"{symptom_text} · {users_text} · {fix_text} · {workaround_text}"
 
 
 def get_declaration_context(person: Person, params: Mapping[str, Any]) -> dict[str, object]:
@@ -122,24 +133,30 @@ def get_declaration_context(person: Person, params: Mapping[str, Any]) -> dict[s
     """
     matrix = get_decision_matrix(person.organisation_id)
     if any(row.services for row in matrix):
-        environment = get_picker("environments", person, DECLARE).resolve_instance(params.get("environment") or "")
-        matrix = filter_by_service(matrix, environment.service.known_slugs if environment else frozenset())
+        picker = get_picker("environments", person, DECLARE)
+        environment = picker.resolve_instance(params.get("environment") or "")
+        service_slugs = environment.service.known_slugs if environment else frozenset()
+        matrix = filter_by_service(matrix, service_slugs)
     form = TriageForm(params, matrix=matrix, defaults=Symptoms())
-    return {"form": form, "assessment": assess(matrix, form.answers) if form.is_bound else Assessment()}
+    assessment = assess(matrix, form.answers) if form.is_bound else Assessment()
+    return {"form": form, "assessment": assessment}
 
 
 def _select_threshold(thresholds: Sequence[float], amount: float | None) -> str:
     """Return the choice value of the lowest threshold that is at least `amount`."""
-    return (
-        UNKNOWN
-        if amount is None
-        else next((f"{threshold:g}" for threshold in thresholds if amount <= threshold), UNKNOWN)
-    )
+    if amount is None:
+        return UNKNOWN
+    for threshold in thresholds:
+        if amount <= threshold:
+            return f"{threshold:g}"
+    return UNKNOWN
 
 
 def _build_range_choices(thresholds: Sequence[float]) -> list[tuple[str, str]]:
     """Return a choice for each range between two thresholds. Its value is the upper bound."""
-    return [
-        (f"{high:g}", format_percent_range(low or None, high).capitalize() or "Any")
-        for low, high in pairwise((0.0, *thresholds))
-    ]
+    choices = []
+    for low, high in pairwise((0.0, *thresholds)):
+        lower_bound = low or None  # a range that starts at zero is described without a lower bound
+        label = format_percent_range(lower_bound, high).capitalize()
+        choices.append((f"{high:g}", label or "Any"))
+    return choices

@@ -61,9 +61,11 @@ def create_decision(request: Request, id: str, body: NewDecision) -> Status[Even
 
 
 def _assess(request: Request, id: str, triage_params: AdviceQuery) -> IncidentAdvice:
+    """Return recovery advice for the incident in the selected environment. Unanswered questions use the defaults."""
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     may(rest_api.get_actor(request), SEE_INTERNAL, incident).raise_if_denied()
     environment = resolve_selected_environment(request, incident, triage_params.service, triage_params.environment)
     may(request.actor, SEE_INTERNAL, environment).raise_if_denied()
-    focused = scope.focus_on(incident, environment)
-    return assess_incident(focused, triage_params.merge_into(get_default_answers(focused)))
+    scoped_incident = scope.focus_on(incident, environment)
+    answers = triage_params.merge_into(get_default_answers(scoped_incident))
+    return assess_incident(scoped_incident, answers)

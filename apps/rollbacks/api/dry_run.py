@@ -66,14 +66,17 @@ def create_dry_run(request: Request, slug: str, number: str, query: Query[DryRun
 def _simulate(
     request: Request, slug: str, number: str, query: DryRunQuery, *, runs_custom_reads: bool
 ) -> DryRunResponse:
+    """Dry-run the revision against the query's incident or, without one, in the query's environment."""
     actor = rest_api.require_person(request)
     revision = get_revision_or_404(request, slug, number)
     permissions.may_edit(actor, revision).raise_if_denied()
     inputs = _parse_inputs(get_definition(revision), query.input)
-    if not query.incident and query.service and query.environment:
-        environment = lookup.resolve_environment(
-            request, lookup.resolve_service(request, query.service), query.environment
-        )
+
+    if not query.incident:
+        if not query.service or not query.environment:
+            raise InvalidInputError("Specify an incident, or a service and an environment.", field="incident")
+        service = lookup.resolve_service(request, query.service)
+        environment = lookup.resolve_environment(request, service, query.environment)
         simulation = dry_run.simulate_in(
             revision,
             environment,
@@ -84,8 +87,6 @@ def _simulate(
             runs_custom_reads=runs_custom_reads,
         )
         return DryRunResponse.from_dry_run(simulation)
-    if not query.incident:
-        raise InvalidInputError("Specify an incident, or a service and an environment.", field="incident")
     incidents = Incident.objects.select_related("environment__service", "environment__live", "service")
     incident = rest_api.resolve_reference(incidents, request, "incident", pk=query.incident)
     environment = resolve_selected_environment(request, incident, query.service, query.environment)
@@ -95,7 +96,7 @@ def _simulate(
         by=actor,
         environment=environment,
         target=query.target,
-        inputs=inputs or None,
+        inputs=inputs or None,  # None selects sample values
         runs_custom_reads=runs_custom_reads,
     )
     return DryRunResponse.from_dry_run(simulation)
@@ -105,8 +106,12 @@ def _parse_inputs(definition: Definition, assignments: list[str]) -> dict[str, A
     """Parse `name=value` pairs. Raises `InvalidInputError` for a name that the playbook does not declare."""
     kinds = {spec.name: spec.kind for spec in definition.inputs}
     inputs: dict[str, Any] = {}
-    for name, separator, value in (assignment.partition("=") for assignment in assignments):
+    for assignment in assignments:
+        name, separator, value = assignment.partition("=")
         if not separator or name not in kinds:
             raise InvalidInputError("input: expected name=value for an input of the playbook.", field="input")
-        inputs[name] = [*inputs.get(name, ()), value] if kinds[name] is InputKind.LIST else value
+        if kinds[name] is InputKind.LIST:
+            inputs.setdefault(name, []).append(value)
+        else:
+            inputs[name] = value
     return inputs

@@ -76,9 +76,11 @@ def create_rollback_group(
     person = rest_api.require_person(request)
     incident = get_unmerged_or_404(request, id, Incident.objects.select_related("environment__service"))
     may_in_any_scope(person, PROPOSE).raise_if_denied()
-    proposals.require_member_count(sum(map(len, body.stages)))
+    member_count = sum(len(stage) for stage in body.stages)
+    proposals.require_member_count(member_count)
     stages = [[_resolve_member(request, member) for member in stage] for stage in body.stages]
     drafts = proposals.prepare(incident, by=person, stages=stages)
+    # Planning calls providers, so only the returned callback runs in the decorator's transaction.
     return lambda: _respond(request, proposals.propose(drafts))
 
 
@@ -95,7 +97,8 @@ def list_rollback_groups(
     if listing.state:
         groups = groups.filter(state=listing.state)
     if listing.incident:
-        groups = groups.filter(incident=rest_api.resolve_reference(Incident, request, "incident", pk=listing.incident))
+        incident = rest_api.resolve_reference(Incident, request, "incident", pk=listing.incident)
+        groups = groups.filter(incident=incident)
     return rest_api.paginate(request, groups, order="-proposed_at", render=RollbackGroupSummaryResponse.from_model)
 
 
@@ -107,7 +110,8 @@ def get_rollback_group(request: Request, id: str) -> RollbackGroupResponse:
     """
     group = _find_group(request, id)
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
-    if not filter_by_visibility(group.members.all(), get_internal_visibility(request.actor)).exists():
+    visible_members = filter_by_visibility(group.members.all(), get_internal_visibility(request.actor))
+    if not visible_members.exists():
         raise NotFoundError("Coordinated rollback not found.")
     return RollbackGroupResponse.for_viewer(group, request.actor)
 
@@ -120,6 +124,7 @@ def create_group_plans(request: Request, id: str) -> Callable[[], Status[Rollbac
     """Replaces every member's plan and clears earlier approvals."""
     group = _find_group_for_write(request, id)
     drafts = proposals.prepare_replan(group, by=rest_api.require_person(request))
+    # Planning calls providers, so only the returned callback runs in the decorator's transaction.
     return lambda: _respond(request, proposals.replan(group, drafts))
 
 
@@ -174,10 +179,10 @@ def create_group_cancellation(request: Request, id: str, body: RollbackAction) -
 def _resolve_member(request: Request, member: NewGroupMember) -> proposals.MemberRequest:
     service = lookup.resolve_service(request, member.service)
     environment = lookup.resolve_environment(request, service, member.environment)
-    playbook = (
-        rest_api.resolve_reference(Playbook, request, "playbook", slug=member.playbook) if member.playbook else None
-    )
-    revision = require_published_revision(playbook) if playbook else None
+    revision = None
+    if member.playbook:
+        playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=member.playbook)
+        revision = require_published_revision(playbook)
     return proposals.MemberRequest(environment, revision, member.target, member.inputs, member.reason)
 
 
@@ -197,7 +202,8 @@ def _apply_control_action(
     request: Request, id: str, action: Callable[..., RollbackGroup], **arguments: object
 ) -> Status[RollbackGroupResponse]:
     group = _find_group_for_write(request, id)
-    return _respond(request, action(group, by=rest_api.require_person(request), **arguments))
+    updated_group = action(group, by=rest_api.require_person(request), **arguments)
+    return _respond(request, updated_group)
 
 
 def _respond(request: Request, group: RollbackGroup) -> Status[RollbackGroupResponse]:
